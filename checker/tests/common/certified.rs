@@ -18,6 +18,10 @@ pub(crate) fn verify(recorded: &Recording<'_>, options: &JudgeOptions, judged: &
         certified.verdict == Verdict::Unknown || !options.level.implies(IsolationLevel::RepeatableRead);
     let is_proven = answer.is_ok() || (may_lack_proof && matches!(answer, Err(NotProven::NoCertificates(_))));
     assert!(is_proven, "{answer:?}: {text:.2000}");
+    // The attacks take most of the time, so a run of millions of histories can do without them.
+    if std::env::var_os("SQUALL_NO_ATTACKS").is_some() {
+        return;
+    }
     if certified.verdict != Verdict::Unknown {
         let verdict = format!(r#""verdict":"{}""#, certified.verdict);
         let other = if certified.verdict == Verdict::Invalid { "valid" } else { "invalid" };

@@ -19,8 +19,13 @@ pub(crate) fn judged<'a>(
     certified::verify(&recorded, options, &judged);
     match judged.history.verify(&judged.outcome, &Bounds::default()) {
         Ok(()) => Ok((recorded, judged)),
-        // A weaker isolation level may hold without a serial order, which would be the certificate.
-        Err(NotProven::NoCertificates(_)) if options.level != IsolationLevel::default() => {
+        // These two levels may hold without a serial order, which would be the certificate.
+        Err(NotProven::NoCertificates(_))
+            if matches!(
+                options.level,
+                IsolationLevel::SnapshotIsolation | IsolationLevel::RepeatableRead
+            ) =>
+        {
             Ok((recorded, judged))
         }
         Err(error) => panic!("{error}: {:.2000} of {text:.2000}", format!("{:#?}", judged.outcome)),

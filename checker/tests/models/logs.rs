@@ -31,6 +31,8 @@ struct Event {
     /// `None` if the operation is indeterminate.
     returned: Option<u64>,
     failed: bool,
+    /// True if the operation is a transaction that processes the records which it polls.
+    is_transaction: bool,
 }
 
 /// The log of the only key, and the index at which each consumer continues.
@@ -38,6 +40,8 @@ struct Event {
 struct Store {
     log: Vec<(u64, u64)>,
     positions: BTreeMap<u64, usize>,
+    /// The offsets that transactions have processed.
+    processed: BTreeSet<u64>,
 }
 
 /// Returns true if the operations that are left can be executed on the store, one after the other.
@@ -86,13 +90,16 @@ fn outcomes(events: &[Event], event: &Event, store: &Store) -> Vec<Store> {
         }
         Step::Poll { records } if records.is_empty() => vec![next],
         Step::Poll { records } => {
+            if event.is_transaction && !records.iter().all(|(offset, _)| next.processed.insert(*offset)) {
+                return Vec::new();
+            }
             let position = store.positions.get(&event.process);
             let starts = position.map_or(0..store.log.len(), |start| *start..start + 1);
             let shows = |start: &usize| store.log.get(*start..start + records.len()) == Some(records);
             starts
                 .filter(shows)
                 .map(|start| {
-                    let mut next = store.clone();
+                    let mut next = next.clone();
                     next.positions.insert(event.process, start + records.len());
                     next
                 })
@@ -187,7 +194,7 @@ fn random_events(random: &mut Random) -> Vec<Event> {
             Some(returned) => drop(busy.insert(process, returned + 1)),
             None => process += 10 * (number + 1),
         }
-        events.push(Event { process, step, invoked, returned, failed: fate == 1 });
+        events.push(Event { process, step, invoked, returned, failed: fate == 1, is_transaction: false });
     }
     events.sort_by_key(|event| event.invoked);
     events
@@ -196,7 +203,7 @@ fn random_events(random: &mut Random) -> Vec<Event> {
 /// Writes the operations as a table with times, as `squall check` reads it.
 fn table(events: &[Event]) -> String {
     let mut text = "process,start,end,f,key,value,output,type\n".to_owned();
-    for Event { process, step, invoked, returned, failed } in events {
+    for Event { process, step, invoked, returned, failed, is_transaction } in events {
         let end = returned.map_or("-1".to_owned(), |returned| returned.to_string());
         let (f, key, value, output) = match step {
             Step::Send { value, offset } => {
@@ -205,7 +212,12 @@ fn table(events: &[Event]) -> String {
             Step::Poll { records } => {
                 let records: Vec<String> =
                     records.iter().map(|(offset, value)| format!("[{offset} {value}]")).collect();
-                ("poll", "x", "nil".to_owned(), format!("[{}]", records.join(" ")))
+                let records = format!("[{}]", records.join(" "));
+                if *is_transaction {
+                    ("txn", "", "[[poll]]".to_owned(), format!("[[poll [[x {records}]]]]"))
+                } else {
+                    ("poll", "x", "nil".to_owned(), records)
+                }
             }
             Step::Assign => ("assign", "", "[x]".to_owned(), "nil".to_owned()),
         };
@@ -217,13 +229,26 @@ fn table(events: &[Event]) -> String {
 
 #[test]
 fn a_log_agrees_with_brute_force() {
+    compare_with_brute_force(Model::LOG, 7);
+}
+
+#[test]
+fn an_exactly_once_log_agrees_with_brute_force() {
+    compare_with_brute_force(Model::EXACTLY_ONCE_LOG, 8);
+}
+
+/// Compares a model with brute force. This number of kinds of violations must occur.
+fn compare_with_brute_force(model: Model, kinds_expected: usize) {
     let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
     let mut kinds = BTreeMap::<String, u64>::new();
     for number in cases(12_000) {
         let mut random = Random(number ^ 0x0ff5e7);
-        let events = random_events(&mut random);
+        let mut events = random_events(&mut random);
+        for event in events.iter_mut().filter(|_| model == Model::EXACTLY_ONCE_LOG) {
+            event.is_transaction = !random.one_in(4);
+        }
         let text = table(&events);
-        let options = JudgeOptions { model: Some(Model::LOG), ..JudgeOptions::default() };
+        let options = JudgeOptions { model: Some(model), ..JudgeOptions::default() };
         // Shown if the certificate is refused.
         println!("case {number}:\n{text}");
         // This also verifies the certificate.
@@ -246,7 +271,7 @@ fn a_log_agrees_with_brute_force() {
     }
     println!("valid {valid}, invalid {invalid}, unknown {unknown}, {kinds:?}");
     assert!(valid > 1_000 && invalid > 1_000 && unknown < valid / 4, "every verdict is common");
-    assert_eq!(kinds.len(), 7, "every kind of fault occurs: {kinds:?}");
+    assert_eq!(kinds.len(), kinds_expected, "every kind of fault occurs: {kinds:?}");
 }
 
 /// Judges events `process type f value`, one per line, and returns the verdict and the sentences.

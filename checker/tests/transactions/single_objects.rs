@@ -260,7 +260,7 @@ fn weak_levels_of_single_objects_agree_with_their_definitions() {
         IsolationLevel::WritesFollowReads,
     ];
     let mut counts = BTreeMap::<(bool, IsolationLevel, Verdict), u64>::new();
-    for number in cases(2_000) {
+    for (number, level) in cases(2_000).flat_map(|number| levels.map(|level| (number, level))) {
         let random = &mut Random(number ^ 0xca5a1);
         let is_list = random.one_in(2);
         let (functions, datatype) = match is_list {
@@ -275,7 +275,6 @@ fn weak_levels_of_single_objects_agree_with_their_definitions() {
                 r#""ok","f":"read","key":"k0","value":99"#,
             );
         }
-        let level = levels[random.pick(levels.len())];
         let (recorded, judged) =
             judged("h.jsonl", &text, &options(level, &initial, "kv"), &Bounds::default()).unwrap();
         let history = recorded.key_value().unwrap();
