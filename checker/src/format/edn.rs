@@ -17,6 +17,7 @@ use super::parts;
 use super::raw::Time;
 use super::recording::Recording;
 use super::source::Source;
+use super::surroundings::Surroundings;
 use super::write_edn::write_edn_line;
 use crate::value::Value;
 
@@ -67,6 +68,32 @@ pub(super) fn read_events(source: Source<'_>, part: Range<usize>) -> Result<Even
         events.add(event(source, &edn, line, offset)?);
     }
     Ok(events)
+}
+
+/// Reads the faults and nodes of an EDN text whose events have been read without an error.
+pub(super) fn read_surroundings(source: Source<'_>) -> Surroundings {
+    let (mut found, mut forms) = (Surroundings::default(), Forms::new(source, 0..source.text.len()));
+    while let Ok(Some((edn, line, offset))) = forms.next() {
+        found.add(line, offset, &|name| {
+            let value = field_of(untagged(&edn), name).filter(|value| **value != Edn::Nil)?;
+            Some(word(value).map_or_else(|| value.to_string(), ToString::to_string))
+        });
+    }
+    found
+}
+
+/// Returns a value without its tag.
+fn untagged<'e, 'a>(edn: &'e Edn<'a>) -> &'e Edn<'a> {
+    if let Edn::Tagged(_, inner) = edn { inner } else { edn }
+}
+
+/// Returns a field of an operation that is written as a map or as a vector.
+fn field_of<'e, 'a>(operation: &'e Edn<'a>, name: &'static str) -> Option<&'e Edn<'a>> {
+    match operation {
+        Edn::Map(fields) => fields.get(&Edn::key(name)),
+        Edn::Vector(items) => TUPLE.iter().position(|of| *of == name).and_then(|at| items.get(at)),
+        _ => None,
+    }
 }
 
 /// The operation maps of a part of a source, before their fields are read.
@@ -154,15 +181,8 @@ fn event<'a>(
     offset: usize,
 ) -> Result<Option<RawEvent<'a>>, FormatError> {
     let error = |message: String| source.error(offset, message);
-    let untagged = match edn {
-        Edn::Tagged(_, inner) => inner.as_ref(),
-        plain => plain,
-    };
-    let field = |name: &'static str| match untagged {
-        Edn::Map(fields) => fields.get(&Edn::key(name)),
-        Edn::Vector(items) => TUPLE.iter().position(|of| *of == name).and_then(|at| items.get(at)),
-        _ => None,
-    };
+    let untagged = untagged(edn);
+    let field = |name| field_of(untagged, name);
     if !matches!(untagged, Edn::Map(_))
         && !matches!(untagged, Edn::Vector(items) if items.len() == TUPLE.len())
     {

@@ -14,6 +14,7 @@ use super::error::{FormatError, quote};
 use super::events::{self, EventType, Events, Process, RawEvent, is_nemesis};
 use super::recording::Recording;
 use super::source::{Source, SourceLine};
+use super::surroundings::Surroundings;
 use super::{edn, parts};
 use crate::value::Value;
 
@@ -92,6 +93,22 @@ pub(super) fn read_events(source: Source<'_>, part: Range<usize>) -> Result<Even
         }
     }
     Ok(reader.events)
+}
+
+/// Reads the faults of a text log. A log names no nodes.
+pub(super) fn read_surroundings(source: Source<'_>) -> Surroundings {
+    let (mut found, mut lines) = (Surroundings::default(), source.lines_within(0..source.text.len()));
+    while let Ok(Some(line)) = lines.next() {
+        let words: Vec<&str> = line.text.split_whitespace().skip_while(|word| *word != ":nemesis").collect();
+        let [process, ":info" | ":invoke", function, value @ ..] = words.as_slice() else { continue };
+        found.add(line.number, line.offset, &|name| match name {
+            "process" => Some((*process).to_owned()),
+            "f" => Some(function.trim_start_matches(':').to_owned()),
+            "value" => Some(value.join(" ")).filter(|value| value != "nil"),
+            _ => None,
+        });
+    }
+    found
 }
 
 struct LogReader<'a> {

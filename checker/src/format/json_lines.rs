@@ -17,6 +17,7 @@ use super::events::{self, EventType, Events, Process, RawEvent, is_nemesis};
 use super::raw::Time;
 use super::recording::{INITIAL_OBJECT, Recording};
 use super::source::{Source, SourceLine, SourceLines};
+use super::surroundings::Surroundings;
 use super::write_json_lines::write_json_line;
 use super::{dbcop, json_table, parts, porcupine};
 use crate::value::Value;
@@ -52,6 +53,19 @@ pub(super) fn read_events(source: Source<'_>, part: Range<usize>) -> Result<Even
         events.add(event(source, line)?);
     }
     Ok(events)
+}
+
+/// Reads the faults and nodes of a JSON text whose events have been read without an error.
+pub(super) fn read_surroundings(source: Source<'_>) -> Surroundings {
+    let (mut found, mut objects) = (Surroundings::default(), JsonObjects::new(source, 0..source.text.len()));
+    while let Ok(Some(line)) = objects.next() {
+        let object: serde_json::Value = serde_json::from_str(line.text).unwrap_or_default();
+        found.add(line.number, line.offset, &|name| {
+            let value = object.get(name).filter(|value| !value.is_null())?;
+            Some(value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+        });
+    }
+    found
 }
 
 /// The objects of a part of a JSON text, one per line or in one array.

@@ -32,6 +32,7 @@ mod session_text;
 mod sessions;
 mod source;
 mod spreadsheet;
+mod surroundings;
 mod table;
 mod tsv;
 mod write_edn;
@@ -51,6 +52,7 @@ pub use raw::{
 pub use recording::Recording;
 pub(crate) use rows::{Rows, RowsByKey};
 use source::Source;
+pub use surroundings::{FaultEvent, Surroundings};
 pub use write_tsv::{Unwritable, write_tsv};
 
 use crate::history::Malformed;

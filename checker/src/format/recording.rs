@@ -11,7 +11,8 @@ use super::events::Events;
 use super::raw::{InvalidOperation, RawOperation, RecordedSpec};
 use super::rows::Rows;
 use super::source::Source;
-use super::{Format, key_value, malformed_error, pairing};
+use super::surroundings::Surroundings;
+use super::{Format, edn, jepsen_log, json_lines, key_value, malformed_error, pairing};
 use crate::history::{History, OpId, Operation, op_id};
 use crate::kv::{InitialValues, KvOp, KvRet, KvSpec};
 
@@ -98,6 +99,16 @@ impl<'a> Recording<'a> {
     /// out.
     pub fn fault_events(&self) -> usize {
         self.fault_events
+    }
+
+    /// Reads the faults of the history and the nodes of its operations. JSON Lines, EDN and Jepsen's logs have them.
+    pub fn surroundings(&self) -> Surroundings {
+        match self.format {
+            format if format == Format::JSON_LINES => json_lines::read_surroundings(self.source),
+            format if format == Format::JEPSEN_EDN => edn::read_surroundings(self.source),
+            format if format == Format::JEPSEN_LOG => jepsen_log::read_surroundings(self.source),
+            _ => Surroundings::default(),
+        }
     }
 
     /// Returns the number of log messages between the operations of a text log. They are left out.

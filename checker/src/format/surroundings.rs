@@ -1,0 +1,51 @@
+//! The parts of a recorded history that no verdict needs: its faults, and the nodes of its operations.
+//!
+//! They are read in a second pass, only for a report, so that judging pays nothing for them.
+
+use std::collections::BTreeMap;
+
+use super::events::is_nemesis;
+use super::raw::{RawOperation, Time};
+
+/// An event of the process `nemesis`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FaultEvent {
+    /// The name of the event, such as `start-partition`.
+    pub name: String,
+    /// The value of the event as it was recorded; empty if there is none.
+    pub value: String,
+    /// The time of the event, if it was recorded.
+    pub time: Option<Time>,
+    /// The line of the event, from 1.
+    pub line: u64,
+}
+
+/// The faults of a recorded history, and the nodes of its operations.
+#[derive(Clone, Debug, Default)]
+pub struct Surroundings {
+    /// The events of faults, in the recorded order.
+    pub faults: Vec<FaultEvent>,
+    /// The node of each event that names one, by the byte offset of the event.
+    nodes: BTreeMap<usize, String>,
+}
+
+impl Surroundings {
+    /// Returns the node that answered an operation, or else the one to which it was sent.
+    pub fn node(&self, operation: &RawOperation) -> Option<&str> {
+        let mut places = operation.completion.into_iter().chain([operation.invocation]);
+        places.find_map(|place| self.nodes.get(&place.offset)).map(String::as_str)
+    }
+
+    /// Adds an event at this line and byte offset. `field` returns the text of a field by its name.
+    pub(super) fn add(&mut self, line: u64, offset: usize, field: &dyn Fn(&'static str) -> Option<String>) {
+        if !field("process").is_some_and(|name| is_nemesis(&name)) {
+            return self.nodes.extend(field("node").map(|node| (offset, node)));
+        }
+        self.faults.push(FaultEvent {
+            name: field("f").unwrap_or_else(|| "fault".into()),
+            value: field("value").or_else(|| field("node")).unwrap_or_default(),
+            time: field("time").and_then(|ns| ns.parse().ok()).map(Time::from_ns),
+            line,
+        });
+    }
+}
