@@ -121,6 +121,7 @@ fn title(violation: &Violation) -> String {
     let place = violation.key.as_deref().filter(|key| !key.is_empty()).unwrap_or("the history");
     let broken = match violation.check.as_str() {
         "exactly-once" => "did not see every append exactly once".to_owned(),
+        "transactions" => "has transactions that are not isolated".into(),
         check => format!("is not {check}"),
     };
     let kind = match violation.kind.as_str() {
