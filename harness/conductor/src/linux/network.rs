@@ -102,6 +102,10 @@ impl Program {
 /// Gives the current thread, and the programs that it starts, a network that reaches nothing but itself. Later calls of the thread
 /// change nothing.
 ///
+/// The thread also gets a table of descriptors of its own, with only the standard streams. Otherwise a process that another thread
+/// starts would hold copies of its sockets for a moment, and connections would end late. So call this on a new thread, which has
+/// opened nothing and shares no files with other threads.
+///
 /// # Errors
 ///
 /// If this needs rights that the process does not have: see [`gain_network_rights`].
@@ -129,6 +133,8 @@ pub fn isolate_network() -> Result<(), LaunchError> {
         }
     };
     result.map_err(|error| LaunchError::Untraceable(format!("it allows no network namespaces: {error}")))?;
+    // SAFETY: the call has no pointers. It closes only this thread's copies, which the thread does not use.
+    unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, libc::CLOSE_RANGE_UNSHARE) };
     IS_ISOLATED.set(true);
     Ok(())
 }
