@@ -91,7 +91,7 @@ fn a_run_without_faults_is_valid_and_stored() {
 #[test]
 fn an_invalid_run_prints_its_files_and_the_next_commands() {
     let folder = folder();
-    let output = squall(&folder, &["run", "--bug", "hash-order-apply", "--seed", "1"]);
+    let output = squall(&folder, &["run", "--bug", "hash-order-apply", "--seed", "1", "--shrink", "1s"]);
     assert_eq!(code(&output), 1, "{}", stderr(&output));
     let text = stderr(&output);
     let lines: Vec<&str> = text.lines().collect();
@@ -102,8 +102,7 @@ fn an_invalid_run_prints_its_files_and_the_next_commands() {
     assert!(tail[0].starts_with("  report:    results/append/"), "{text}");
     assert!(tail[1].starts_with("  replay:    squall replay results/append/"), "{text}");
     assert!(tail[2].ends_with(" --save tests/regressions"), "{text}");
-    assert!(tail[3].starts_with("  shrunk:    squall replay results/append/"), "{text}");
-    assert!(tail[4].starts_with("  as a test: ") && tail[4].ends_with("/shrunk/replay.rs"), "{text}");
+    assert!(tail[0].ends_with("/shrunk/report.html") && tail[1].ends_with("/shrunk"), "{text}");
     assert!(
         folder.path().join("results/latest/trace.jsonl.zst").is_file(),
         "the full recording of a failure is stored"

@@ -53,3 +53,10 @@ fn completions_exist_for_common_shells() {
         assert!(text(&["completions", shell]).contains("squall"), "{shell}");
     }
 }
+
+#[test]
+fn the_man_page_describes_the_subcommands() {
+    let page = text(&["manual"]);
+    assert_eq!(page.matches(".TH ").count(), 1);
+    assert!(page.contains(".SH \"SQUALL SOAK\"") && page.contains("known"), "{page}");
+}

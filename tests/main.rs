@@ -15,6 +15,7 @@ mod deploy;
 mod divergence;
 mod driven;
 mod effects;
+mod explaining;
 mod explore;
 mod fault_effects;
 mod foreign_results;

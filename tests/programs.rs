@@ -6,10 +6,10 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command as Process, Output};
 
-use squall::Trial;
 use squall::checker::Verdict;
 use squall::programs::MaelstromSystem;
 use squall::workloads::MaelstromWorkload;
+use squall::{Outcome, Trial};
 use squall_conductor::{Command, self_check};
 
 use crate::common::command::{self, stderr};
@@ -68,9 +68,8 @@ fn correct_programs_survive_all_faults() {
     if !can_run() {
         return;
     }
-    let seeds = std::env::var("SQUALL_MORE_SEEDS").map_or(2, |seeds| seeds.parse().expect("a number"));
     for workload in MaelstromWorkload::ALL {
-        trial(node(workload, None), workload).seeds(0..seeds).shrink_s(0).assert_valid();
+        trial(node(workload, None), workload).seeds(0..seeds(2)).shrink_s(0).assert_valid();
     }
 }
 
@@ -176,12 +175,34 @@ fn programs_of_every_language_give_the_same_run_twice() {
         let Some(program) = script(runtime, arguments) else { continue };
         let program = built(runtime, arguments[0], program, folder.path());
         let workload = if runtime == "sh" { MaelstromWorkload::Echo } else { MaelstromWorkload::GSet };
-        let run = || trial(program.clone(), workload).seed(1).run();
-        let (first, second) = (run(), run());
-        assert_eq!(first.verdict, Verdict::Valid, "{runtime}: {:?} {:?}", first.violations, first.remarks);
-        assert_eq!(first.digest, second.digest, "{runtime}");
-        println!("{runtime}: {} operations, {} messages", first.operations.ok, first.messages.len());
+        assert_repeats(runtime, |seed| trial(program.clone(), workload).seed(seed).run());
     }
+    let workload = MaelstromWorkload::GSet;
+    assert_repeats("rust", |seed| trial(node(workload, None), workload).seed(seed).run());
+}
+
+/// Returns the number of seeds to run: a few, or those of `SQUALL_MORE_SEEDS`.
+pub(crate) fn seeds(few: u64) -> u64 {
+    std::env::var("SQUALL_MORE_SEEDS").map_or(few, |seeds| seeds.parse().expect("a number"))
+}
+
+/// Runs each seed twice at the same time. Both runs must pass, with the same history, messages and system calls.
+pub(crate) fn assert_repeats(name: &str, run: impl Fn(u64) -> Outcome + Sync) {
+    let digests = |seed| {
+        let outcome = run(seed);
+        assert!(outcome.verdict <= Verdict::Vacuous, "{name}, seed {seed}: {:?}", outcome.violations);
+        assert!(outcome.operations.ok > 0 && outcome.calls_digest != 0, "{name}, seed {seed}");
+        (outcome.digest, outcome.calls_digest)
+    };
+    let all = || (1..=seeds(1)).map(digests).collect::<Vec<_>>();
+    let (first, second) = std::thread::scope(|scope| {
+        let other = scope.spawn(all);
+        (all(), other.join().expect("no panic"))
+    });
+    let different: Vec<_> =
+        (1..).zip(first.iter().zip(&second)).filter(|(_, (one, other))| one != other).collect();
+    assert!(different.is_empty(), "{name}: {different:?}");
+    println!("{name}: {} seeds repeat", first.len());
 }
 
 /// Runs `squall` with these options and a program.

@@ -2,6 +2,9 @@
 //!
 //! `tests/browser` tests the page in a browser.
 
+use std::collections::BTreeMap;
+
+use crate::common::page::{DATA, between, embedded};
 use crate::report_sample::{hostile, recorded, stale_read};
 use base64::Engine as _;
 use hmac_sha256::Hash;
@@ -9,14 +12,6 @@ use serde_json::Value;
 use squall::report::data::ReportOperation;
 use squall::report::render;
 
-/// Returns the text between the first `open` and the next `close`.
-fn between<'a>(page: &'a str, open: &str, close: &str) -> &'a str {
-    let start = page.find(open).unwrap_or_else(|| panic!("the page has no {open}")) + open.len();
-    let length = page[start..].find(close).unwrap_or_else(|| panic!("{open} is never closed by {close}"));
-    &page[start..start + length]
-}
-
-const DATA: &str = "<script type=\"application/json\" id=\"data\">";
 const SCRIPT: &str = "<script type=\"module\">";
 
 /// Returns the page without the embedded style, script and data.
@@ -31,10 +26,6 @@ fn skeleton(page: &str) -> String {
         shown = shown.replace(&hash, "…");
     }
     shown
-}
-
-fn embedded(page: &str) -> Value {
-    serde_json::from_str(between(page, DATA, "</script>")).expect("the data block is JSON")
 }
 
 #[test]
@@ -98,17 +89,30 @@ fn decoded(data: &Value) -> Vec<ReportOperation> {
     };
     let mut outputs: Vec<(Option<String>, Vec<u16>)> = Vec::new();
     let (mut time, mut sequence) = (0, 0);
-    let mut operations = Vec::new();
+    let (mut operations, mut processes) = (Vec::new(), BTreeMap::new());
+    let (mut numbers, mut written) = (BTreeMap::new(), BTreeMap::new());
     for id in 0..columns["process"].as_array().expect("a column").len() {
         time += number("invoke_us", id);
         sequence += number("invoke_sequence", id);
+        let process = columns["process"][id].as_str().expect("a text").parse::<u64>();
+        processes.extend(process.map(|process| (number("client", id), process)));
         let key = word("key", id);
         let position = outputs.iter().position(|(of, _)| *of == key).unwrap_or_else(|| {
             outputs.push((key.clone(), Vec::new()));
             outputs.len() - 1
         });
-        let output = usize::try_from(number("output_shared", id)).ok().map(|shared| {
-            outputs[position].1.truncate(shared);
+        let mut input = columns["input"][id].clone();
+        if let Some(difference) = input.as_i64() {
+            let last: &mut i64 = numbers.entry(number("client", id)).or_default();
+            *last += difference;
+            written.insert(key.clone(), last.to_string());
+            input = last.to_string().into();
+        }
+        let output = Some(number("output_shared", id)).filter(|shared| *shared != -1).map(|shared| {
+            match usize::try_from(shared) {
+                Ok(shared) => outputs[position].1.truncate(shared),
+                Err(_) => outputs[position].1 = written[&key].encode_utf16().collect(),
+            }
             outputs[position].1.extend(columns["output_rest"][id].as_str().expect("a text").encode_utf16());
             String::from_utf16(&outputs[position].1).expect("whole characters")
         });
@@ -117,8 +121,8 @@ fn decoded(data: &Value) -> Vec<ReportOperation> {
         let complete = (after >= 0).then(|| moment(time + after, sequence + number("complete_sequence", id)));
         let outcome = ["ok", "fail", "info"][usize::try_from(number("outcome", id)).expect("an outcome")];
         let operation = serde_json::json!({
-            "id": id, "process": number("process", id), "client": number("client", id),
-            "function": word("function", id), "key": key, "input": word("input", id), "output": output,
+            "id": id, "process": processes[&number("client", id)], "client": number("client", id),
+            "function": word("function", id), "key": key, "input": input, "output": output,
             "invoke": moment(time, sequence), "complete": complete,
             "outcome": outcome, "error": word("error", id), "node": word("node", id),
         });
@@ -129,7 +133,9 @@ fn decoded(data: &Value) -> Vec<ReportOperation> {
 
 #[test]
 fn the_page_holds_all_operations_of_the_run() {
-    for data in [stale_read(700), hostile(), recorded()] {
+    let mut echoed = recorded();
+    echoed.operations.iter_mut().for_each(|operation| operation.output = Some(operation.input.clone()));
+    for data in [stale_read(700), hostile(), recorded(), echoed] {
         let embedded = embedded(&render(&data));
         assert_eq!(decoded(&embedded), data.operations);
         assert_eq!(embedded["meta"], serde_json::to_value(&data.meta).expect("plain data"));
@@ -149,5 +155,5 @@ fn the_page_stays_small_with_ten_thousand_operations() {
     let many = render(&stale_read(10_000)).len();
     println!("{few} bytes with 700 operations, {many} with 10,000");
     assert!(few < 220_000, "{few} bytes for 700 operations");
-    assert!(many < 1_000_000, "{many} bytes for 10,000 operations");
+    assert!(many < 400_000, "{many} bytes for 10,000 operations");
 }

@@ -12,6 +12,7 @@ use squall::programs::{ClusterFile, ServerSystem, examine_machine};
 use squall::workloads::{KeyValue, register};
 
 use crate::common::command::{self, stderr};
+use crate::programs::{assert_repeats, seeds};
 
 /// The seeds in which a mistake must be found.
 const SEEDS_MAX: u64 = 50;
@@ -59,11 +60,6 @@ fn trial_of(name: &str, mistake: &str, is_in_real_time: bool) -> Trial<ServerSys
     squall::trial(system, register(3)).recovery_ms(10_000).shrink_s(0)
 }
 
-/// Returns the number of seeds to run: a few, or those of `SQUALL_MORE_SEEDS`.
-fn seeds(few: u64) -> u64 {
-    std::env::var("SQUALL_MORE_SEEDS").map_or(few, |seeds| seeds.parse().expect("a number"))
-}
-
 /// Checks that a mistake is found, and returns the sentence about it.
 fn finds(trial: &Trial<ServerSystem, KeyValue>) -> String {
     let outcomes = (0..SEEDS_MAX).map(|seed| (seed, trial.clone().seed(seed).run()));
@@ -78,6 +74,30 @@ fn a_correct_server_survives_all_faults() {
     if can_run() {
         trial("register.toml", "").seeds(0..seeds(6)).assert_valid();
     }
+}
+
+#[test]
+fn a_server_gives_the_same_run_twice() {
+    if can_run() {
+        assert_repeats("register_server", |seed| {
+            trial("register.toml", "").duration_ms(2_000).seed(seed).run()
+        });
+    }
+}
+
+/// A new process has copies of its parent's descriptors until it executes its program. They must keep no connection open.
+#[test]
+fn a_run_repeats_while_another_thread_starts_processes() {
+    if !can_run() {
+        return;
+    }
+    let digest = || trial("register.toml", "").nemesis("crash").duration_ms(2_000).run().digest;
+    let alone = digest();
+    let disturbed = std::thread::spawn(digest);
+    while !disturbed.is_finished() {
+        Command::new("true").status().expect("it runs");
+    }
+    assert_eq!(disturbed.join().expect("no panic"), alone);
 }
 
 #[test]

@@ -1,12 +1,13 @@
-//! The stories of planted bugs. `planted_failures.jsonl` has a shrunk plan that fails for each of them.
+//! The stories of planted bugs. Each bug has a stored plan that fails.
+
+use std::collections::BTreeSet;
 
 use squall::experiment::{ClusterPlan, Experiment};
-use squall::shrink::{Cause, Shrunk};
+use squall::mutants::planted_failures;
+use squall::shrink::{Cause, PlanSize, Shrunk};
 use squall::store::plan_text;
 use squall::story::tell;
-use squall::trial::{Simulator, Story};
-
-const PLANS: &str = include_str!("planted_failures.jsonl");
+use squall::trial::{Simulator, Story, Variations};
 
 /// Bugs of every kind whose stories are compared word for word.
 const TOLD: [(&str, &str); 12] = [
@@ -24,10 +25,6 @@ const TOLD: [(&str, &str); 12] = [
     ("served-before-install", "sharded"),
 ];
 
-fn plans() -> Vec<ClusterPlan> {
-    PLANS.lines().map(|line| serde_json::from_str(line).expect("a plan")).collect()
-}
-
 /// Runs a plan and returns the story of its failure.
 fn story(plan: &ClusterPlan) -> Story {
     let experiment = Experiment::from_plan(plan).expect("a plan that can run");
@@ -37,7 +34,7 @@ fn story(plan: &ClusterPlan) -> Story {
 
 #[test]
 fn stories_read_well() {
-    let plans = plans();
+    let plans = planted_failures();
     let text = TOLD.map(|(bug, mode)| {
         let is_wanted = |plan: &&ClusterPlan| plan.config.bugs == [bug] && plan.config.mode == mode;
         let plan = plans.iter().find(is_wanted).expect("a plan for each bug");
@@ -49,31 +46,31 @@ fn stories_read_well() {
 /// Planted failures whose stories do not name a party that is at fault alone, each with the reason.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("abort-marks-done", "sharded", ALIKE),
-    ("accepted-before-sync", "paxos", "a majority forgets in the same crash"),
+    ("accepted-before-sync", "paxos", ALIKE),
     ("acknowledged-before-transfer", "primary-backup", NAMES_ANOTHER),
-    ("applied-across-hole", "paxos", ALIKE),
     ("attempt-by-client", "sharded", ALIKE),
     ("configuration-outside-log", "sharded", ALIKE),
     ("coordinator-forgets", "sharded", ALIKE),
     ("deduplicated-by-coordinator", "sharded", ALIKE),
     ("deduplication-before-log", "paxos", ALIKE),
     ("finish-dropped", "sharded", ALIKE),
-    ("hash-order-apply", "paxos", ALIKE),
     ("lease-by-peer-clock", "paxos", NAMES_ANOTHER),
     ("prepared-across-configurations", "sharded", NAMES_ANOTHER),
     ("rebalance-hash-order", "sharded", ALIKE),
     ("rebalance-not-minimal", "sharded", ALIKE),
     ("rejection-cached", "paxos", ALIKE),
     ("restart-unnoticed", "primary-backup", NAMES_ANOTHER),
+    ("retry-with-new-sequence", "primary-backup", ALIKE),
+    ("served-after-freeze", "sharded", ALIKE),
     ("sessions-evicted", "paxos", ALIKE),
     ("sessions-evicted", "primary-backup", ALIKE),
 ];
 const ALIKE: &str =
-    "several servers make the same mistake, so that the plan fails without the bug on any one of them";
+    "several nodes make the same mistake, so the plan fails without the bug on any one of them";
 const NAMES_ANOTHER: &str = "the story names a server that acted on what another one had done wrongly";
 
-/// The number of plans that are tried without `SQUALL_STORIES=all`, and of all plans for each of them.
-const SAMPLE_STEP: usize = 25;
+/// The claims of every plan at this distance are replayed; those of all plans with `SQUALL_STORIES=all`.
+const SAMPLE_STEP: usize = 9;
 
 /// Returns true if a plan passes when its bug is switched off on one node alone.
 fn passes_without(plan: &ClusterPlan, party: &str) -> bool {
@@ -87,20 +84,24 @@ fn passes_without(plan: &ClusterPlan, party: &str) -> bool {
 /// Returns the plans to try: a sample, or all with `SQUALL_STORIES=all`.
 fn sample() -> Vec<ClusterPlan> {
     let is_whole = std::env::var("SQUALL_STORIES").is_ok_and(|value| value == "all");
-    plans().into_iter().step_by(if is_whole { 1 } else { SAMPLE_STEP }).collect()
+    planted_failures().into_iter().step_by(if is_whole { 1 } else { SAMPLE_STEP }).collect()
 }
 
 /// With the bug switched off on the server or client that the story names, the same plan passes.
 #[test]
 fn the_party_of_a_story_is_at_fault() {
-    let (plans, mut holds, mut wrong) = (sample(), 0, Vec::new());
+    let (plans, mut holds, mut wrong) = (planted_failures(), 0, Vec::new());
     for plan in &plans {
         let (bug, mode) = (plan.config.bugs[0].as_str(), plan.config.mode.as_str());
         let is_right = story(plan).party.is_some_and(|party| passes_without(plan, &party));
         holds += usize::from(is_right);
-        let is_exception = EXCEPTIONS.iter().any(|(known, in_mode, _)| (*known, *in_mode) == (bug, mode));
-        if is_right == is_exception {
-            wrong.push(format!("{bug} in mode {mode}: {is_right}"));
+        let servers = (1..=plan.config.nodes).map(|number| format!("n{number}"));
+        let mut nodes = servers.chain((0..plan.config.clients).map(|number| format!("c{number}")));
+        let reason = (!is_right)
+            .then(|| if nodes.any(|node| passes_without(plan, &node)) { NAMES_ANOTHER } else { ALIKE });
+        let listed = EXCEPTIONS.iter().find(|(known, in_mode, _)| (*known, *in_mode) == (bug, mode));
+        if reason != listed.map(|(.., reason)| *reason) {
+            wrong.push(format!("{bug} in mode {mode}: {reason:?}"));
         }
     }
     println!("the story names the party at fault in {holds} of {} failures", plans.len());
@@ -118,13 +119,18 @@ fn what_a_failure_needs_can_be_replayed() {
         let cause = Cause::from_outcome(&outcome).expect("it fails");
         let simulator = Simulator::EventLoop;
         let shrunk = Shrunk { plan, outcome, cause, runs: 0, is_minimal: true, simulator, is_own: false };
-        let (needs, changed) = shrunk.needs(&experiment, &|| false);
-        assert_eq!(needs.iter().map(|need| need.plans.len()).sum::<usize>(), changed.len());
+        let (story, changed) = shrunk.explain(&experiment, &|| false).expect("a story");
+        let Variations { messages, windows, nearest, .. } = story.variations.unwrap_or_default();
+        let needs = story.needs.into_iter().chain(messages).map(|need| need.plan);
+        let passing: BTreeSet<String> = needs.chain(nearest.map(|run| run.plan)).collect();
+        let edges = windows.into_iter().flat_map(|window| [window.earlier, window.later]).flatten();
+        let claimed: BTreeSet<String> = edges.chain(passing.clone()).collect();
+        assert_eq!(claimed, changed.iter().map(|(name, _)| name.clone()).collect());
         for (name, changed) in changed {
             let changed: ClusterPlan = serde_json::from_str(&plan_text(&changed)).expect("a plan");
             // Stored plans are replayed under turmoil.
             let outcome = Experiment::from_plan(&changed).expect("a plan that can run").run(&changed);
-            let is_right = if name.starts_with("without") {
+            let is_right = if passing.contains(&name) {
                 outcome.violations.is_empty()
             } else {
                 !shrunk.cause.occurs_in(&outcome)
@@ -134,5 +140,12 @@ fn what_a_failure_needs_can_be_replayed() {
         }
     }
     println!("{claims} claims hold");
-    assert!(claims > 0);
+    assert!(claims >= 100);
+}
+
+#[test]
+fn three_quarters_of_the_stored_failures_are_small() {
+    let plans = planted_failures();
+    let small = plans.iter().filter(|plan| PlanSize::from(*plan).is_small()).count();
+    assert!(4 * small >= 3 * plans.len(), "{small} of {}", plans.len());
 }

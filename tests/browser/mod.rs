@@ -4,6 +4,7 @@
 //! of the target folder.
 
 mod client;
+mod picture;
 
 use std::path::{Path, PathBuf};
 

@@ -3,4 +3,5 @@
 #[cfg(feature = "object-store")]
 pub(crate) mod bucket;
 pub(crate) mod command;
+pub(crate) mod page;
 pub(crate) mod written;

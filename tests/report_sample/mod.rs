@@ -46,6 +46,7 @@ pub(crate) fn stale_read(operations: usize) -> ReportData {
         nodes: ["n1", "n2", "n3", "n4", "n5"].map(String::from).to_vec(),
         violations: vec![violation],
         story: None,
+        picture: None,
         statistics: Statistics { messages: world::messages() },
     }
 }
@@ -109,6 +110,7 @@ pub(crate) fn hostile() -> ReportData {
     let meta = &mut data.meta;
     (meta.workload, meta.seed, meta.replay) = (markup.clone(), Some(comment), Some(closing));
     meta.checks[0].name.clone_from(&markup);
+    meta.nemesis = Some(separators);
     data.statistics.messages[0].kind = markup;
     data
 }
@@ -117,6 +119,7 @@ fn meta(end_us: u64, counts: OperationCounts) -> Meta {
     let check = |name: &str, verdict| CheckSummary { name: name.into(), verdict, reason: None };
     let phase = |name: &str, start_us, end_us| PhaseSpan { name: name.into(), start_us, end_us };
     Meta {
+        has_shrunk_run: false,
         schema: SCHEMA,
         version: "0.1.0".into(),
         verdict: Verdict::Invalid,
@@ -172,6 +175,7 @@ fn script(operations: usize, end_us: u64) -> Vec<ReportOperation> {
             complete: Some(ReportTime { time_us: start_us + latency_us, sequence: 0 }),
             outcome,
             error: error.map(String::from),
+            attempts: None,
             node: Some(format!("n{}", random.below(5) + 1)),
         });
         if outcome == OperationOutcome::Info {
@@ -230,6 +234,7 @@ fn plant(operations: &mut Vec<ReportOperation>) -> Violation {
             complete: Some(ReportTime { time_us: to, sequence: 0 }),
             outcome: OperationOutcome::Ok,
             error: None,
+            attempts: None,
             node: Some(node.into()),
         });
     }

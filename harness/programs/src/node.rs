@@ -4,6 +4,7 @@
 //! `topology`, which follows when all nodes have answered. Requests to services travel like messages, but suffer no faults.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -49,10 +50,16 @@ impl Shared {
 }
 
 /// A line that one program sends to another.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Line {
     text: Arc<str>,
     kind: &'static str,
+}
+
+impl fmt::Debug for Line {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
 }
 
 /// A message between a node and a service, or of a node to itself.
@@ -192,7 +199,7 @@ impl ProgramNode {
         self.prepare_further(io);
         while let Some(entry) = self.transits.first_entry().filter(|entry| entry.key().0 <= self.now.steady) {
             let transit = entry.remove();
-            self.arrive(transit);
+            self.arrive(transit, io);
         }
         let output = self.program.run(self.now);
         self.unfinished.extend(output);
@@ -341,12 +348,13 @@ impl ProgramNode {
         self.transits.insert((at, self.transits_begun), transit);
     }
 
-    fn arrive(&mut self, transit: Transit) {
+    fn arrive(&mut self, transit: Transit, io: &mut Io<Self>) {
         match transit {
             Transit::ToNode(line) => self.pass(&line),
             Transit::ToService { service, id, body, mut draw } => {
                 let name = self.name();
                 let mut answer = self.shared().services.handle(&service, &name, &body, &mut draw);
+                io.note(format!("asks {service}: {} → {}", in_words(&body), in_words(&answer)));
                 answer["in_reply_to"] = id;
                 let line = self.line_from(&service, answer);
                 self.send_after(draw.range(SERVICE_MS), Transit::ToNode(line));
@@ -368,6 +376,13 @@ impl ProgramNode {
         io.fail(kind, text + &self.program.stop());
         self.stage = Stage::Ended;
     }
+}
+
+/// Describes the body of a message to or from a service: `cas key "sum" from 3 to 5`.
+fn in_words(body: &Json) -> String {
+    let field = |name: &&str| Some(format!(" {name} {}", body.get(name)?));
+    let fields: String = ["key", "value", "from", "to", "ts", "text"].iter().filter_map(field).collect();
+    shortened(&format!("{}{fields}", body["type"].as_str().unwrap_or("?")))
 }
 
 impl DrivenNode for ProgramNode {

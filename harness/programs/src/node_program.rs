@@ -156,7 +156,8 @@ impl NodeProgram {
 impl Drop for NodeProgram {
     fn drop(&mut self) {
         let was_interrupted = self.simulated().is_some_and(|program| program.was_interrupted());
+        let calls_digest = self.simulated().map_or(0, |program| program.digest());
         self.running = None;
-        self.run.note_end(was_interrupted);
+        self.run.note_end(was_interrupted, calls_digest);
     }
 }

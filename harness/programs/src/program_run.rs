@@ -17,6 +17,7 @@ pub(crate) struct ProgramRun {
     pub(crate) real_time: Option<RealTime>,
     was_interrupted: AtomicBool,
     processor_us: AtomicU64,
+    calls_digest: AtomicU64,
     assertions: Mutex<Assertions>,
 }
 
@@ -26,6 +27,7 @@ impl ProgramRun {
             real_time: is_in_real_time.then(RealTime::new),
             was_interrupted: AtomicBool::new(false),
             processor_us: AtomicU64::new(0),
+            calls_digest: AtomicU64::new(0),
             assertions: Mutex::default(),
         })
     }
@@ -38,7 +40,8 @@ impl ProgramRun {
     }
 
     /// Notes the end of a program. `was_interrupted` is true if the conductor has interrupted it while it computed.
-    pub(crate) fn note_end(&self, was_interrupted: bool) {
+    pub(crate) fn note_end(&self, was_interrupted: bool, calls_digest: u64) {
+        self.calls_digest.fetch_add(calls_digest, Ordering::Relaxed);
         self.was_interrupted.fetch_or(was_interrupted, Ordering::Relaxed);
         let time = u64::try_from(take_processor_time().as_micros()).unwrap_or(u64::MAX);
         self.processor_us.fetch_add(time, Ordering::Relaxed);
@@ -53,6 +56,7 @@ impl ProgramRun {
     pub(crate) fn complete(&self, mut outcome: Outcome) -> Outcome {
         let was_interrupted = self.was_interrupted.load(Ordering::Relaxed);
         outcome.is_repeatable = self.real_time.is_none() && !was_interrupted;
+        outcome.calls_digest = self.calls_digest.load(Ordering::Relaxed);
         outcome.processor_time += Duration::from_micros(self.processor_us.load(Ordering::Relaxed));
         if was_interrupted {
             let text = "a program computed for seconds while others waited, and was interrupted: the run may not repeat";

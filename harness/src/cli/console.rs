@@ -97,6 +97,15 @@ impl Console {
         }
     }
 
+    /// Writes a text for people to stdout, because it is the result of the command. Control characters are escaped.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if stdout exists but cannot be written to.
+    pub(crate) fn text(&self, text: &str) -> anyhow::Result<()> {
+        self.data(&escape_controls(text))
+    }
+
     /// Writes a value to stdout as one line of JSON.
     ///
     /// # Errors

@@ -1,14 +1,15 @@
 //! `squall` without a subcommand: a demonstration of less than a minute.
 //!
-//! It soaks the cluster under all faults, then plants a bug, finds it, explains it and writes a report.
+//! It finds a planted bug and tells its story. Without the bug, the same cluster survives a soak under all faults.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::clocks::{Stopwatch, Timestamp};
 use crate::experiment::{ExperimentConfig, parse_bug};
+use crate::report::soak::duration;
 use crate::results::{ShrunkRun, store_run};
-use crate::soak::{Seeds, SoakSummary};
+use crate::soak::{KnownCauses, Seeds, SoakSummary};
 use crate::store::Store;
 
 use super::console::{Console, print_error};
@@ -30,37 +31,42 @@ const VACUOUS_PERCENT_MAX: f64 = 5.0;
 const SHRINK_BUDGET: Duration = Duration::from_secs(20);
 
 const NEXT_STEPS: &str = "  \
-  squall run --nemesis partition -v    run the cluster once and show all faults
-  squall soak --seeds 0..1000          run many seeds
-  squall mutants --quick               measure how soon planted bugs are found
-  squall check HISTORY                 check a recorded history of your own system
-  squall list                          list all modes, workloads, faults and bugs";
+  squall open              see this failure as a picture, with every message
+  squall maelstrom         test a program of your own, in any language
+  squall check HISTORY     check a history that you have recorded";
 
 /// Runs the demonstration: a soak without bugs, then the search for a planted bug.
 pub(super) fn run_demo() -> anyhow::Result<Exit> {
     let console = Console::new(false, false);
     let results = std::env::var_os("SQUALL_RESULTS").map_or_else(|| "results".into(), PathBuf::from);
     let store = Store::open(&results)?;
-    let summary = soak(&console, &store)?;
+    // The soak runs first, so that the failure is the latest result.
+    let summary = soak(&store)?;
     let is_found = find_bug(&console, &store)?;
+    console.say("");
+    console.heading("2. Run the same cluster without the bug, under all faults");
+    let SoakSummary { verdict, seeds, mode, operations, faults, .. } = &summary;
+    let faults: u64 = faults.values().map(|counts| counts.injected).sum();
+    let simulated = duration(summary.simulated_ms);
+    console.verdict(
+        *verdict,
+        &format!(
+            "{verdict}: {seeds} seeds of {mode}, {} operations, {faults} faults, {simulated} simulated",
+            operations.ok
+        ),
+    );
     console.say("");
     console.heading("Next steps");
     console.say(NEXT_STEPS);
     Ok(if exit_code(&summary) == Exit::Valid && is_found { Exit::Valid } else { Exit::Invalid })
 }
 
-/// Runs seeds of the cluster without bugs under all faults, and prints their summary.
-fn soak(console: &Console, store: &Store) -> anyhow::Result<SoakSummary> {
-    let requested = ExperimentConfig::default();
-    let experiment = requested.experiment()?;
-    let config = experiment.config();
-    console.heading(&format!(
-        "1. Run {SEEDS} seeds under all faults: mode {}, {} servers, {} clients, workload {}",
-        config.mode, config.nodes, config.clients, config.workload
-    ));
+/// Runs seeds of the cluster without bugs under all faults. Prints only failures.
+fn soak(store: &Store) -> anyhow::Result<SoakSummary> {
     let job = SoakJob {
-        console,
-        requested,
+        console: &Console::new(true, false),
+        requested: ExperimentConfig::default(),
+        known: KnownCauses::default(),
         seeds: Seeds::all(0..SEEDS),
         upload: None,
         anew: true,
@@ -82,8 +88,7 @@ fn find_bug(console: &Console, store: &Store) -> anyhow::Result<bool> {
         ..ExperimentConfig::default()
     };
     let experiment = requested.experiment()?;
-    console.say("");
-    console.heading(&format!("2. Find a planted bug, {BUG}: {}", parse_bug(BUG)?.summary()));
+    console.heading(&format!("1. Find a planted bug, {BUG}: {}", parse_bug(BUG)?.summary()));
     for seed in 0..BUG_SEEDS {
         let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
         let plan = experiment.plan(seed);
@@ -93,7 +98,6 @@ fn find_bug(console: &Console, store: &Store) -> anyhow::Result<bool> {
             continue;
         }
         let (_, record) = store_run(store, &plan, &outcome, stopwatch.wall_ms(), &began)?;
-        console.say(format!("found with seed {seed}:"));
         let folder = record.run.results.as_deref();
         let shrunk = folder.and_then(|folder| {
             ShrunkRun::try_create(console, &plan, Path::new(folder), processors(), SHRINK_BUDGET)

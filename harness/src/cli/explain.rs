@@ -4,20 +4,18 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::replay;
-use crate::store::below;
-use crate::story::tell;
-use crate::trial::Simulator;
-
 use super::console::print_error;
 use super::exit::Exit;
 use super::flags::OutputFlags;
-use super::replay::print_difference;
+use super::open::shrunk_or_original;
+use super::program_flag::ProgramFlag;
+use super::traced_run::TracedRun;
 
 /// Say how a failing run came about
 #[derive(Args, Debug)]
 #[command(
-    after_help = "If the run was shrunk, the story is that of the shrunk run, which fails in the same way."
+    after_help = "If the run was shrunk, the story is that of the shrunk run, which fails in the same way.\n\n\
+    Example:\n  squall explain results/latest"
 )]
 pub(super) struct ExplainCommand {
     /// The folder of a stored run, or the file of a plan
@@ -25,32 +23,32 @@ pub(super) struct ExplainCommand {
     path: PathBuf,
     #[command(flatten)]
     output: OutputFlags,
+    #[command(flatten)]
+    program: ProgramFlag,
 }
 
 impl ExplainCommand {
     pub(super) fn execute(self) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        let shrunk = if self.path.is_dir() { Some(below(&self.path, "shrunk")?) } else { None };
-        let path = shrunk.filter(|shrunk| shrunk.is_dir()).unwrap_or(self.path);
-        let stored = replay::read(&path)?;
-        let outcome = stored.experiment.with_simulator(Simulator::EventLoop).run_traced(&stored.plan);
-        if let Some(exit) = print_difference(replay::compare(stored.record.as_ref(), &outcome)) {
+        let path = shrunk_or_original(&self.path)?;
+        self.program.test_stored(&path)?;
+        let run = TracedRun::new(&path)?;
+        if let Some(exit) = run.print_difference() {
             return Ok(exit);
         }
-        // The stored story also says what the failure needs.
-        let recorded = stored.record.and_then(|record| record.story);
-        let Some(story) = recorded.or_else(|| tell(&stored.plan.config, &outcome)) else {
+        let Some(story) = run.story() else {
             print_error(&format!(
                 "there is nothing to explain in {}, because the run did not fail: the verdict is {}",
                 path.display(),
-                outcome.verdict
+                run.outcome.verdict
             ));
             return Ok(Exit::Usage);
         };
         if self.output.json {
             console.json(&serde_json::json!({ "schema": 1, "story": story }))?;
         } else {
-            console.data(&format!("{story}\n"))?;
+            let variations = story.variations.as_ref().map(ToString::to_string).unwrap_or_default();
+            console.text(&format!("{story}\n{variations}"))?;
         }
         Ok(Exit::Valid)
     }

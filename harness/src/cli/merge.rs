@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::clocks::Timestamp;
-use crate::soak::{merge, merged_config};
+use crate::soak::{KnownCauses, merge, merged_config};
 use crate::store::{DownloadedSoaks, MergedFolder, SoakSource};
 use crate::trial::run_summary::pluralize;
 
 use super::exit::Exit;
 use super::flags::{OutputFlags, ResultsFlag};
-use super::soak::exit_code;
 use super::soak::output::{pages, print_summary, publish};
+use super::soak::{exit_code, known_causes};
 
 /// Merge the results of several soaks, such as the shares of one
 #[derive(Args, Debug)]
@@ -23,6 +23,9 @@ pub(super) struct MergeCommand {
     /// The folder for the merged results; an existing soak there is replaced [default: a new folder below --results]
     #[arg(long, value_name = "DIR")]
     into: Option<PathBuf>,
+    /// Fail only for causes that this file does not name, as `squall soak --known` does
+    #[arg(long, value_name = "FILE", value_parser = known_causes)]
+    known: Option<KnownCauses>,
     #[command(flatten)]
     results: ResultsFlag,
     #[command(flatten)]
@@ -58,7 +61,8 @@ impl MergeCommand {
         for path in &merged.torn {
             console.say(format!("{}: the last line is incomplete and was left out", path.display()));
         }
-        let summary = merged.tally.summary(&config, merged.tally.elapsed(), &merged.stored, &into);
+        let mut summary = merged.tally.summary(&config, merged.tally.elapsed(), &merged.stored, &into);
+        self.known.unwrap_or_default().mark(&mut summary.groups);
         folder.finish(&pages(&summary)?)?;
         print_summary(&console, &summary);
         if merged.repeated > 0 {

@@ -11,15 +11,19 @@ mod check;
 mod completions;
 mod console;
 mod demo;
+mod diff;
 mod doctor;
 mod exit;
 mod explain;
 mod explore;
+mod export;
 mod flags;
 mod list;
 mod maelstrom;
+mod manual;
 mod merge;
 mod mutants;
+mod open;
 mod program_flag;
 mod progress;
 mod replay;
@@ -30,6 +34,7 @@ mod shrink;
 mod shrunk_run;
 mod signals;
 mod soak;
+mod traced_run;
 mod verify;
 
 use std::ffi::OsString;
@@ -47,7 +52,12 @@ pub use exit::Exit;
 /// then plants a bug, finds it and explains it.
 #[derive(Debug, Parser)]
 #[command(name = "squall", version, max_term_width = 100, subcommand_help_heading = "Commands")]
-#[command(after_help = "Exit codes:\n  \
+#[command(after_help = "Examples:\n  \
+    squall run --workload register --bug local-reads --seed 11 --open\n  \
+    squall soak --mode all --budget 10m\n  \
+    squall maelstrom --workload broadcast -- python3 node.py\n  \
+    squall check history.edn --explain\n\n\
+    Exit codes:\n  \
     0   valid: no violation was found\n  \
     1   invalid: a violation was found\n  \
     2   the command line is wrong, or a file cannot be read or written\n  \
@@ -76,12 +86,16 @@ enum Command {
     Shrink(shrink::ShrinkCommand),
     Explain(explain::ExplainCommand),
     Report(report::ReportCommand),
+    Open(open::OpenCommand),
+    Diff(diff::DiffCommand),
+    Export(export::ExportCommand),
     Mutants(mutants::MutantsCommand),
     Bench(bench::BenchCommand),
     BenchCheck(bench_check::BenchCheckCommand),
     Doctor(doctor::DoctorCommand),
     List(list::ListCommand),
     Completions(completions::CompletionsCommand),
+    Manual(manual::ManualCommand),
 }
 
 /// Runs the command and returns its exit code. The first argument is the name of the program.
@@ -107,12 +121,16 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
         Some(Command::Shrink(command)) => command.execute(),
         Some(Command::Explain(command)) => command.execute(),
         Some(Command::Report(command)) => command.execute(),
+        Some(Command::Open(command)) => command.execute(),
+        Some(Command::Diff(command)) => command.execute(),
+        Some(Command::Export(command)) => command.execute(),
         Some(Command::Mutants(command)) => command.execute(),
         Some(Command::Bench(command)) => command.execute(),
         Some(Command::BenchCheck(command)) => command.execute(),
         Some(Command::Doctor(command)) => command.execute(),
         Some(Command::List(command)) => command.execute(),
         Some(Command::Completions(command)) => command.execute(),
+        Some(Command::Manual(command)) => command.execute(),
     })
 }
 

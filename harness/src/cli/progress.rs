@@ -32,7 +32,7 @@ impl<'a> ProgressMeter<'a> {
             let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr());
             let template = match total {
                 0 => format!("{{spinner}} {{pos}} {noun} ({{per_sec}}, {{elapsed}}) {{msg}}"),
-                _ => format!("{{bar:30}} {{pos}}/{{len}} {noun} ({{per_sec}}, {{eta}} left) {{msg}}"),
+                _ => format!("{{bar:30}} {{pos}} of {{len}} {noun} ({{per_sec}}, {{eta}} left) {{msg}}"),
             };
             bar.set_style(ProgressStyle::with_template(&template).expect("a fixed template"));
             bar
@@ -52,8 +52,8 @@ impl<'a> ProgressMeter<'a> {
         if tenths > self.tenths_printed || self.since_line.wall() >= SILENCE_MAX {
             self.tenths_printed = tenths;
             self.since_line = Stopwatch::start();
-            let total = if self.total > 0 { format!("/{}", self.total) } else { String::new() };
-            self.console.say(format!("{}{total} {}; {}", self.done, self.noun, note()));
+            let total = if self.total > 0 { format!(" of {}", self.total) } else { String::new() };
+            self.console.say(format!("{}{total} {}, {}", self.done, self.noun, note()));
         }
     }
 

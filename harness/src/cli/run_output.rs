@@ -5,9 +5,9 @@ use squall_checker::{Verdict, Violation};
 use crate::experiment::ClusterPlan;
 use crate::results::ShrunkRun;
 use crate::shrink::PlanSize;
-use crate::story::tell;
+use crate::story::{fault_in_words, tell};
 use crate::trial::Outcome;
-use crate::trial::run_summary::{RunSummary, pluralize};
+use crate::trial::run_summary::RunSummary;
 
 use super::console::Console;
 
@@ -23,7 +23,10 @@ pub(super) fn print_run(
     let (config, seed, shrunk_to) = (&plan.config, plan.seed, size.as_deref());
     // The shrunk run has the shorter story.
     let story = shrunk.and_then(|run| run.record.story.clone()).or_else(|| tell(config, outcome));
-    let account = RunSummary { config, seed, outcome, results, shrunk: shrunk_to, story: story.as_ref() };
+    // Its report links to that of the original run.
+    let shown = shrunk.and_then(|run| run.record.run.results.as_deref()).or(results);
+    let account =
+        RunSummary { config, seed, outcome, results: shown, shrunk: shrunk_to, story: story.as_ref() };
     console.verdict(outcome.verdict, &account.to_string());
     if outcome.verdict == Verdict::Valid {
         if let Some(results) = results {
@@ -48,9 +51,10 @@ fn print_details(console: &Console, plan: &ClusterPlan, outcome: &Outcome) {
     for fault in &outcome.faults {
         let effect = match &fault.withheld {
             Some(reason) => format!("withheld: {reason}"),
-            None => pluralize(fault.effective, "effect"),
+            None => format!("messages or steps changed: {}", fault.effective),
         };
-        console.detail(format!("  fault {} {} ({effect})", fault.id, fault.description));
+        let words = if fault.withheld.is_some() { fault.description.clone() } else { fault_in_words(fault) };
+        console.detail(format!("  {:>7} ms  fault {}: {words} ({effect})", fault.start_us / 1_000, fault.id));
     }
     let counts = outcome.operations;
     console.detail(format!(

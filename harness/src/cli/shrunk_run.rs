@@ -9,7 +9,6 @@ use crate::experiment::{ClusterPlan, Experiment};
 use crate::results::ShrunkRun;
 use crate::shrink::{RUNS_MAX, ShrinkOptions};
 use crate::store::StoreError;
-use crate::trial::run_summary::replay_command;
 
 use super::console::{Console, print_error};
 use super::progress::ProgressMeter;
@@ -66,16 +65,17 @@ impl ShrunkRun {
         })
     }
 
-    /// Prints the replay command and the test; in verbose output also the faults and the history.
+    /// Says if a limit ended the shrinking; in verbose output also prints the test, the faults and the history.
     pub(super) fn print(&self, console: &Console) {
-        let folder = self.folder.display().to_string();
-        let limit = if self.shrunk.is_minimal { "" } else { "; stopped at the time limit, could be smaller" };
         let runs = self.shrunk.runs;
-        console.say(format!("  shrunk:    {} ({runs} runs{limit})", replay_command(&folder)));
-        if !self.shrunk.is_own {
-            console.say(format!("  as a test: {folder}/replay.rs"));
+        if !self.shrunk.is_minimal {
+            console.say(format!(
+                "  shrinking reached its limit after {runs} runs; `squall shrink` may find a smaller plan"
+            ));
         }
-        console.say(format!("  explained: {folder}/report.html"));
+        if !self.shrunk.is_own {
+            console.detail(format!("  as a test: {}/replay.rs", self.folder.display()));
+        }
         for fault in &self.shrunk.plan.faults {
             console.detail(format!("    {fault}"));
         }

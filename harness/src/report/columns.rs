@@ -12,12 +12,14 @@ use super::data::{OperationOutcome, ReportOperation};
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Columns<'a> {
     words: Vec<&'a str>,
-    process: Vec<u64>,
+    /// The process of each operation as text; empty if the previous operation of its client has the same one.
+    process: Vec<String>,
     client: Vec<u64>,
     function: Vec<i64>,
     key: Vec<i64>,
-    input: Vec<i64>,
+    input: Vec<Input<'a>>,
     node: Vec<i64>,
+    attempts: Vec<i64>,
     error: Vec<i64>,
     /// The outcome of each operation: 0 for ok, 1 for fail, 2 for info.
     outcome: Vec<u8>,
@@ -27,10 +29,20 @@ pub(super) struct Columns<'a> {
     /// The microseconds since the invocation; `-1` if the operation never completed.
     complete_us: Vec<i64>,
     complete_sequence: Vec<i64>,
-    /// The number of UTF-16 units shared with the previous output on the same key; `-1` if nothing was returned.
+    /// The number of UTF-16 units shared with the previous output on the same key; `-1` if nothing was returned, and
+    /// `-2` if the output is the last number that was an argument on that key.
     output_shared: Vec<i64>,
     /// The rest of the output, after the part that the previous output on the same key has too.
     output_rest: Vec<&'a str>,
+}
+
+/// The argument of an operation.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum Input<'a> {
+    /// A number, as its difference from the last number of the same client.
+    Number(i64),
+    Text(&'a str),
 }
 
 /// Encodes the operations of a report as columns.
@@ -38,15 +50,26 @@ pub(super) fn columns(operations: &[ReportOperation]) -> Columns<'_> {
     let mut words = IndexSet::new();
     let mut columns = Columns::default();
     let (mut time, mut sequence) = (0, 0);
+    let (mut processes, mut numbers, mut written) = (IndexMap::new(), IndexMap::new(), IndexMap::new());
     let mut outputs: IndexMap<Option<&str>, &str> = IndexMap::new();
     for (position, operation) in operations.iter().enumerate() {
         assert_eq!(operation.id.index(), position, "an operation's id is its position");
-        columns.process.push(operation.process.0);
+        let is_same = processes.insert(operation.client, operation.process) == Some(operation.process);
+        columns.process.push(if is_same { String::new() } else { operation.process.0.to_string() });
         columns.client.push(operation.client);
         columns.function.push(word(&mut words, Some(&operation.function)));
         columns.key.push(word(&mut words, operation.key.as_deref()));
-        columns.input.push(word(&mut words, Some(&operation.input)));
+        columns.input.push(match operation.input.parse::<u32>() {
+            Ok(number) if number.to_string() == operation.input => {
+                written.insert(operation.key.as_deref(), operation.input.as_str());
+                Input::Number(
+                    i64::from(number) - numbers.insert(operation.client, i64::from(number)).unwrap_or(0),
+                )
+            }
+            _ => Input::Text(&operation.input),
+        });
         columns.node.push(word(&mut words, operation.node.as_deref()));
+        columns.attempts.push(word(&mut words, operation.attempts.as_deref()));
         columns.error.push(word(&mut words, operation.error.as_deref()));
         columns.outcome.push(match operation.outcome {
             OperationOutcome::Ok => 0,
@@ -65,7 +88,8 @@ pub(super) fn columns(operations: &[ReportOperation]) -> Columns<'_> {
             continue;
         };
         let previous = outputs.insert(operation.key.as_deref(), output).unwrap_or("");
-        let (shared_units, rest) = after_shared(previous, output);
+        let is_written = written.get(&operation.key.as_deref()) == Some(&output);
+        let (shared_units, rest) = if is_written { (-2, "") } else { after_shared(previous, output) };
         columns.output_shared.push(shared_units);
         columns.output_rest.push(rest);
     }

@@ -1,16 +1,17 @@
 //! The data of a report: plain values, independent of the simulator, the nemesis and the file system.
 //!
-//! [`render`](super::render) turns a [`ReportData`] into a page. A recorded history has no faults, nodes or messages; the
-//! page then leaves out these parts. All times are simulated microseconds since the start of the run.
+//! [`render`](super::render) turns a [`ReportData`] into a page. The page leaves out the parts that a
+//! recorded history lacks. All times are simulated microseconds since the start of the run.
 
 use serde::{Deserialize, Serialize};
 use squall_checker::{CheckOutcome, OpId, ProcessId, Verdict, Violation};
 
 use crate::shrink::PlanSize;
+use crate::story::RunEvent;
 use crate::trial::{OperationCounts, Story};
 
 /// The version of the embedded data. It is raised when a field changes its meaning.
-pub const SCHEMA: u32 = 1;
+pub const SCHEMA: u32 = 2;
 
 /// Everything that the page of a run shows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,19 +20,37 @@ pub struct ReportData {
     pub meta: Meta,
     /// All operations, in the order of invocation. The position of an operation is its [`ReportOperation::id`].
     pub operations: Vec<ReportOperation>,
-    /// The faults, in the order of their start; empty for a recorded history.
+    /// The faults, in the order of their start.
     pub faults: Vec<FaultSpan>,
     /// The events of the nodes, in the order of time; empty for a recorded history.
     pub node_events: Vec<NodeMark>,
-    /// The names of the nodes, in the order of their lanes on the page; empty for a recorded history.
+    /// The names of the nodes, in the order of their lanes on the page.
     pub nodes: Vec<String>,
-    /// How the failure came about; absent if the run did not fail, or was recorded elsewhere.
+    /// How the failure came about; absent if the run did not fail.
     #[serde(default)]
     pub story: Option<Story>,
+    /// The messages and steps around the failure; absent if the run did not fail, or was recorded elsewhere.
+    #[serde(default)]
+    pub picture: Option<Picture>,
     /// The violations that checks found. The page draws the first one.
     pub violations: Vec<Violation>,
     /// The number of messages by kind.
     pub statistics: Statistics,
+}
+
+/// The events that the picture of a failure shows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Picture {
+    /// The events in the order of time.
+    pub events: Vec<RunEvent>,
+    /// The number of events that are left out, because they are far from the failure.
+    pub omitted: usize,
+    /// The limits that the run reached, in words. A full trace has no later messages.
+    pub limits: Vec<String>,
+    /// The ids of the operations that the failure is about. The one that cannot be right is the last.
+    pub operations: Vec<usize>,
+    /// The key whose writes the lanes of servers show; absent if they show all writes.
+    pub key: Option<String>,
 }
 
 /// The configuration of a run, its verdict, and the command that replays it.
@@ -69,6 +88,9 @@ pub struct Meta {
     pub messages: Option<u64>,
     /// The size of the original run, if this one was shrunk.
     pub shrunk_from: Option<PlanSize>,
+    /// True if the folder `shrunk` beside the report has a shrunk run of the same failure.
+    #[serde(default)]
+    pub has_shrunk_run: bool,
     /// The phases of the run with their times, in order.
     pub phases: Vec<PhaseSpan>,
 }
@@ -148,8 +170,11 @@ pub struct ReportOperation {
     pub outcome: OperationOutcome,
     /// The reason why the operation failed or its effect is unknown.
     pub error: Option<String>,
-    /// The name of the node that received the request.
+    /// The name of the node that answered; if that is not known, of the one that the client asked first.
     pub node: Option<String>,
+    /// The nodes that the client asked, such as `n1, n5, n2`; absent if the run has no trace.
+    #[serde(default)]
+    pub attempts: Option<String>,
 }
 
 /// A fault of the run, with its times and its effect.

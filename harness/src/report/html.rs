@@ -3,8 +3,12 @@
 //! The content security policy admits only the embedded script and style, by their hashes, and no requests. The template
 //! defines the parts of the page; the scripts in `page/` fill them.
 
+use std::io::Write as _;
+
 use askama::Template;
 use base64::Engine as _;
+use flate2::Compression;
+use flate2::write::ZlibEncoder;
 use hmac_sha256::Hash;
 use serde::Serialize;
 use squall_checker::{Verdict, Violation};
@@ -12,7 +16,7 @@ use squall_checker::{Verdict, Violation};
 use crate::trial::Story;
 
 use super::columns::{Columns, columns};
-use super::data::{FaultSpan, Meta, NodeMark, ReportData, SCHEMA, Statistics};
+use super::data::{FaultSpan, Meta, NodeMark, Picture, ReportData, SCHEMA, Statistics};
 
 /// The style sheet of all reports.
 pub(super) const STYLE: &str = include_str!("page/report.css");
@@ -23,6 +27,11 @@ const SCRIPT: &str = concat!(
     include_str!("page/dom.js"),
     include_str!("page/banner.js"),
     include_str!("page/story.js"),
+    include_str!("page/variations.js"),
+    include_str!("page/events.js"),
+    include_str!("page/axis.js"),
+    include_str!("page/picture.js"),
+    include_str!("page/moment.js"),
     include_str!("page/why.js"),
     include_str!("page/lanes.js"),
     include_str!("page/timeline.js"),
@@ -46,19 +55,47 @@ struct ReportPage<'a> {
     has_operations: bool,
     /// True if the page says how the failure came about.
     has_story: bool,
+    has_picture: bool,
 }
 
-/// The JSON data that the page embeds: a [`ReportData`] with its operations as columns.
+/// The JSON data that the page embeds: a [`ReportData`] with its large parts packed.
 #[derive(Serialize)]
 struct EmbeddedData<'a> {
     meta: &'a Meta,
-    operations: Columns<'a>,
-    faults: &'a [FaultSpan],
-    node_events: &'a [NodeMark],
+    /// The [`LargeParts`] as JSON, compressed by zlib, in base64.
+    packed: String,
     nodes: &'a [String],
     story: Option<&'a Story>,
-    violations: &'a [Violation],
     statistics: &'a Statistics,
+}
+
+/// The parts of a report that grow with the run.
+#[derive(Serialize)]
+struct LargeParts<'a> {
+    operations: Columns<'a>,
+    node_events: &'a [NodeMark],
+    faults: &'a [FaultSpan],
+    violations: &'a [Violation],
+    picture: Option<&'a Picture>,
+}
+
+/// Compresses the large parts of a report. The browser unpacks them.
+fn packed(data: &ReportData) -> String {
+    /// Below this size, a report is small in any case, and time counts more.
+    const SMALL_BYTES_MAX: usize = 1 << 20;
+    let parts = LargeParts {
+        operations: columns(&data.operations),
+        node_events: &data.node_events,
+        faults: &data.faults,
+        violations: &data.violations,
+        picture: data.picture.as_ref(),
+    };
+    let json = serde_json::to_vec(&parts).expect("plain data");
+    let level = if json.len() < SMALL_BYTES_MAX { Compression::fast() } else { Compression::default() };
+    let mut encoder = ZlibEncoder::new(Vec::new(), level);
+    let bytes =
+        encoder.write_all(&json).and_then(|()| encoder.finish()).expect("writing to memory does not fail");
+    base64::engine::general_purpose::STANDARD.encode(bytes)
 }
 
 /// Renders the report of a run as one HTML file.
@@ -73,10 +110,10 @@ struct EmbeddedData<'a> {
 ///         schema: SCHEMA, version: "0.1.0".into(), verdict: Verdict::Vacuous, seed: None, plan_digest: None,
 ///         trace_digest: None, replay: None, mode: None, workload: "register".into(), nemesis: None,
 ///         bugs: vec![], checks: vec![], simulated_us: 0, counts: OperationCounts::default(), messages: None,
-///         shrunk_from: None, phases: vec![],
+///         shrunk_from: None, has_shrunk_run: false, phases: vec![],
 ///     },
 ///     operations: vec![], faults: vec![], node_events: vec![], nodes: vec![], violations: vec![], story: None,
-///     statistics: Statistics::default(),
+///     picture: None, statistics: Statistics::default(),
 /// });
 /// assert!(page.starts_with("<!doctype html>"));
 /// ```
@@ -95,26 +132,30 @@ pub fn render(data: &ReportData) -> String {
     }
     let embedded = EmbeddedData {
         meta: &data.meta,
-        operations: columns(&data.operations),
-        faults: &data.faults,
-        node_events: &data.node_events,
+        packed: packed(data),
         nodes: &data.nodes,
         story: data.story.as_ref(),
-        violations: &data.violations,
         statistics: &data.statistics,
     };
+    let style = [STYLE, include_str!("page/picture.css")].concat();
     let page = ReportPage {
         verdict: data.meta.verdict,
         script_hash: &hash(SCRIPT),
-        style_hash: &hash(STYLE),
-        style: STYLE,
+        style_hash: &hash(&style),
+        style: &style,
         script: SCRIPT,
         data: &json_block(&embedded),
         has_violation: !data.violations.is_empty(),
         has_operations: !data.operations.is_empty(),
         has_story: data.story.is_some(),
+        has_picture: data.picture.is_some(),
     };
     page.render().expect("a template writes to memory")
+}
+
+/// Returns the page of a run with a link to its shrunk run. The run is stored first, so that nothing is lost if shrinking is killed.
+pub fn link_to_shrunk_run(page: &str) -> String {
+    page.replacen("\"has_shrunk_run\":false", "\"has_shrunk_run\":true", 1)
 }
 
 /// Returns the hash of an embedded text for a content security policy: SHA-256 in base64.

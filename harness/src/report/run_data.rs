@@ -5,10 +5,12 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use squall_checker::{OpId, ProcessId};
+use squall_checker::{OpId, ProcessId, Violation};
+use squall_cluster::invariants::breach_name;
 
 use crate::nemesis::PlannedFault;
 use crate::shrink::PlanSize;
+use crate::story::{attempts, fault_in_words, with_clients};
 use crate::trial::run_summary::pluralize;
 use crate::trial::{Actor, HistoryLine, Outcome, Plan, Story};
 
@@ -17,22 +19,47 @@ use super::data::{
     ReportOperation, ReportTime, SCHEMA, Statistics,
 };
 use super::html::render;
+use super::picture::picture;
 
-/// Returns the HTML report of a run. `replay` is the command that runs the plan again. A shrunk run has the size of the plan in
-/// which the failure was found.
+/// The relation of a run to the shrinking of its failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shrinking {
+    /// The run has not been shrunk.
+    None,
+    /// The run has been shrunk, and the result lies in its folder.
+    Original,
+    /// The run is the result of shrinking a plan of this size.
+    Result(PlanSize),
+}
+
+/// Returns the HTML report of a run. `replay` is the command that runs the plan again.
 pub fn report_page<T>(
     plan: &Plan<T>,
     outcome: &Outcome,
-    (story, shrunk_from): (Option<Story>, Option<PlanSize>),
+    story: Option<Story>,
+    shrinking: Shrinking,
     replay: &str,
 ) -> String {
-    let data = report_data(plan, outcome, replay);
-    render(&ReportData { story, meta: Meta { shrunk_from, ..data.meta }, ..data })
+    let mut data = report_data(plan, outcome, replay);
+    data.picture = story.as_ref().map(|story| picture(&plan.config, outcome, story, &data.operations));
+    data.story = story;
+    match shrinking {
+        Shrinking::None => {}
+        Shrinking::Original => data.meta.has_shrunk_run = true,
+        Shrinking::Result(size) => data.meta.shrunk_from = Some(size),
+    }
+    render(&data)
 }
 
 /// Converts a run to the data of its report. `replay` is the command that runs the plan again.
 pub fn report_data<T>(plan: &Plan<T>, outcome: &Outcome, replay: &str) -> ReportData {
     let config = &plan.config;
+    let clients = u64::from(config.clients);
+    let mut operations = operations(&outcome.lines, clients);
+    for (operation, attempts) in operations.iter_mut().zip(attempts(config, outcome)) {
+        operation.attempts = Some(attempts.asked.join(", ")).filter(|asked| !asked.is_empty());
+        operation.node = attempts.answered.or(operation.node.take());
+    }
     ReportData {
         meta: Meta {
             schema: SCHEMA,
@@ -51,16 +78,29 @@ pub fn report_data<T>(plan: &Plan<T>, outcome: &Outcome, replay: &str) -> Report
             counts: outcome.operations,
             messages: Some(outcome.messages.iter().map(|(_, counts)| counts.sent).sum()),
             shrunk_from: None,
+            has_shrunk_run: false,
             phases: phases(outcome),
         },
-        operations: operations(&outcome.lines, u64::from(config.clients)),
+        operations,
         faults: faults(&plan.faults, outcome),
         node_events: node_events(outcome),
         nodes: outcome.nodes.clone(),
         story: None,
-        violations: outcome.violations.clone(),
+        picture: None,
+        violations: outcome.violations.iter().map(|violation| in_words(violation, clients)).collect(),
         statistics: Statistics { messages: messages(outcome) },
     }
+}
+
+/// Returns a violation with the names that the rest of the report uses: clients instead of processes, and invariants in words.
+fn in_words(violation: &Violation, clients: u64) -> Violation {
+    let mut named = violation.clone();
+    let reasons = named.edges.iter_mut().map(|edge| &mut edge.reason);
+    for text in named.steps.iter_mut().chain(reasons).chain([&mut named.message]) {
+        *text = with_clients(text, clients);
+    }
+    named.kind = breach_name(&violation.kind).unwrap_or(&violation.kind).into();
+    named
 }
 
 fn phases(outcome: &Outcome) -> Vec<PhaseSpan> {
@@ -79,7 +119,7 @@ fn faults(planned: &[PlannedFault], outcome: &Outcome) -> Vec<FaultSpan> {
         id: fault.id,
         family: fault.family.name().into(),
         kind: kind(fault.id).into(),
-        description: fault.description.clone(),
+        description: if fault.withheld.is_some() { fault.description.clone() } else { fault_in_words(fault) },
         start_us: fault.start_us,
         end_us: fault.end_us,
         targets: fault.targets.clone(),
@@ -140,6 +180,7 @@ fn operations(lines: &[HistoryLine], clients: u64) -> Vec<ReportOperation> {
                     outcome: OperationOutcome::Info,
                     error: None,
                     node: line.node.clone(),
+                    attempts: None,
                 });
                 continue;
             }
@@ -152,8 +193,9 @@ fn operations(lines: &[HistoryLine], clients: u64) -> Vec<ReportOperation> {
         operation.complete = Some(at);
         operation.outcome = outcome;
         operation.error = line.error.clone();
-        if outcome == OperationOutcome::Ok && line.f == "read" {
-            operation.output = Some(line.value.to_string());
+        if outcome == OperationOutcome::Ok && (line.f == "read" || value_text(&line.value) != operation.input)
+        {
+            operation.output = Some(if line.value.is_null() { "nil".into() } else { line.value.to_string() });
         } else if outcome == OperationOutcome::Fail && line.error.as_deref() == Some("precondition") {
             operation.output = Some(value_text(&line.value));
         }

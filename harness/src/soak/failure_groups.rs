@@ -1,14 +1,14 @@
-//! Groups the failures of a soak by cause: mode, check, anomaly, and the kinds of fault that remain after shrinking.
+//! Groups the failures of a soak by their mode and by the cause that their stories name.
 //!
-//! A thousand seeds that fail in the same way need one investigation. Only failures that are stored in full are shrunk;
-//! all others form one group per mode, check and anomaly, marked as not shrunk.
+//! A thousand seeds that fail in the same way need one investigation. Each group shows its smallest stored failure.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use crate::experiment::ClusterPlan;
-use crate::shrink::{Cause, PlanSize};
+use crate::shrink::PlanSize;
+use crate::trial::Story;
 
 use super::seed_line::SeedLine;
 use super::statistics::{FailureLine, insert_bounded};
@@ -25,8 +25,10 @@ pub struct StoredFailure {
     pub seed: u64,
     /// The name of the cluster's mode in the run.
     pub mode: String,
-    /// The check that failed and the kind of anomaly that it found.
-    pub cause: Cause,
+    /// The name of the cause.
+    pub cause: String,
+    /// The story of the shrunk run, or else of the run itself.
+    pub story: Option<Story>,
     /// The description of the first violation, in one sentence.
     pub message: String,
     /// The folder with the files of the run.
@@ -40,11 +42,17 @@ pub struct StoredFailure {
 pub struct FailureGroup {
     /// The name of the cluster's mode in which the seeds failed.
     pub mode: String,
-    /// The name of the check that found the violations.
+    /// The name of the cause, such as `missed-write`.
+    #[serde(default)]
+    pub cause: String,
+    /// True if the user has listed the cause as known.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_known: bool,
+    /// The name of the check that failed for the smallest seed.
     pub check: String,
-    /// The name of the anomaly, such as `stale-read`.
+    /// The name of the anomaly in the run of that seed, such as `stale`.
     pub kind: String,
-    /// The kinds of fault in the shrunk plans; absent if the failures are not shrunk.
+    /// The kinds of fault in the shrunk plan of the example; absent if no failure is shrunk.
     pub faults: Option<Vec<String>>,
     /// The number of failing seeds in the group.
     pub seeds: u64,
@@ -54,6 +62,28 @@ pub struct FailureGroup {
     pub example: Option<FailureExample>,
 }
 
+impl FailureGroup {
+    /// Returns the mode and the cause, which name the group: `paxos missed-write`.
+    pub fn title(&self) -> String {
+        format!("{} {}", self.mode, self.cause)
+    }
+
+    /// Returns the cause of the example in one sentence.
+    pub fn sentence(&self) -> &str {
+        let Some(example) = &self.example else { return "No failure with this cause is stored in full." };
+        example
+            .story
+            .as_ref()
+            .map_or(&example.message, |story| story.cause.as_ref().unwrap_or(&story.headline))
+    }
+
+    /// Returns the story of the example as text, or one sentence if it has none.
+    pub fn story(&self) -> String {
+        let story = self.example.as_ref().and_then(|example| example.story.as_ref());
+        story.map_or_else(|| self.sentence().into(), ToString::to_string)
+    }
+}
+
 /// The failure of a group that is the easiest to read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailureExample {
@@ -61,6 +91,9 @@ pub struct FailureExample {
     pub seed: u64,
     /// The description of its first violation, in one sentence.
     pub message: String,
+    /// The story of the failure; that of the shrunk run if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub story: Option<Story>,
     /// The folder with the files of its run.
     pub results: String,
     /// The size of the shrunk plan; absent if the failure is not shrunk.
@@ -70,14 +103,14 @@ pub struct FailureExample {
 /// Counts failing seeds by mode and cause.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FailureTally {
-    causes: BTreeMap<(String, Cause), CauseSeeds>,
+    causes: BTreeMap<(String, String), CauseSeeds>,
     first: Vec<FailureLine>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct CauseSeeds {
     count: u64,
-    first: Vec<u64>,
+    first: Vec<FailureLine>,
 }
 
 impl FailureTally {
@@ -87,16 +120,15 @@ impl FailureTally {
         let run = &line.run;
         let failure = FailureLine {
             seed: run.seed,
-            check: cause.check.clone(),
-            kind: cause.kind.clone(),
+            check: violation.check.clone(),
+            kind: violation.kind.clone(),
             message: violation.message.clone(),
             results: run.results.clone(),
         };
-        insert_bounded(&mut self.first, failure, FAILURES_NAMED_MAX, |failure| failure.seed);
+        insert_bounded(&mut self.first, failure.clone(), FAILURES_NAMED_MAX, |failure| failure.seed);
         let seeds = self.causes.entry((run.mode.clone(), cause)).or_default();
         seeds.count += 1;
-        // `groups` removes the shrunk ones from this list, so it must hold more seeds than are shown.
-        insert_bounded(&mut seeds.first, run.seed, SEEDS_MAX + super::FAILURES_MAX, |seed| *seed);
+        insert_bounded(&mut seeds.first, failure, SEEDS_MAX, |failure| failure.seed);
     }
 
     /// Returns the smallest failing seeds, with their violations.
@@ -109,35 +141,18 @@ impl FailureTally {
         let mut groups = Vec::new();
         for ((mode, cause), seeds) in &self.causes {
             let of_cause = |failure: &&StoredFailure| failure.mode == *mode && failure.cause == *cause;
-            let mut by_faults: BTreeMap<Option<Vec<String>>, Vec<&StoredFailure>> = BTreeMap::new();
-            for failure in stored.iter().filter(of_cause) {
-                by_faults.entry(failure.shrunk.as_ref().map(kinds)).or_default().push(failure);
-            }
-            let shrunk = |failure: &&StoredFailure| failure.shrunk.is_some();
-            let known: Vec<u64> =
-                stored.iter().filter(of_cause).filter(shrunk).map(|failure| failure.seed).collect();
-            let others = seeds.count.saturating_sub(known.len() as u64);
-            if others > 0 {
-                by_faults.entry(None).or_default();
-            }
-            for (faults, failures) in by_faults {
-                let (count, mut first): (u64, Vec<u64>) = if faults.is_some() {
-                    (failures.len() as u64, failures.iter().map(|failure| failure.seed).collect())
-                } else {
-                    (others, seeds.first.iter().copied().filter(|seed| !known.contains(seed)).collect())
-                };
-                first.sort_unstable();
-                first.truncate(SEEDS_MAX);
-                groups.push(FailureGroup {
-                    mode: mode.clone(),
-                    check: cause.check.clone(),
-                    kind: cause.kind.clone(),
-                    faults,
-                    seeds: count,
-                    first_seeds: first,
-                    example: failures.into_iter().min_by_key(|failure| reading_effort(failure)).map(example),
-                });
-            }
+            let easiest = stored.iter().filter(of_cause).min_by_key(|failure| reading_effort(failure));
+            groups.push(FailureGroup {
+                mode: mode.clone(),
+                cause: cause.clone(),
+                is_known: false,
+                check: seeds.first[0].check.clone(),
+                kind: seeds.first[0].kind.clone(),
+                faults: easiest.and_then(|failure| failure.shrunk.as_ref()).map(kinds),
+                seeds: seeds.count,
+                first_seeds: seeds.first.iter().map(|failure| failure.seed).collect(),
+                example: easiest.map(example),
+            });
         }
         groups.sort_by(|one, other| other.seeds.cmp(&one.seeds).then_with(|| one.mode.cmp(&other.mode)));
         groups
@@ -164,6 +179,7 @@ fn example(failure: &StoredFailure) -> FailureExample {
     FailureExample {
         seed: failure.seed,
         message: failure.message.clone(),
+        story: failure.story.clone().map(|story| Story { variations: None, ..story }),
         results: failure.folder.clone(),
         shrunk: failure.shrunk.as_ref().map(PlanSize::from),
     }
@@ -198,7 +214,8 @@ mod tests {
         StoredFailure {
             seed,
             mode: "paxos".into(),
-            cause: Cause { check: "linearizable".into(), kind: kind.into() },
+            cause: kind.into(),
+            story: None,
             message: "wrong".into(),
             folder: format!("failures/{seed}"),
             shrunk: nemesis.map(plan),
@@ -206,42 +223,32 @@ mod tests {
     }
 
     #[test]
-    fn failures_are_grouped_by_the_faults_that_remain_after_shrinking() {
+    fn failures_with_one_cause_are_one_group_whether_or_not_they_were_shrunk() {
         let mut tally = FailureTally::default();
         for seed in (0..40).rev() {
-            tally.add(&line(seed, if seed == 7 { "lost" } else { "stale" }));
+            tally.add(&line(
+                seed,
+                match seed {
+                    5 => "lost",
+                    7 => "phantom",
+                    _ => "stale",
+                },
+            ));
         }
         let stored = [
-            stored(3, "stale", Some("crash")),
-            stored(1, "stale", Some("crash")),
-            stored(2, "stale", Some("none")),
-            stored(4, "stale", None),
+            stored(1, "missed-write", Some("crash")),
+            stored(2, "missed-write", Some("none")),
+            stored(4, "missed-write", None),
         ];
         let groups = tally.groups(&stored);
         let found: Vec<_> = groups
             .iter()
             .map(|group| {
-                let faults = group.faults.as_ref().map(|faults| faults.join("+"));
-                let example = group.example.as_ref().map(|example| example.seed);
-                (group.kind.as_str(), faults, group.seeds, example)
+                (group.cause.as_str(), group.seeds, group.example.as_ref().map(|example| example.seed))
             })
             .collect();
-        let expected = [
-            ("stale", None, 36, Some(4)),
-            ("stale", Some("crash".to_owned()), 2, found[1].3),
-            ("lost", None, 1, None),
-            ("stale", Some(String::new()), 1, Some(2)),
-        ];
-        for group in &expected {
-            assert!(found.contains(group), "{group:?} is not in {found:?}");
-        }
-        assert_eq!(found.len(), 4);
-        assert_eq!(
-            groups.iter().map(|group| group.seeds).sum::<u64>(),
-            40,
-            "every seed belongs to one group"
-        );
-        assert_eq!(groups[0].first_seeds, [0, 4, 5, 6, 8, 9, 10, 11, 12, 13]);
+        assert_eq!(found, [("missed-write", 39, Some(2)), ("phantom", 1, None)]);
+        assert_eq!(groups[0].first_seeds, [0, 1, 2, 3, 4, 5, 6, 8, 9, 10]);
         assert_eq!(tally.first().first().map(|failure| failure.seed), Some(0));
     }
 }

@@ -5,8 +5,6 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use crate::shrink::Cause;
-
 /// The largest number of failures that one soak stores in full.
 pub const FAILURES_MAX: usize = 20;
 /// The largest number of failures with the same cause that one soak stores in full.
@@ -15,26 +13,26 @@ pub const FAILURES_PER_CAUSE_MAX: usize = 5;
 /// Counts the stored failures of a soak by cause and refuses those beyond the limits.
 #[derive(Debug, Default)]
 pub struct FailureQuota {
-    stored: Mutex<BTreeMap<Cause, usize>>,
+    stored: Mutex<BTreeMap<String, usize>>,
 }
 
 impl FailureQuota {
     /// Creates the quota of a resumed soak, which has already stored failures with these causes.
-    pub fn with_stored<'a>(stored: impl IntoIterator<Item = &'a Cause>) -> Self {
+    pub fn with_stored<'a>(stored: impl IntoIterator<Item = &'a str>) -> Self {
         let mut counts = BTreeMap::new();
         for cause in stored {
-            *counts.entry(cause.clone()).or_insert(0) += 1;
+            *counts.entry(cause.to_owned()).or_insert(0) += 1;
         }
         Self { stored: Mutex::new(counts) }
     }
 
     /// Returns true, and counts the failure, if another failure with this cause may be stored.
-    pub fn grant(&self, cause: &Cause) -> bool {
+    pub fn grant(&self, cause: &str) -> bool {
         let mut stored = self.stored.lock().unwrap_or_else(PoisonError::into_inner);
         if stored.values().sum::<usize>() >= FAILURES_MAX {
             return false;
         }
-        let count = stored.entry(cause.clone()).or_insert(0);
+        let count = stored.entry(cause.to_owned()).or_insert(0);
         let has_room = *count < FAILURES_PER_CAUSE_MAX;
         *count += usize::from(has_room);
         has_room
@@ -45,17 +43,13 @@ impl FailureQuota {
 mod tests {
     use super::*;
 
-    fn cause(kind: &str) -> Cause {
-        Cause { check: "linearizable".into(), kind: kind.into() }
-    }
-
     #[test]
     fn a_frequent_cause_leaves_room_for_rare_ones() {
-        let quota = FailureQuota::with_stored([&cause("often"), &cause("often")]);
-        let granted = (0..100).filter(|_| quota.grant(&cause("often"))).count();
+        let quota = FailureQuota::with_stored(["often", "often"]);
+        let granted = (0..100).filter(|_| quota.grant("often")).count();
         assert_eq!(granted, FAILURES_PER_CAUSE_MAX - 2);
-        assert!(quota.grant(&cause("rare")));
-        let more = (0..100).filter(|number| quota.grant(&cause(&number.to_string()))).count();
+        assert!(quota.grant("rare"));
+        let more = (0..100).filter(|number| quota.grant(&number.to_string())).count();
         assert_eq!(more, FAILURES_MAX - FAILURES_PER_CAUSE_MAX - 1);
     }
 }

@@ -4,12 +4,13 @@
 
 use squall_checker::Violation;
 use squall_cluster::ids::TransactionId;
+use squall_cluster::invariants::breach_name;
 
 use crate::sim::TraceEntry;
 use crate::trial::{RunPhase, StoryStep};
 
-use super::MissedWrite;
 use super::record::{Answer, Ending, RecordedOperation, RecordedRun};
+use super::{MissedWrite, named_operations};
 
 /// The number of elections after which a cluster that does not recover is described by them.
 const ELECTIONS_MIN: usize = 3;
@@ -17,6 +18,8 @@ const ELECTIONS_MIN: usize = 3;
 /// The act that explains a violation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cause {
+    /// The name of the rule that found the act, by which failures are grouped; empty if no rule explains it.
+    pub(super) name: &'static str,
     /// The server or client that acted: `n2`, `client 5`.
     pub(super) party: String,
     /// The act in words; empty if no rule explains it.
@@ -28,7 +31,7 @@ pub(super) struct Cause {
 
 impl Cause {
     fn new(party: String, text: String, at_us: u64) -> Self {
-        Self { party, text, at_us, evidence: Vec::new() }
+        Self { name: "", party, text, at_us, evidence: Vec::new() }
     }
 
     /// Adds an event that shows the act.
@@ -45,19 +48,29 @@ pub(super) fn find_cause(
     missed: Option<MissedWrite>,
 ) -> Option<Cause> {
     let is_hang = violation.operations.is_empty() && violation.check != "monitor";
-    let named = violation.operations.iter().filter_map(|id| run.operations.get(id.index()));
+    let named = named_operations(run, violation).into_iter().map(|id| &run.operations[id]);
     let concerned: Vec<&RecordedOperation> =
         if is_hang { run.operations.iter().collect() } else { named.collect() };
-    let of_client = || {
-        let rules = [foreign_answer, reused_number, sent_anew, denied_effect];
-        rules.iter().find_map(|rule| concerned.iter().find_map(|operation| rule(run, operation)))
-    };
+    let of_client = CLIENT_RULES.iter().find_map(|(name, rule)| {
+        Some(Cause { name, ..concerned.iter().find_map(|operation| rule(run, operation))? })
+    });
     let answered = || concerned.iter().rev().find_map(|operation| answerer(operation));
-    of_client()
+    of_client
         .or_else(|| broken_invariant(run, if is_hang { &[] } else { &concerned }))
         .or_else(|| missed.and_then(|missed| answer_without_write(run, missed)))
         .or_else(|| if is_hang { elections(run).or_else(|| silent_server(run)) } else { answered() })
 }
+
+/// A rule that finds the mistake of a client in one of its operations.
+type ClientRule = fn(&RecordedRun<'_>, &RecordedOperation) -> Option<Cause>;
+
+/// The rules about clients, with their names.
+const CLIENT_RULES: [(&str, ClientRule); 4] = [
+    ("answer-of-another-request", foreign_answer),
+    ("request-number-reused", reused_number),
+    ("repeated-as-new-request", sent_anew),
+    ("effect-reported-as-failure", denied_effect),
+];
 
 /// The client took the answer to another request for the answer to this one.
 fn foreign_answer(_: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
@@ -129,7 +142,8 @@ fn broken_invariant(run: &RecordedRun<'_>, concerned: &[&RecordedOperation]) -> 
         return None;
     }
     let cause = foreign_data(run, position, breach).or_else(|| sent_twice(run, position, breach));
-    Some(cause.unwrap_or_else(|| Cause::new(breach.node.clone(), breach.detail.clone(), breach.time)))
+    let cause = cause.unwrap_or_else(|| Cause::new(breach.node.clone(), breach.detail.clone(), breach.time));
+    Some(Cause { name: breach_name(breach.kind).unwrap_or(breach.kind), ..cause })
 }
 
 /// The data of a server differs from that of the others, and came from another server.
@@ -192,7 +206,7 @@ fn answer_without_write(run: &RecordedRun<'_>, missed: MissedWrite) -> Option<Ca
     } else {
         format!("{server} answered {reader_call} without {call}, which it never executed")
     };
-    Some(Cause::new(server.clone(), text, *at_us))
+    Some(Cause { name: "missed-write", ..Cause::new(server.clone(), text, *at_us) })
 }
 
 /// The server that gave the last answer. No rule explains it, so the cause has no text.

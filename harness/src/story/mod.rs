@@ -4,20 +4,30 @@
 //! Every sentence says only what the record shows; where a rule finds nothing, its sentence is left out.
 
 mod cause;
+mod difference;
+mod events;
 mod record;
 mod steps;
 mod words;
 
+use std::collections::BTreeSet;
+
 use squall_checker::{Edge, EdgeKind, Violation};
+use squall_cluster::invariants::breach_name;
 
 use crate::trial::{Outcome, RunConfig, Story};
 
 use cause::{Cause, find_cause};
-use record::RecordedRun;
+use record::{Ending, RecordedOperation, RecordedRun};
 use steps::find_steps;
-use words::{capitalized, duration, with_clients};
 
-pub(crate) use words::fault as fault_in_words;
+pub use difference::difference;
+pub(crate) use events::LAST_WRITE;
+pub use events::{EventType, RunEvent, events};
+pub(crate) use words::{capitalized, duration, fault as fault_in_words, with_clients, with_clients_named};
+
+/// The largest number of operations that the steps and the picture show.
+const OPERATIONS_MAX: usize = 4;
 
 /// An operation that did not observe an earlier write: the positions of both.
 #[derive(Clone, Copy, Debug)]
@@ -31,12 +41,43 @@ impl MissedWrite {
     fn from_violation(violation: &Violation) -> Option<Self> {
         let misses = |kind| matches!(kind, EdgeKind::MustPrecede | EdgeKind::ReadWrite);
         let missed = violation.edges.iter().find(|edge| {
-            let is_complete =
-                |real: &Edge| real.kind == EdgeKind::RealTime && (real.from, real.to) == (edge.to, edge.from);
+            let is_complete = |real: &Edge| {
+                matches!(real.kind, EdgeKind::RealTime | EdgeKind::Process)
+                    && (real.from, real.to) == (edge.to, edge.from)
+            };
             misses(edge.kind) && violation.edges.iter().any(is_complete)
         })?;
         Some(Self { write: missed.to.index(), reader: missed.from.index() })
     }
+}
+
+/// Returns the ids of the operations that a violation names. The one that cannot be right is the last.
+fn named_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> {
+    let mut ids: Vec<usize> =
+        violation.operations.iter().map(|id| id.index()).filter(|id| *id < run.operations.len()).collect();
+    // Of the operations that the longest legal order lacks, the one that ended first does not fit.
+    let order: BTreeSet<usize> = violation.longest_order.iter().map(|step| step.operation.index()).collect();
+    let left = ids.iter().copied().filter(|id| !order.is_empty() && !order.contains(id));
+    let answered = left.filter(|id| run.operations[*id].ending == Ending::Answered);
+    let misfit = answered.min_by_key(|id| run.operations[*id].ended_us);
+    ids.sort_by_key(|id| (Some(*id) == misfit, *id));
+    ids
+}
+
+/// Returns the ids of the operations that the steps and the picture show. The one that cannot be right is the last.
+fn shown_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> {
+    if let Some(MissedWrite { write, reader }) = MissedWrite::from_violation(violation) {
+        return vec![write, reader];
+    }
+    let mut ids = named_operations(run, violation);
+    // A wrong sum names only its read. In a short run, there is room for everything that came before it.
+    if let [only] = ids[..]
+        && violation.check == "convergence"
+        && only < OPERATIONS_MAX
+    {
+        return (0..=only).collect();
+    }
+    ids.split_off(ids.len().saturating_sub(OPERATIONS_MAX))
 }
 
 /// Returns the story of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
@@ -50,12 +91,60 @@ pub fn tell(config: &RunConfig, outcome: &Outcome) -> Option<Story> {
     let cause = find_cause(&run, violation, missed);
     let steps = find_steps(&run, violation, missed, cause.as_ref());
     let headline = headline(&run, violation, missed);
-    let Cause { party, text, .. } = cause.unwrap_or_default();
+    let Cause { name, party, text, .. } = cause.unwrap_or_default();
+    let name =
+        if name.is_empty() { name_of_violation(&violation.check, &violation.kind) } else { name.into() };
     let text = capitalized(&text);
     // A broken invariant is its own explanation.
     let text = Some(text).filter(|text| !text.is_empty() && *text != headline);
     let party = Some(party).filter(|party| !party.is_empty());
-    Some(Story { headline, cause: text, party, steps, needs: Vec::new() })
+    Some(Story { name, headline, cause: text, party, steps, ..Story::default() })
+}
+
+/// Returns the name of a cause of which only the violation is known. Anomalies that the same mistake causes by chance have one name.
+pub fn name_of_violation(check: &str, kind: &str) -> String {
+    match (check, kind) {
+        ("monitor", _) => breach_name(kind).unwrap_or(kind),
+        ("recovery" | "availability" | "start", _) => "no-answer",
+        (_, "stale" | "lost") => "missed-write",
+        _ => kind,
+    }
+    .into()
+}
+
+/// The servers with which the client of an operation spoke.
+#[derive(Clone, Debug)]
+pub(crate) struct Attempts {
+    /// The servers that the client asked, in order.
+    pub(crate) asked: Vec<String>,
+    /// The server whose answer the client took.
+    pub(crate) answered: Option<String>,
+}
+
+/// Returns the attempts of each operation, as far as the trace shows them.
+pub(crate) fn attempts(config: &RunConfig, outcome: &Outcome) -> Vec<Attempts> {
+    if outcome.trace.is_empty() {
+        return Vec::new();
+    }
+    let operations = RecordedRun::new(outcome, u64::from(config.clients)).operations.into_iter();
+    operations
+        .map(|one| Attempts { asked: one.asked, answered: one.answer.map(|answer| answer.server) })
+        .collect()
+}
+
+/// Returns the ids of the operations that the first violation is about. The one that cannot be right is the last.
+pub(crate) fn main_operations(config: &RunConfig, outcome: &Outcome) -> Vec<usize> {
+    let Some(violation) = outcome.violations.first() else { return Vec::new() };
+    let run = RecordedRun::new(outcome, u64::from(config.clients));
+    let mut ids = shown_operations(&run, violation);
+    if ids.is_empty() {
+        let requests = match run.breach().filter(|_| violation.check == "monitor") {
+            Some((_, breach)) => breach.requests.first(),
+            None => run.unanswered().and_then(|waiting| waiting.requests.first()),
+        };
+        ids.extend(requests.and_then(|request| run.owner_id(*request)));
+    }
+    ids
 }
 
 /// Returns the operations that each client invoked in a run, in words and in order.
@@ -84,19 +173,14 @@ fn headline(run: &RecordedRun<'_>, violation: &Violation, missed: Option<MissedW
     if let Some((_, breach)) = run.breach().filter(|_| violation.check == "monitor") {
         return capitalized(&breach.detail);
     }
-    let named: Vec<_> = violation.operations.iter().filter_map(|id| run.operations.get(id.index())).collect();
-    match named.as_slice() {
-        // The search names the operations that it could not order.
-        [one] if violation.kind == "not-linearizable" => {
-            let (call, client) = (&one.call, one.client);
-            let result = one.result.as_deref().unwrap_or("done");
+    match named_operations(run, violation).last().filter(|_| violation.kind == "not-linearizable") {
+        Some(id) => {
+            let RecordedOperation { call, client, result, .. } = &run.operations[*id];
+            let result = result.as_deref().unwrap_or("done");
             capitalized(&format!(
                 "{call} by client {client} got the answer \"{result}\", which no order of the operations explains"
             ))
         }
-        [_, ..] if violation.kind == "not-linearizable" => {
-            format!("No order of these {} operations explains what their clients saw.", named.len())
-        }
-        _ => capitalized(&with_clients(&violation.message, run.clients)),
+        None => capitalized(&with_clients(&violation.message, run.clients)),
     }
 }

@@ -45,6 +45,8 @@ pub(super) struct RecordedOperation {
     pub(super) ending: Ending,
     /// The requests that the client sent for the operation, in order.
     pub(super) requests: Vec<TransactionId>,
+    /// The servers that the client asked, in order. Repetitions in a row count once.
+    pub(super) asked: Vec<String>,
     pub(super) answer: Option<Answer>,
 }
 
@@ -100,6 +102,8 @@ impl<'a> RecordedRun<'a> {
                 if !self.operations[index].requests.contains(request) {
                     self.operations[index].requests.push(*request);
                 }
+                let asked = &mut self.operations[index].asked;
+                asked.extend(entry.peer.clone().filter(|server| asked.last() != Some(server)));
             }
         }
     }
@@ -149,7 +153,32 @@ impl<'a> RecordedRun<'a> {
 
     /// Returns the operation for which a request was sent first.
     pub(super) fn owner(&self, request: TransactionId) -> Option<&RecordedOperation> {
-        self.owners.get(&request).map(|index| &self.operations[*index])
+        self.owner_id(request).map(|id| &self.operations[id])
+    }
+
+    /// Returns the id of the operation for which a request was sent first.
+    pub(super) fn owner_id(&self, request: TransactionId) -> Option<usize> {
+        self.owners.get(&request).copied()
+    }
+
+    /// Returns the name of a node as people read it: `client 7` for `c7`. The client behind the last one changes configurations.
+    pub(super) fn name(&self, node: &str) -> String {
+        let is_server = self.outcome.nodes.iter().any(|server| server == node);
+        match node.strip_prefix('c').and_then(|number| number.parse::<u64>().ok()).filter(|_| !is_server) {
+            Some(client) if client < self.clients => format!("client {client}"),
+            Some(_) => "admin".into(),
+            None => node.into(),
+        }
+    }
+
+    /// Describes an event of a server, with the operation that it is about.
+    pub(super) fn in_words(&self, entry: &TraceEntry) -> String {
+        let mut words = entry.words.clone();
+        if let Some(operation) = entry.requests.first().and_then(|request| self.owner(*request)) {
+            let named = format!("{} of client {}", operation.call, operation.client);
+            words = words.replace("a request", &named).replace("a transaction", &named);
+        }
+        format!("{} {words}", entry.node)
     }
 
     /// Returns the servers and times at which a request was executed, in order.
@@ -221,6 +250,7 @@ pub(super) fn operations(lines: &[HistoryLine], clients: u64) -> Vec<RecordedOpe
                 ended_us: None,
                 ending: Ending::Unknown,
                 requests: Vec::new(),
+                asked: Vec::new(),
                 answer: None,
             });
             continue;

@@ -2,20 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use squall_checker::Violation;
+use squall_checker::{Violation, transactions};
 
 use crate::sim::TraceEntry;
 use crate::trial::{FaultRecord, StoryStep};
 
-use super::MissedWrite;
 use super::cause::Cause;
-use super::record::{Answer, RecordedOperation, RecordedRun, is_execution};
+use super::record::{Answer, Ending, RecordedOperation, RecordedRun, is_execution};
 use super::words;
+use super::{MissedWrite, shown_operations};
 
 /// The maximum number of steps.
 const STEPS_MAX: usize = 6;
-/// The maximum number of operations of the violation that the steps show.
-const OPERATIONS_MAX: usize = 4;
 /// The maximum number of earlier events that the steps show because they are about the same thing as a broken invariant.
 const RELATED_MAX: usize = 2;
 /// The maximum number of faults that the steps show.
@@ -41,16 +39,13 @@ pub(super) fn find_steps(
     let evidence =
         evidence.map(|step| Event { at_us: step.at_us, position: usize::MAX, text: step.text.clone() });
     let mut events: Vec<Event> = evidence.collect();
-    let named: Vec<usize> = match missed {
-        Some(MissedWrite { write, reader }) => vec![write, reader],
-        None => violation.operations.iter().rev().take(OPERATIONS_MAX).map(|id| id.index()).collect(),
-    };
-    events.extend(
-        named
-            .iter()
-            .filter_map(|index| run.operations.get(*index))
-            .filter_map(|operation| answer(run, operation)),
-    );
+    // The headline of a cycle of transactions calls them by their numbers.
+    let has_numbers = violation.check == transactions::NAME && missed.is_none();
+    for id in shown_operations(run, violation).into_iter().rev() {
+        let number = if has_numbers { format!(" (T{id})") } else { String::new() };
+        let answer = run.operations.get(id).and_then(|operation| answer(run, operation));
+        events.extend(answer.map(|event| Event { text: event.text + &number, ..event }));
+    }
     let breach = run.breach().filter(|(_, breach)| cause.is_some_and(|cause| cause.at_us == breach.time));
     if let Some((position, breach)) = breach {
         events.push(event(run, position, breach));
@@ -86,8 +81,13 @@ pub(super) fn find_steps(
 
 /// The answer of a server to an operation.
 fn answer(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Event> {
-    let Answer { at_us, position, server, request } = operation.answer.as_ref()?;
     let result = operation.result.as_deref().unwrap_or("done");
+    let Some(Answer { at_us, position, server, request }) = &operation.answer else {
+        // Bytes on sockets do not show which server answered.
+        let at_us = operation.ended_us.filter(|_| operation.ending == Ending::Answered)?;
+        let text = format!("client {} gets the answer to {}: {result}", operation.client, operation.call);
+        return Some(Event { at_us, position: usize::MAX, text });
+    };
     // The client may have taken the answer to another request.
     let operation = run.owner(*request).unwrap_or(operation);
     let text = format!("{server} answers {} of client {}: {result}", operation.call, operation.client);
@@ -112,17 +112,7 @@ fn unanswered(run: &RecordedRun<'_>) -> Option<Event> {
 
 /// An event of a server, with the operation that it is about.
 fn event(run: &RecordedRun<'_>, position: usize, entry: &TraceEntry) -> Event {
-    let operation = entry.requests.first().and_then(|request| run.owner(*request));
-    let text = match operation {
-        Some(operation) if is_execution(entry) || entry.words == "executes a request" => {
-            format!("{} executes {} of client {}", entry.node, operation.call, operation.client)
-        }
-        Some(operation) if entry.words == "answers a request" => {
-            format!("{} answers {} of client {}", entry.node, operation.call, operation.client)
-        }
-        _ => format!("{} {}", entry.node, entry.words),
-    };
-    Event { at_us: entry.time, position, text }
+    Event { at_us: entry.time, position, text: run.in_words(entry) }
 }
 
 /// Returns the last faults that were active between these times.

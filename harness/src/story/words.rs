@@ -65,7 +65,7 @@ fn whole_value(value: &Value) -> String {
 }
 
 /// Formats a duration: `74 ms`, `2.5 s`. Empty if it is less than a millisecond.
-pub(super) fn duration(us: u64) -> String {
+pub(crate) fn duration(us: u64) -> String {
     match us / 1_000 {
         0 => String::new(),
         ms @ 1..10_000 => format!("{ms} ms"),
@@ -74,7 +74,7 @@ pub(super) fn duration(us: u64) -> String {
 }
 
 /// Makes a sentence of a text: the first letter becomes a capital, and a full stop ends it. A name of a node stays as it is.
-pub(super) fn capitalized(text: &str) -> String {
+pub(crate) fn capitalized(text: &str) -> String {
     let first = text.split(' ').next().unwrap_or("");
     let is_name = first.chars().any(|letter| letter.is_ascii_digit());
     let mut letters = text.chars();
@@ -85,7 +85,7 @@ pub(super) fn capitalized(text: &str) -> String {
 }
 
 /// Replaces the numbers of processes in a message by those of their clients.
-pub(super) fn with_clients(message: &str, clients: u64) -> String {
+pub(crate) fn with_clients(message: &str, clients: u64) -> String {
     let mut parts = message.split("process ");
     let mut text = parts.next().unwrap_or("").to_owned();
     for part in parts {
@@ -140,7 +140,7 @@ pub(crate) fn fault(fault: &FaultRecord) -> String {
 }
 
 /// Replaces the short names of clients: `c7` becomes `client 7`.
-fn with_clients_named(text: &str) -> String {
+pub(crate) fn with_clients_named(text: &str) -> String {
     let is_number = |text: &str| text.trim_end_matches(',').parse::<u32>().is_ok();
     let named = |word: &str| match word.strip_prefix('c').filter(|number| is_number(number)) {
         Some(number) => format!("client {number}"),

@@ -105,17 +105,20 @@ impl ReportedEvent for DrivenEvent {
     }
 
     fn traced(&self) -> TraceEntry {
-        let words = match self.kind {
-            "leader-elected" => format!("becomes leader in {}", self.detail),
-            "step-down" => "no longer leads".into(),
-            _ if self.source == Source::Failure => self.detail.clone(),
-            _ => String::new(),
+        let Self { kind, detail, source } = self;
+        let (words, role) = match *kind {
+            "leader-elected" => (format!("becomes leader in {detail}"), Some(format!("leader in {detail}"))),
+            "step-down" => ("no longer leads".into(), Some("follower".into())),
+            "reply-sent" => ("answers a request".into(), None),
+            _ if *source == Source::Reported => (format!("reports {kind} {detail}").trim_end().into(), None),
+            _ => (detail.clone(), None),
         };
-        TraceEntry { words, detail: self.detail.clone(), ..TraceEntry::default() }
+        let shows = role.map(|role| ("role".into(), role));
+        TraceEntry { words, shows, detail: detail.clone(), ..TraceEntry::default() }
     }
 
     fn describe_notable(&self) -> Option<String> {
-        (self.kind != "reply-sent").then(|| self.detail.clone())
+        (!["reply-sent", "note"].contains(&self.kind)).then(|| self.detail.clone())
     }
 }
 

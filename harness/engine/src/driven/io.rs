@@ -132,6 +132,11 @@ impl<N: DrivenNode> Io<N> {
         self.effects.event(DrivenEvent::reported(kind, detail.into()));
     }
 
+    /// Says what the node does, for the picture of a failing run: `reads 7 from its cache`. No fault begins at a note.
+    pub fn note(&mut self, words: impl Into<String>) {
+        self.effects.event(DrivenEvent::seen("note", words.into()));
+    }
+
     /// Returns the state of the host and the effects of the call.
     pub(super) fn finish(mut self) -> (HostState, Effects<Host<N>>) {
         self.effects.sync = SyncRequest::Explicit {

@@ -83,9 +83,37 @@ pub(super) fn traced_event(event: &Event) -> TraceEntry {
         words: event.to_string(),
         version: version_after(inner),
         state,
+        shows: shown_by(event),
         detail: format!("{event:?}"),
         ..TraceEntry::default()
     }
+}
+
+/// Returns the part of a server's state that an event changes, and its new value. Of the groups of a sharded cluster, only the
+/// roles are shown.
+fn shown_by(event: &Event) -> Option<(String, String)> {
+    let (name, value) = match event {
+        Event::Candidate { ballot } => ("role", format!("candidate in {ballot}")),
+        Event::Leader { ballot, .. } => ("role", format!("leader in {ballot}")),
+        Event::StepDown { .. } => ("role", "follower".into()),
+        Event::PromiseSent { ballot } => ("promised", ballot.to_string()),
+        Event::AcceptedSent { slots, .. } => ("accepted", format!("slot {}", slots.last()?.0)),
+        Event::Committed { slot } => ("chosen", format!("slot {}", slot.0)),
+        Event::Applied { slot, .. }
+        | Event::SnapshotInstalled { last: slot, .. }
+        | Event::SnapshotRestored { last: slot, .. } => ("applied", format!("slot {}", slot.0)),
+        Event::View(ViewEvent::Chosen { view }) => ("announced", view.to_string()),
+        Event::View(ViewEvent::Entered { num, role }) => ("role", format!("{role} in view {num}")),
+        Event::View(ViewEvent::Performed { opnum, .. } | ViewEvent::Installed { opnum, .. }) => {
+            ("applied", format!("operation {opnum}"))
+        }
+        Event::InGroup { group, event } => {
+            let role = shown_by(event).filter(|(name, _)| name == "role");
+            return role.map(|(name, value)| (format!("{name} in {group}"), value));
+        }
+        _ => return None,
+    };
+    Some((name.into(), value))
 }
 
 fn request_of_event(event: &Event) -> Option<TransactionId> {

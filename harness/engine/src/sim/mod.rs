@@ -14,6 +14,7 @@ mod frame;
 mod hosted_node;
 #[cfg(test)]
 mod hosted_node_tests;
+mod lost_message;
 mod message_counts;
 mod network;
 #[cfg(test)]
@@ -33,6 +34,7 @@ mod world;
 
 pub use coverage::{Coverage, CoverageCell};
 pub(crate) use event_loop::{AnyEventLoop, EventLoop};
+pub use lost_message::LostMessage;
 pub use message_counts::MessageCounts;
 pub(crate) use network::Latency;
 pub(crate) use node_log::add as add_to_log;

@@ -8,6 +8,7 @@ use squall_workloads::decide::{Decide, Draw};
 
 use crate::nemesis::{Endpoint, FaultId, LinkEffect};
 
+use super::lost_message::LostMessage;
 use super::message_counts::MessageKind;
 
 /// The maximum extra delay of a reordered message, in milliseconds.
@@ -65,6 +66,8 @@ pub(crate) struct Arrival {
 struct Link {
     cuts: Vec<FaultId>,
     effects: Vec<(FaultId, LinkEffect)>,
+    /// The single messages that the plan takes away.
+    lost: Vec<LostMessage>,
     /// The millisecond in which the last message was sent.
     last_ms: u64,
     /// The messages in that millisecond, by the index of their kind.
@@ -155,6 +158,11 @@ impl Network {
         effects.push((fault, effect.clone()));
     }
 
+    /// Takes away a single message from one node to another.
+    pub(crate) fn lose(&mut self, from: Endpoint, to: Endpoint, message: &LostMessage) {
+        self.link(from, to).lost.push(message.clone());
+    }
+
     /// Ends all effects of a fault on links.
     pub(crate) fn lift(&mut self, fault: FaultId) {
         for link in &mut self.links {
@@ -185,6 +193,10 @@ impl Network {
         let mut delivery = Delivery::default();
         if let Some(cut) = link.cuts.first().filter(|_| faulty) {
             delivery.causes.push(*cut);
+            return delivery;
+        }
+        if link.lost.iter().any(|lost| (lost.at_ms, lost.earlier) == (now_ms, nth) && lost.kind == kind.name)
+        {
             return delivery;
         }
         let mut draw = decide.at("message", &[line, kind.hash, now_ms, nth]);

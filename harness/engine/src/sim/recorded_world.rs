@@ -1,8 +1,9 @@
 //! The interface through which a run reads what happened in its simulated world, whatever runs there.
 
-use crate::nemesis::{Family, Surface};
+use crate::nemesis::{Endpoint, Family, Surface};
 
 use super::coverage::Coverage;
+use super::lost_message::LostMessage;
 use super::message_counts::MessageCounts;
 use super::planned_schedule::PlannedSchedule;
 use super::trace::TraceEntry;
@@ -12,6 +13,8 @@ use super::world::NodeEvent;
 pub(crate) trait RecordedWorld: Surface {
     /// Begins the order of messages and timers that the plan prescribes. Only worlds of nodes can follow one.
     fn begin_schedule(&mut self, _schedule: &PlannedSchedule) {}
+    /// Takes away a single message from one node to another.
+    fn lose_message(&mut self, from: Endpoint, to: Endpoint, message: &LostMessage);
     /// Sets the families that have an active fault from now on.
     fn set_active_families(&mut self, _families: Vec<Family>) {}
     /// Returns the digest of everything that has happened in the simulated world so far.

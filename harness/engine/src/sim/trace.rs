@@ -45,6 +45,9 @@ pub struct TraceEntry {
     /// state at a place.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<(String, u64)>,
+    /// A part of the server's state that the event changes, and its new value: `role` and `leader in 2.n1`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shows: Option<(String, String)>,
     /// The full content of the message or event.
     pub detail: String,
 }

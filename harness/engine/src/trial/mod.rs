@@ -19,6 +19,7 @@ mod run;
 pub mod run_summary;
 mod story;
 mod system_under_test;
+mod variations;
 
 pub use config::{
     DRIVEN_MODE, HOSTED_MODE, InvalidPlan, MAELSTROM_MODE, OWN_MODE, RunConfig, SERVERS_MODE, limits,
@@ -33,6 +34,7 @@ pub use recorder::{Actor, HistoryLine};
 pub(crate) use recorder::{OpOf, RetOf};
 pub use recovery::{Recovery, recoveries};
 pub(crate) use run::run;
-pub use story::{Need, Story, StoryStep};
+pub use story::{Story, StoryStep};
 pub use system_under_test::SystemUnderTest;
 pub(crate) use system_under_test::in_simulated_thread;
+pub use variations::{DifferentEvent, NearestRun, Need, RunDifference, Variations, Window};

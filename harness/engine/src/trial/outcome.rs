@@ -58,6 +58,9 @@ pub struct Outcome {
     pub processor_time: Duration,
     /// False if the run may differ when it is repeated: its programs had real time, or one was interrupted while it computed.
     pub is_repeatable: bool,
+    /// The digest of the system calls of all programs; 0 if the run had none. It is no part of `digest`, because a runtime may
+    /// read other files on another machine, or once its caches are filled.
+    pub calls_digest: u64,
 }
 
 /// The number of operations that succeeded, failed, and ended with an unknown outcome.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use squall_workloads::{ClientScript, Decide, ScriptSize, ScriptedStep, Workload};
 
 use crate::nemesis::{self, Limits, Mode, PlannedFault, Selection};
-use crate::sim::PlannedSchedule;
+use crate::sim::{LostMessage, PlannedSchedule};
 
 use super::config::{InvalidPlan, RunConfig, check_bounds, limits};
 use super::planted_bug::PlantedBug;
@@ -39,6 +39,9 @@ pub struct Plan<T> {
     /// ask the first server first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<PlannedSchedule>,
+    /// Single messages that are lost, in addition to those that faults lose.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_messages: Vec<LostMessage>,
     /// The operations that each client issues, with pauses between them.
     pub script: Vec<ClientScript<T>>,
 }
@@ -92,6 +95,7 @@ impl<T> Plan<T> {
         let drift_ppm = self.limits.clock_error_ppm_max.unwrap_or(0);
         check_bounds(&[
             ("operations", steps, 0, limits::OPERATIONS_MAX),
+            ("lost_messages", self.lost_messages.len() as u64, 0, LostMessage::COUNT_MAX),
             ("clock_error_ppm_max", drift_ppm.into(), 0, nemesis::DRIFT_PPM_MAX.into()),
         ])?;
         if let Some(Minima { ok, ok_percent, concurrent_percent, effective_faults }) = self.minima {
@@ -154,6 +158,7 @@ impl<T> Plan<T> {
             limits: self.limits,
             faults: self.faults.clone(),
             schedule: self.schedule.clone(),
+            lost_messages: self.lost_messages.clone(),
             script,
         }
     }
@@ -195,6 +200,7 @@ impl<T> Plan<T> {
             limits,
             faults,
             schedule: None,
+            lost_messages: Vec::new(),
             script,
         }
     }

@@ -1,6 +1,6 @@
 //! The summary of a run in a few lines, which commands print, tests panic with, and reports show at the top.
 //!
-//! The format does not change, because users' scripts read it. Snapshot tests check it.
+//! Snapshot tests check the format. Scripts should read the JSON of a run instead.
 
 use std::fmt::{self, Display, Formatter};
 use std::sync::OnceLock;
@@ -82,7 +82,10 @@ impl RunSummary<'_> {
     /// Returns the first line: the verdict, the check, the seed, and the size of the run.
     pub fn headline(&self) -> String {
         let Self { config, outcome, seed, .. } = *self;
-        let check = outcome.violations.first().map_or(String::new(), |first| format!(" {}", first.check));
+        let check = outcome
+            .violations
+            .first()
+            .map_or(String::new(), |first| complaint(&config.workload, &first.check));
         let counts = outcome.operations;
         let sizes = [
             config.mode.clone(),
@@ -114,6 +117,20 @@ impl RunSummary<'_> {
             sentences.push(format!("and {more} more"));
         }
         sentences
+    }
+}
+
+/// Says that a check has failed, as the words that follow the name of the workload.
+fn complaint(workload: &str, check: &str) -> String {
+    match check {
+        "linearizable" | "exactly-once" => format!(" is not {check}"),
+        "transactions" if workload == check => " are not strictly serializable".into(),
+        "transactions" => " has transactions that are not isolated".into(),
+        "monitor" => " breaks an invariant".into(),
+        "recovery" | "availability" | "start" => " gets no answer".into(),
+        "settled" => " leaves the replicas different".into(),
+        "panic" => " causes a panic".into(),
+        _ => format!(" fails the check {check}"),
     }
 }
 
@@ -192,6 +209,7 @@ mod tests {
             trace: Vec::new(),
             processor_time: Default::default(),
             is_repeatable: true,
+            calls_digest: 0,
         }
     }
 
@@ -209,7 +227,7 @@ mod tests {
             Some("results/append/20260712T101500Z-paxos-0x3f2a"),
         );
         insta::assert_snapshot!(text, @r"
-        invalid: append exactly-once, seed 0x3f2a (paxos, 5 nodes, 8 clients, 312 operations, 4 faults)
+        invalid: append is not exactly-once, seed 0x3f2a (paxos, 5 nodes, 8 clients, 312 operations, 4 faults)
           append k3 17 by process 2 was applied twice: read k3 by process 5 returned [4, 17, 9, 17]
           report:    results/append/20260712T101500Z-paxos-0x3f2a/report.html
           replay:    squall replay results/append/20260712T101500Z-paxos-0x3f2a
@@ -223,14 +241,14 @@ mod tests {
         let shrunk = Some("3 nodes, 2 clients, 4 operations, 1 fault");
         let summary =
             RunSummary { config: &config, seed: 7, outcome: &outcome, results: None, shrunk, story: None };
-        insta::assert_snapshot!(summary.headline(), @"invalid: append exactly-once, seed 0x7 (paxos, 5 nodes, 10 clients, 312 operations, 4 faults; shrunk to 3 nodes, 2 clients, 4 operations, 1 fault)");
+        insta::assert_snapshot!(summary.headline(), @"invalid: append is not exactly-once, seed 0x7 (paxos, 5 nodes, 10 clients, 312 operations, 4 faults; shrunk to 3 nodes, 2 clients, 4 operations, 1 fault)");
     }
 
     #[test]
     fn only_the_first_violations_are_listed_each_on_one_line() {
         let outcome = outcome(Verdict::Invalid, &["one", "two\nlines", "three", "four", "five"]);
         insta::assert_snapshot!(summary(&outcome, None), @r"
-        invalid: append exactly-once, seed 0x3f2a (paxos, 5 nodes, 8 clients, 312 operations, 4 faults)
+        invalid: append is not exactly-once, seed 0x3f2a (paxos, 5 nodes, 8 clients, 312 operations, 4 faults)
           one
           two lines
           three

@@ -7,9 +7,14 @@ use std::fmt::{self, Display, Formatter};
 
 use serde::{Deserialize, Serialize};
 
+use super::variations::{Need, Variations};
+
 /// The story of a failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Story {
+    /// The name of the cause, such as `missed-write` or `accepted-below-promise`. A soak groups its failures by it.
+    #[serde(default)]
+    pub name: String,
     /// One sentence that says what clients or invariants show to be wrong.
     pub headline: String,
     /// The act that explains it, in one sentence; absent if no rule finds one.
@@ -23,15 +28,9 @@ pub struct Story {
     /// The faults and operations without which the same plan passes, if the run was shrunk.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<Need>,
-}
-
-/// A fault or an operation that the failure needs: without it, the same plan passes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Need {
-    /// The fault or the operation in words.
-    pub text: String,
-    /// The files of the plans that show it, beside the plan of the run. The first one is the plan without it.
-    pub plans: Vec<String>,
+    /// The results of further runs of the same plan, each with one thing changed, if the run was shrunk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub variations: Option<Variations>,
 }
 
 /// A step of a story.

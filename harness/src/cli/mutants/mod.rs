@@ -5,7 +5,7 @@ mod guided;
 mod json;
 
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::Args;
@@ -17,7 +17,7 @@ use crate::mutants::{
     tasks,
 };
 use crate::report::mutants_page;
-use crate::shrink::Cause;
+use crate::shrink::PlanSize;
 use crate::soak::{ALL, Percentiles};
 use crate::store::write_file;
 use crate::trial::Simulator;
@@ -63,6 +63,9 @@ pub(super) struct MutantsCommand {
     /// Write the results to a file for --baseline
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     save_baseline: Option<PathBuf>,
+    /// Shrink the first failure of each bug, and write the plans to a file, one per line; runs no control
+    #[arg(long, value_name = "FILE", help_heading = "Output", conflicts_with_all = ["baseline", "save_baseline", "report", "json"])]
+    save_plans: Option<PathBuf>,
     /// Write the results as an HTML page
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     report: Option<PathBuf>,
@@ -103,7 +106,8 @@ impl MutantsCommand {
             seeds: self.seeds.seeds(seeds),
             finds_max: self.finds.map_or(finds, usize::from),
             simulators,
-            shrink: self.shrink,
+            shrink: self.shrink || self.save_plans.is_some(),
+            has_control: self.save_plans.is_none(),
             jobs: self.seeds.jobs.threads(),
         })
     }
@@ -120,6 +124,10 @@ impl MutantsCommand {
         }
         let results = run(&console, &settings)?;
         console.say(result_table(&results).trim_end());
+        if let Some(path) = &self.save_plans {
+            print_shrinking(&console, &results);
+            return save_plans(path, &results);
+        }
         print_control(&console, &results);
         print_shrinking(&console, &results);
         if let Some(path) = &self.report {
@@ -149,6 +157,14 @@ impl MutantsCommand {
         })?;
         Baseline::parse(&text).with_context(|| file.to_string()).map(Some)
     }
+}
+
+/// Writes the shrunk plans of all hunts as JSON Lines.
+fn save_plans(path: &Path, results: &MutantResults) -> anyhow::Result<Exit> {
+    let plans = results.bugs.iter().flat_map(|bug| &bug.hunts).filter_map(|hunt| hunt.shrunk_plan.as_ref());
+    let lines: String = plans.map(|plan| serde_json::to_string(plan).expect("plain data") + "\n").collect();
+    write_file(path, lines.as_bytes())?;
+    Ok(if results.bugs.iter().all(|bug| bug.is_found()) { Exit::Valid } else { Exit::Invalid })
 }
 
 /// Runs all hunts and the control, and shows the progress.
@@ -182,7 +198,8 @@ fn row(result: &HuntResult) -> Vec<String> {
     let hunt = &result.hunt;
     let [seeds, cpu_us] = cost_per_find(std::slice::from_ref(result));
     let (found, by, seeds) = match &result.find {
-        Some(Find { cause: Cause { check, kind }, .. }) => {
+        Some(Find { cause, .. }) => {
+            let (check, kind) = (&cause.check, cause.name());
             let expected = if hunt.expected.contains(&check.as_str()) {
                 String::new()
             } else {
@@ -206,10 +223,7 @@ fn row(result: &HuntResult) -> Vec<String> {
         format!("{}, {}", seconds(cpu_us.p50), seconds(cpu_us.p95)),
         hunt.workload.into(),
         hunt.scenario.map_or("-", |scenario| scenario.name).into(),
-        result.shrunk.map_or_else(String::new, |shrunk| {
-            let size = shrunk.size;
-            format!("{}, {}", pluralize(size.operations, "operation"), pluralize(size.faults, "fault"))
-        }),
+        result.shrunk.map_or_else(String::new, |shrunk| shrunk.size.to_string()),
     ]
 }
 
@@ -257,4 +271,6 @@ fn print_shrinking(console: &Console, results: &MutantResults) {
         cpu_ms.max,
         count = all.len()
     ));
+    let small = all.iter().filter(|shrunk| shrunk.size.is_small()).count();
+    console.say(format!("{small} of {} have at most {}", all.len(), PlanSize::SMALL));
 }

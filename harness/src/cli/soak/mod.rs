@@ -21,8 +21,8 @@ use crate::experiment::ExperimentConfig;
 use crate::report::soak::duration;
 use crate::results::{ShrunkRun, with_stored_run};
 use crate::soak::{
-    Campaign, FailureQuota, FinishedSeeds, SeedLine, SeedReport, Seeds, Shard, SoakConfig, SoakSettings,
-    SoakSummary, SoakTally, StoredFailure, run_seeds, stored_failures,
+    Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedLine, SeedReport, Seeds, Shard, SoakConfig,
+    SoakSettings, SoakSummary, SoakTally, StoredFailure, run_seeds, stored_failures,
 };
 use crate::store::{RemoteStore, SoakFolder, SoakPages, Store, StoreError, StoredRun, build_id};
 use crate::trial::record::SCHEMA;
@@ -30,6 +30,7 @@ use crate::trial::record::SCHEMA;
 use super::console::{Console, print_line};
 use super::exit::Exit;
 use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag, SeedsFlags};
+use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
 use super::progress::ProgressMeter;
 use super::run::RunCommand;
@@ -47,7 +48,10 @@ const INDEX_VARIABLE: &str = "JOB_COMPLETION_INDEX";
 #[derive(Args, Debug)]
 #[command(
     after_help = "With --mode all or --workload all, each seed picks one of them. If a soak is killed, the same command \
-    resumes it."
+    resumes it.\n\n\
+    Examples:\n  \
+    squall soak --seeds 0..1000\n  \
+    squall soak --mode all --workload all --budget 30m --known known-causes.txt"
 )]
 pub(super) struct SoakCommand {
     #[command(flatten)]
@@ -69,6 +73,9 @@ pub(super) struct SoakCommand {
     /// Change plans that reached new coverage, instead of running one plan per seed; ends with a table of the coverage
     #[arg(long, conflicts_with_all = ["check_determinism", "shard"])]
     guided: bool,
+    /// Fail only for causes that this file does not name; each line has a mode and a cause, such as `paxos missed-write`
+    #[arg(long, value_name = "FILE", value_parser = known_causes, conflicts_with = "guided")]
+    known: Option<KnownCauses>,
     /// The tolerated share of seeds in which too little happened to judge, in percent
     #[arg(long, value_name = "PERCENT", default_value = "5", value_parser = percent)]
     vacuous_max: f64,
@@ -82,6 +89,8 @@ pub(super) struct SoakCommand {
     upload: Option<String>,
     #[command(flatten)]
     output: OutputFlags,
+    #[command(flatten)]
+    open: OpenFlag,
     #[command(flatten)]
     program: ProgramFlag,
 }
@@ -117,6 +126,12 @@ impl ShardFlag {
     }
 }
 
+pub(super) fn known_causes(path: &str) -> Result<KnownCauses, String> {
+    std::fs::read_to_string(path)
+        .map_err(|error| format!("{error}; give a file with one cause per line"))?
+        .parse()
+}
+
 fn percent(text: &str) -> Result<f64, String> {
     let number: f64 = text.parse().map_err(|_| "expected a percentage such as 5")?;
     if (0.0..=100.0).contains(&number) { Ok(number) } else { Err("expected 0 to 100 percent".into()) }
@@ -135,7 +150,7 @@ impl SoakCommand {
 
     /// Returns the command that runs one seed, unless many were requested.
     pub(super) fn into_run(self) -> Result<RunCommand, Box<Self>> {
-        if self.seeds.seeds.is_some() || self.budget.is_some() {
+        if self.seeds.seeds.is_some() || self.budget.is_some() || self.known.is_some() {
             return Err(Box::new(self));
         }
         Ok(RunCommand::of_program(
@@ -143,7 +158,7 @@ impl SoakCommand {
             self.seeds.seeds(0..1).start,
             self.check_determinism,
             self.shrink,
-            (self.results, self.output),
+            (self.results, self.output, self.open),
         ))
     }
 
@@ -156,6 +171,7 @@ impl SoakCommand {
             console: &console,
             requested: self.experiment.requested(),
             seeds: Seeds { range: self.seeds.seeds(default), shard },
+            known: self.known.unwrap_or_default(),
             upload: self.upload.as_deref(),
             anew: self.anew,
             jobs: self.seeds.jobs.threads(),
@@ -172,6 +188,7 @@ impl SoakCommand {
         }
         let (summary, caught) = job.run(&store)?;
         publish(&summary)?;
+        self.open.show(&summary.results);
         if self.output.json {
             console.json(&summary)?;
         }
@@ -180,10 +197,14 @@ impl SoakCommand {
 }
 
 /// Returns the exit code of a soak: a violation comes before a difference between two runs, and both before all others.
+/// Violations with known causes do not count.
 pub(super) fn exit_code(summary: &SoakSummary) -> Exit {
+    let are_all_known = !summary.groups.is_empty() && summary.groups.iter().all(|group| group.is_known);
     match summary.verdict {
-        Verdict::Invalid => Exit::Invalid,
+        Verdict::Invalid if !are_all_known => Exit::Invalid,
         _ if !summary.not_deterministic.is_empty() => Exit::NotDeterministic,
+        Verdict::Invalid if summary.verdicts.unknown > 0 => Verdict::Unknown.into(),
+        Verdict::Invalid => Exit::Valid,
         other => other.into(),
     }
 }
@@ -193,6 +214,8 @@ pub(super) struct SoakJob<'a> {
     pub(super) console: &'a Console,
     pub(super) requested: ExperimentConfig,
     pub(super) seeds: Seeds,
+    /// The causes that do not fail the soak.
+    pub(super) known: KnownCauses,
     /// The address of the object store to which results are copied.
     pub(super) upload: Option<&'a str>,
     /// True if an unfinished soak must not be resumed.
@@ -235,7 +258,7 @@ impl SoakJob<'_> {
             finished,
             jobs: self.jobs,
             check_determinism: self.check_determinism,
-            quota: FailureQuota::with_stored(stored.iter().map(|failure| &failure.cause)),
+            quota: FailureQuota::with_stored(stored.iter().map(|failure| failure.cause.as_str())),
         };
         let budget = self.budget;
         let is_over = move || budget.is_some_and(|budget| earlier + stopwatch.wall() >= budget);
@@ -261,7 +284,8 @@ impl SoakJob<'_> {
         result?;
         self.shrink_failures(&folder)?;
         let stored = stored_failures(folder.path())?;
-        let summary = tally.summary(&config, earlier + stopwatch.wall(), &stored, folder.path());
+        let mut summary = tally.summary(&config, earlier + stopwatch.wall(), &stored, folder.path());
+        self.known.mark(&mut summary.groups);
         print_summary(self.console, &summary);
         let caught = self.finish(folder, upload, pages(&summary)?)?;
         Ok((summary, caught))
@@ -353,8 +377,7 @@ impl SoakJob<'_> {
             let shrunk = ShrunkRun::try_create(self.console, &stored.plan, &folder, self.jobs, left);
             let Some(shrunk) = shrunk else { continue };
             let size = crate::shrink::PlanSize::from(&shrunk.shrunk.plan);
-            let (check, kind) = (&failure.cause.check, &failure.cause.kind);
-            self.console.say(format!("{check} {kind}, seed {:#x}: shrunk to {size}", failure.seed));
+            self.console.say(format!("{}, seed {:#x}: shrunk to {size}", failure.cause, failure.seed));
             shrunk.print(self.console);
         }
         Ok(())

@@ -7,9 +7,7 @@ use squall_checker::Verdict;
 use crate::cli::console::{Console, print_error, print_line};
 use crate::cli::run_output::print_run;
 use crate::report::soak::{annotations, duration, index, junit, step_summary, two_digits};
-use crate::soak::{
-    CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureGroup, SeedReport, SoakSummary,
-};
+use crate::soak::{CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedReport, SoakSummary};
 use crate::store::{SoakPages, append_file};
 use crate::trial::run_summary::pluralize;
 
@@ -176,21 +174,17 @@ fn coverage_text(table: &CoverageTable) -> String {
     text
 }
 
-/// Returns a line for each cause of failure.
+/// Returns some lines for each cause of failure: its name, its story, and the report of its smallest run.
 fn failure_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
-    let line = |group: &FailureGroup| {
-        let FailureGroup { mode, check, kind, seeds, .. } = group;
-        let faults = match group.faults.as_deref() {
-            None => "not shrunk".into(),
-            Some([]) => "no fault needed".into(),
-            Some(kinds) => format!("needs {}", kinds.join(" and ")),
-        };
-        let example = group.example.as_ref().map_or(String::new(), |example| {
-            format!("; smallest: seed {:#x}, {}", example.seed, example.results)
-        });
-        ("failure", format!("{mode} {check} {kind} ({faults}): {}{example}", pluralize(*seeds, "seed")))
-    };
-    let mut lines: Vec<_> = summary.groups.iter().take(GROUPS_MAX).map(line).collect();
+    let mut lines = Vec::new();
+    for group in summary.groups.iter().take(GROUPS_MAX) {
+        let label = if group.is_known { "known cause" } else { "cause" };
+        lines.push((label, format!("{}: {}", group.title(), pluralize(group.seeds, "seed"))));
+        let Some(example) = group.example.as_ref().filter(|_| !group.is_known) else { continue };
+        lines.extend(group.story().lines().map(|line| ("", line.to_owned())));
+        let shrunk = if example.shrunk.is_some() { "/shrunk" } else { "" };
+        lines.push(("", format!("report: {}{shrunk}/report.html", example.results)));
+    }
     if summary.groups.len() > GROUPS_MAX {
         lines.push(("", format!("and {} more causes", summary.groups.len() - GROUPS_MAX)));
     }

@@ -15,9 +15,10 @@ function showBanner() {
 /** Capitals for our words only: a key in capitals would be another key. */
 function verdictWords() {
   if (!violation) return [element("span", "caps", report.meta.verdict)];
-  const kind = violation.kind === violation.check ? "violated" : `violated: ${violation.kind.replaceAll("-", " ")}`;
+  if (violation.check === "monitor") return [element("span", "caps", `invariant broken: ${violation.kind.replaceAll("-", " ")}`)];
+  const kind = [violation.check, `not-${violation.check}`].includes(violation.kind) ? "violated" : `violated: ${violation.kind.replaceAll("-", " ")}`;
   const words = [element("span", "caps", `${violation.check} ${kind}`)];
-  if (violation.key !== null) words.push(element("span", "caps", " on key "), element("span", "", violation.key));
+  if (violation.key) words.push(element("span", "caps", " on key "), element("span", "", violation.key));
   return words;
 }
 
@@ -49,7 +50,7 @@ function showGap() {
   // The headline of a story says it already.
   if (gap === null || report.story) return;
   const [from, to] = [operations[edge.from], operations[edge.to]];
-  byId("gap").textContent = `#${from.id} ${request(from)} (client ${from.client}) was acknowledged ${span(gap)} before #${to.id} ${request(to)} (client ${to.client}) began.`;
+  byId("gap").textContent = `#${from.id} ${request(from)} (${CLIENT} ${from.client}) was acknowledged ${span(gap)} before #${to.id} ${request(to)} (${CLIENT} ${to.client}) began.`;
   byId("gap").hidden = false;
 }
 
@@ -63,6 +64,7 @@ function gapOf(edge) {
 /** The folder of a shrunk run lies in the folder of the run in which the failure was found. */
 function showOrigin() {
   byId("origin").hidden = report.meta.shrunk_from === null;
+  byId("smaller").hidden = !report.meta.has_shrunk_run;
 }
 
 function showReplay() {
@@ -96,7 +98,7 @@ function facts() {
     ["operations", `${grouped(ok + fail + info)} (${grouped(ok)} ok, ${grouped(fail)} fail, ${grouped(info)} info)`],
     ["faults", firedFaults.length > 0 ? grouped(firedFaults.length) : null],
     ["messages", meta.messages === null ? null : grouped(meta.messages)],
-    ["simulated", meta.simulated_us > 0 ? `${(meta.simulated_us / 1e6).toFixed(1)} s` : null],
+    [isRecorded ? "length" : "simulated", meta.simulated_us > 0 ? `${(meta.simulated_us / 1e6).toFixed(1)} s` : null],
     ["shrunk from", shrunk ? `${plural(shrunk.nodes, "node")}, ${plural(shrunk.clients, "client")}, ${plural(shrunk.operations, "operation")}, ${plural(shrunk.faults, "fault")}` : null],
     ["counterexample", counterexample.length > 0 ? `${counterexample.length} of ${plural(now, "operation")}` : null],
     ["violations", report.violations.length > 1 ? grouped(report.violations.length) : null],

@@ -40,8 +40,14 @@ function drawLatency() {
   drawTimeTicks(scale, bottom);
   // The many first, so that the few are seen.
   for (const outcome of OUTCOMES) {
+    // Dots are larger than two pixels, so a second one in such a square adds nothing.
+    const isDrawn = new Uint8Array(width * LATENCY_HEIGHT);
     for (const operation of operations) {
-      if (operation.outcome === outcome) drawDot(scale, operation, latencyOf(operation) === null ? top + 6 : y(latencyOf(operation)));
+      if (operation.outcome !== outcome) continue;
+      const height = latencyOf(operation) === null ? top + 6 : y(latencyOf(operation));
+      const square = (height >> 1) * width + (scale.x(operation.invoked) >> 1);
+      if (!isDrawn[square]) drawDot(scale, operation, height);
+      isDrawn[square] = 1;
     }
   }
   if (guilty) drawRing(scale, guilty, latencyOf(guilty) === null ? top + 6 : y(latencyOf(guilty)));

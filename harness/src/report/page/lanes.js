@@ -84,7 +84,7 @@ function clientLanes() {
   }
   const clients = [...byClient.keys()].sort((left, right) => left - right);
   if (clients.length <= CLIENT_LANES_MAX) {
-    return clients.map((client) => laneOf(`client ${client}`, byClient.get(client)));
+    return clients.map((client) => laneOf(`${CLIENT} ${client}`, byClient.get(client)));
   }
   return sharedLanes();
 }

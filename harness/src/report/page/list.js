@@ -11,7 +11,7 @@ function applyFilter() {
   const words = byId("filter-text").value.trim().toLowerCase().split(/\s+/).filter(Boolean);
   state.shown = [];
   for (const operation of operations) {
-    const fits = (key === "" || `=${operation.key ?? ""}` === key)
+    const fits = (key === "" || keysOf(operation).includes(key.slice(1)))
       && (result === "" || operation.outcome === result || (result === "counterexample" && inCounterexample.has(operation.id)))
       && words.every((word) => searchText(operation).includes(word));
     state.matches[operation.id] = fits ? 1 : 0;
@@ -57,7 +57,7 @@ function makeRow(position, operation) {
   const row = element("div", `row${operation.id === state.chosen ? " chosen" : ""}${inCounterexample.has(operation.id) ? " guilty" : ""}`, [
     element("span", "", `#${operation.id}`),
     element("span", "when number", instant(operation.invoked)),
-    element("span", "", `c${operation.client}`),
+    element("span", "", `${CLIENT[0]}${operation.client}`),
     element("span", "function", operation.function),
     element("span", "value", shortText(operation, byId("list").clientWidth < 480 ? 8 : 20)),
     element("span", `pill ${operation.outcome}`, operation.outcome),
@@ -80,7 +80,7 @@ function describe(operation) {
   const latency = latencyOf(operation);
   const time = latency === null ? "never returned" : `after ${span(latency)}`;
   const wrong = inCounterexample.has(operation.id) ? ", in the counterexample" : "";
-  return `#${operation.id} ${request(operation)}${returned}, client ${operation.client}, ${operation.outcome} ${time}, at ${instant(operation.invoked)}${wrong}`;
+  return `#${operation.id} ${request(operation)}${returned}, ${CLIENT} ${operation.client}, ${operation.outcome} ${time}, at ${instant(operation.invoked)}${wrong}`;
 }
 
 /** Scrolls the list, and nothing else, until a row is in sight. */
@@ -160,8 +160,9 @@ function operationFields(operation) {
     ["result", element("span", `pill ${wrong ? "guilty" : operation.outcome}`, wrong ? `${operation.outcome}, but it cannot be` : outcomeWords(operation.outcome))],
     ["returned", operation.output],
     ["error", operation.error],
-    ["client", `client ${operation.client}, process ${operation.process}`],
-    ["node", operation.node],
+    [CLIENT, operation.client],
+    ["asked", operation.attempts],
+    [operation.attempts !== null && operation.outcome === "ok" ? "answered by" : "node", operation.node],
     ["invoked", instant(operation.invoked)],
     ["completed", latency === null ? "never" : `${instant(operation.completed)}, after ${span(latency)}`],
     ["faults then", faultsDuring(operation)],
@@ -170,7 +171,7 @@ function operationFields(operation) {
 }
 
 function outcomeWords(outcome) {
-  return { ok: "ok", fail: "fail: it did not happen", info: "info: nobody knows whether it happened" }[outcome];
+  return { ok: "ok", fail: "fail: it did not happen", info: "info: it may or may not have happened" }[outcome];
 }
 
 function faultsDuring(operation) {
@@ -190,7 +191,7 @@ function faultFields(fault) {
     ["began", fault.withheld === null ? instant(fault.start_us) : `due at ${instant(fault.start_us)}`],
     ["lasted", fault.withheld === null ? span(faultEnd(fault) - fault.start_us) : null],
     ["targets", fault.targets.join(", ")],
-    ["changed", fault.withheld === null ? `${grouped(fault.effective)} messages, inputs or operations` : null],
+    ["changed", fault.withheld === null && !isRecorded ? `${grouped(fault.effective)} messages, inputs or operations` : null],
     ["withheld", fault.withheld],
   ];
 }

@@ -2,6 +2,19 @@
 // Nothing here touches the page; whatever a value holds, it is only ever text.
 
 const report = JSON.parse(document.getElementById("data").textContent);
+Object.assign(report, await unpack(report.packed));
+
+/** Undoes `packed` of `html.rs`: base64, zlib, JSON. */
+function unpack(text) {
+  const letters = atob(text);
+  const bytes = new Uint8Array(letters.length);
+  for (let at = 0; at < bytes.length; at += 1) bytes[at] = letters.charCodeAt(at);
+  return new Response(new Response(bytes).body.pipeThrough(new DecompressionStream("deflate"))).json();
+}
+
+/** True for a history that was recorded elsewhere. Its operations have processes instead of clients. */
+const isRecorded = report.meta.mode === null;
+const CLIENT = isRecorded ? "process" : "client";
 const OUTCOMES = ["ok", "fail", "info"];
 
 /** Undoes `columns.rs`: one object per operation, its position being its id. */
@@ -10,31 +23,40 @@ function decodeOperations(columns) {
   const lastOutput = new Map();
   let invoked = 0;
   let sequence = 0;
-  return columns.process.map((process, id) => {
+  const [processes, numbers, written] = [new Map(), new Map(), new Map()];
+  return columns.client.map((client, id) => {
+    if (columns.process[id] !== "") processes.set(client, columns.process[id]);
     invoked += columns.invoke_us[id];
     sequence += columns.invoke_sequence[id];
     const key = word(columns.key[id]);
+    let input = columns.input[id];
+    if (typeof input === "number") {
+      numbers.set(client, input + (numbers.get(client) ?? 0));
+      input = String(numbers.get(client));
+      written.set(key, input);
+    }
     const after = columns.complete_us[id];
     return {
-      id, process, key,
-      client: columns.client[id],
+      id, client, key,
+      process: processes.get(client),
       function: word(columns.function[id]),
-      input: word(columns.input[id]),
+      input,
       node: word(columns.node[id]),
+      attempts: word(columns.attempts[id]),
       error: word(columns.error[id]),
       outcome: OUTCOMES[columns.outcome[id]],
       invoked, sequence,
       completed: after < 0 ? null : invoked + after,
       completedSequence: after < 0 ? null : sequence + columns.complete_sequence[id],
-      output: decodeOutput(columns, id, key, lastOutput),
+      output: decodeOutput(columns, id, key, lastOutput, written),
     };
   });
 }
 
-function decodeOutput(columns, id, key, lastOutput) {
+function decodeOutput(columns, id, key, lastOutput, written) {
   const shared = columns.output_shared[id];
-  if (shared < 0) return null;
-  const output = (lastOutput.get(key) ?? "").slice(0, shared) + columns.output_rest[id];
+  if (shared === -1) return null;
+  const output = shared === -2 ? written.get(key) : (lastOutput.get(key) ?? "").slice(0, shared) + columns.output_rest[id];
   lastOutput.set(key, output);
   return output;
 }
@@ -51,9 +73,9 @@ const endOfRun = operations.reduce(
 /** Operations that the headline's violation names, its edges' ends and evidence included, in order. */
 const counterexample = violation ? counterexampleOf(violation) : [];
 const inCounterexample = new Set(counterexample.map((operation) => operation.id));
-/** The operation at fault, as far as one is: the last to begin is the one that saw what cannot be. */
+/** The operation at fault, as far as one is: the one that the picture names, or else the last to begin. */
 const guilty = counterexample.length > 0
-  ? counterexample.reduce((last, operation) => (operation.sequence > last.sequence ? operation : last))
+  ? operations[report.picture?.operations.at(-1)] ?? counterexample.reduce((last, operation) => (operation.sequence > last.sequence ? operation : last))
   : null;
 
 function counterexampleOf(found) {
@@ -95,7 +117,7 @@ function span(microseconds) {
 
 /** A point of the run, in milliseconds so that neighbours compare. */
 function instant(microseconds) {
-  return `${(microseconds / 1000).toFixed(1)} ms`;
+  return `${(microseconds / 1000).toFixed(microseconds % 1000 === 0 ? 0 : 1)} ms`;
 }
 
 function grouped(count) {
@@ -112,8 +134,31 @@ function tail(text, length) {
   return text.startsWith("[") ? `[… ${text.slice(text.length - length).replace(/^\S*?[\s,]+/, "")}` : `${text.slice(0, length - 1)}…`;
 }
 
+/** Returns the parts of a transaction as `[name, key, value]`, with the values that it read; `null` for other operations. */
+function partsOf(operation) {
+  if (operation.function !== "txn") return null;
+  try {
+    const parts = JSON.parse(operation.output ?? operation.input);
+    return parts.every((part) => Array.isArray(part) && part.length === 3) ? parts : null;
+  } catch {
+    return null;
+  }
+}
+
+function partText([name, key, value]) {
+  const sign = name === "append" ? "+=" : ["r", "read"].includes(name) ? "→" : ":=";
+  return `${key} ${sign} ${value === null ? "nil" : tail(JSON.stringify(value), 12)}`;
+}
+
+/** Returns the keys that an operation uses. */
+function keysOf(operation) {
+  return partsOf(operation)?.map((part) => String(part[1])) ?? (operation.key === null ? [] : [operation.key]);
+}
+
 /** What an operation did, in few characters: `u += 23`, `u → [… 18 19]`. */
 function shortText(operation, length = 18) {
+  const parts = partsOf(operation);
+  if (parts !== null) return tail(parts.map(partText).join(", "), 3 * length);
   const key = operation.key === null ? "" : `${tail(operation.key, 12)} `;
   if (operation.input === "") {
     return operation.output === null ? `${key}${operation.function}` : `${key}→ ${tail(operation.output, length)}`;
@@ -124,6 +169,8 @@ function shortText(operation, length = 18) {
 
 /** What an operation asked for, in words: `append u 23`. */
 function request(operation) {
+  const parts = partsOf(operation);
+  if (parts !== null) return `(${parts.map((part) => (["r", "read"].includes(part[0]) ? `read ${part[1]}` : partText(part))).join(", ")})`;
   return [operation.function, operation.key, operation.input].filter((part) => part !== null && part !== "").join(" ");
 }
 

@@ -11,7 +11,7 @@ function optionsOf(select, options) {
 
 /** The filter's choices are what occurs, no more. A key is marked with `=`, since the empty choice means any. */
 function setUpFilter() {
-  const keys = [...new Set(operations.map((operation) => operation.key))].filter((key) => key !== null).sort();
+  const keys = [...new Set(operations.flatMap(keysOf))].sort();
   optionsOf(byId("filter-key"), [["", "all"], ...keys.map((key) => [`=${key}`, tail(key, 30)])]);
   byId("filter-key-label").hidden = keys.length === 0;
   const outcomes = OUTCOMES.filter((outcome) => operations.some((operation) => operation.outcome === outcome));
@@ -246,7 +246,8 @@ function redrawAll() {
     drawCharts();
     drawRows();
   }
-  if (violation && counterexample.length > 0) drawGraph(counterexample.slice(0, DRAWN_MAX));
+  if (violation && counterexample.length > 0) drawGraph(counterexample.slice(-DRAWN_MAX));
+  if (report.picture) drawPicture();
 }
 
 function setTheme(theme) {
@@ -302,6 +303,8 @@ function start() {
   setUpSize();
   if (operations.length > 0) setUpOperations();
   showStory();
+  showVariations();
+  if (report.picture) setUpPicture();
   showWhy();
   if (operations.length > 0) {
     drawTimeline();

@@ -59,7 +59,7 @@ function percentile(sorted, share) {
 function latencyTable() {
   const body = [];
   for (const [name, list] of byFunction()) {
-    const latencies = list.filter((operation) => operation.outcome === "ok" && operation.completed !== null).map(latencyOf).sort((left, right) => left - right);
+    const latencies = new Float64Array(list.filter((operation) => operation.outcome === "ok" && operation.completed !== null).map(latencyOf)).sort();
     if (latencies.length === 0) continue;
     body.push({ cells: [name, ...[0.5, 0.95, 0.99, 1].map((share) => span(percentile(latencies, share)))] });
   }
@@ -85,17 +85,20 @@ function messageTable() {
   return table("message-table", "Messages", ["kind", "sent", "dropped", "delayed", "twice"], body);
 }
 
+/** The times at which operations were acknowledged, in order. */
+const acknowledgements = Float64Array.from(operations.filter(({ outcome, completed }) => outcome === "ok" && completed !== null), ({ completed }) => completed).sort();
+
 /** Operations that were acknowledged while a fault lasted. */
 function acknowledgedDuring(fault) {
-  return operations.filter((operation) => operation.outcome === "ok" && operation.completed !== null
-    && operation.completed >= fault.start_us && operation.completed < faultEnd(fault)).length;
+  const before = (time) => lowerBound(acknowledgements, (at) => at >= time);
+  return before(faultEnd(fault)) - before(fault.start_us);
 }
 
 function faultTable() {
   if (report.faults.length === 0) return null;
   const body = report.faults.map((fault) => ({
     cells: fault.withheld === null
-      ? [fault.description, span(fault.start_us), span(faultEnd(fault) - fault.start_us), grouped(fault.effective), grouped(acknowledgedDuring(fault))]
+      ? [fault.description, span(fault.start_us), span(faultEnd(fault) - fault.start_us), isRecorded ? "—" : grouped(fault.effective), grouped(acknowledgedDuring(fault))]
       : [`${fault.description} (withheld: ${fault.withheld})`, span(fault.start_us), "—", "—", "—"],
   }));
   return table("fault-table", "Faults", ["fault", "start", "length", "changed", "ok during"], body);

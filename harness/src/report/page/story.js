@@ -1,4 +1,4 @@
-// How the failure came about: the act that explains it, and timed steps. A step's time shows that moment in the timeline.
+// How the failure came about: the act that explains it, and timed steps. A click on a step shows that moment.
 
 /** Microseconds that the timeline shows on each side of a step. */
 const STORY_MARGIN = 50_000;
@@ -9,19 +9,22 @@ function showStory() {
   byId("story-cause").hidden = !story.cause;
   byId("story-cause").textContent = story.cause ?? "";
   byId("story-steps").replaceChildren(...story.steps.map(storyStep));
-  byId("story-steps").hidden = story.steps.length === 0;
-  const needs = story.needs ?? [];
-  byId("story-needs").hidden = needs.length === 0;
-  fill(byId("story-needs"), ["The same plan passes without any one of these:", element("ul", "", needs.map((need) => element("li", "", need.text)))]);
+  byId("story").hidden = story.steps.length === 0;
 }
 
-function storyStep(step) {
-  const time = element("button", "moment", instant(step.at_us));
-  time.type = "button";
-  time.addEventListener("click", () => {
+/** Returns true if the server or client that acted wrongly takes this step. */
+function isOfParty(step) {
+  return Boolean(report.story.party) && step.text.startsWith(`${report.story.party} `);
+}
+
+function storyStep(step, position) {
+  const number = element("span", `badge${isOfParty(step) ? " party" : ""}`, position + 1);
+  const button = element("button", "", [number, element("strong", "", instant(step.at_us)), element("span", "words", step.text)]);
+  button.type = "button";
+  button.addEventListener("click", () => {
+    if (report.picture) return moveMoment(stepEvents[position]);
     setView(Math.max(0, step.at_us - STORY_MARGIN), Math.min(endOfRun, step.at_us + STORY_MARGIN));
     byId("timeline").scrollIntoView();
   });
-  const isParty = report.story.party !== null && report.story.party !== undefined && step.text.startsWith(`${report.story.party} `);
-  return element("li", isParty ? "party" : "", [time, element("span", "", step.text)]);
+  return element("li", "", button);
 }

@@ -138,9 +138,11 @@ function drawFaultLane(scale, lane) {
 
 function drawFaultBar(context, fault, bar, ink) {
   context.fillStyle = ink;
-  context.globalAlpha = fault.effective > 0 ? 0.9 : 0.45;
+  context.globalAlpha = fault.effective > 0 || isRecorded ? 0.9 : 0.45;
   context.fillRect(bar.x, bar.y, bar.width, bar.height);
   context.globalAlpha = 1;
+  // A mark has no length, so its words stand beside it.
+  if (isRecorded && fault.end_us === fault.start_us) context.fillText(clipped(context, fault.description, 120), bar.x + 6, bar.y + bar.height / 2);
   if (bar.width < 30) return;
   context.fillStyle = colour("ground");
   context.fillText(clipped(context, fault.description, bar.width - 10), bar.x + 5, bar.y + bar.height / 2 + 0.5);
@@ -314,7 +316,7 @@ const DASHES = {
 };
 
 function drawArrow(context, kind, start, target) {
-  const ink = colour(kind);
+  const ink = colour(kind === "process" ? "real-time" : kind);
   const bow = DASHES[kind][0] === 7 ? 30 : -12;
   const middle = { x: (start.x + target.x) / 2, y: (start.y + target.y) / 2 + bow };
   context.strokeStyle = ink;

@@ -11,7 +11,7 @@ const graph = { lane: 56, bar: 30, top: 34, left: 92, margin: 26, gap: 46 };
 
 function showWhy() {
   if (!violation) return;
-  const drawn = counterexample.slice(0, DRAWN_MAX);
+  const drawn = counterexample.slice(-DRAWN_MAX);
   byId("why-lead").textContent = whyLead(drawn.length);
   showSteps();
   showOtherViolations();
@@ -25,7 +25,7 @@ function showWhy() {
 
 function whyLead(drawn) {
   if (drawn === 0) return `Found by ${violation.check}, which looks at the cluster and not at single operations.`;
-  const cut = drawn < counterexample.length ? `The first ${drawn} of ${counterexample.length} operations` : "The fewest operations found";
+  const cut = drawn < counterexample.length ? `The last ${drawn} of ${counterexample.length} operations` : "The fewest operations found";
   if (violation.edges.length === 0) return `${cut} that show it. Time runs left to right, not to scale.`;
   return `${cut} that cannot be put in any order. Time runs left to right, not to scale; follow the arrows round.`;
 }
@@ -54,7 +54,7 @@ function withLinks(text, named) {
 }
 
 function* matchesOf(text, named) {
-  for (const match of text.matchAll(/#(\d+)\b/g)) {
+  for (const match of text.matchAll(/(?:#|\bT)(\d+)\b/g)) {
     const id = Number(match[1]);
     if (id < operations.length) yield { start: match.index, end: match.index + match[0].length, id };
   }
@@ -63,14 +63,14 @@ function* matchesOf(text, named) {
 
 /** `<function> <key> … by process <n>`, as the checker writes an operation. */
 function* phrasesOf(text, operation) {
-  const end = `by process ${operation.process}`;
+  const end = text.includes("by client") ? `by client ${operation.client}` : `by process ${operation.process}`;
   const start = operation.key === null ? operation.function : `${operation.function} ${operation.key}`;
   for (let at = text.indexOf(end); at >= 0; at = text.indexOf(end, at + 1)) {
     if (/\d/.test(text.charAt(at + end.length))) continue;
     const from = text.lastIndexOf(start, at);
     const between = from < 0 ? "" : text.slice(from, at);
     // Two operations of one process differ in what stands between; another operation's end does not belong here.
-    if (from < 0 || between.includes("by process")) continue;
+    if (from < 0 || /by (process|client)/.test(between)) continue;
     if (operation.input !== "" && !between.includes(operation.input)) continue;
     yield { start: from, end: at + end.length, id: operation.id };
   }
@@ -97,7 +97,7 @@ function drawGraph(drawn) {
   const bars = placeBars(drawn, clients, box.clientWidth - 2);
   const below = edges.filter((edge) => bars.get(edge.to).left < bars.get(edge.from).left).length;
   const height = graph.top + clients.length * graph.lane + below * 34 + 12;
-  const width = Math.max(...[...bars.values()].map((bar) => bar.right)) + graph.margin;
+  const width = Math.max(...[...bars.values()].map((bar) => bar.right)) + 3 * graph.margin;
   const picture = svgElement("svg", { width, height, viewBox: `0 0 ${width} ${height}`, role: "img", "aria-label": graphWords(edges) });
   clients.forEach((client, position) => drawClientLane(picture, client, laneMiddle(position), width));
   const labels = [];
@@ -111,7 +111,10 @@ function drawGraph(drawn) {
   for (const operation of drawn) drawBar(picture, operation, bars.get(operation.id));
   const taken = [...bars.values()].map((bar) => ({ x: bar.left, y: bar.y - graph.bar / 2, width: bar.right - bar.left, height: graph.bar }));
   for (const label of labels) drawEdgeLabel(picture, label.edge, label.curve, taken);
+  // A small graph shrinks to fit. A large one scrolls, and begins at the operation that cannot be.
+  picture.classList.toggle("fits", width < 2 * box.clientWidth);
   box.replaceChildren(picture);
+  box.scrollLeft = width;
 }
 
 /** The graph for those who do not see it. */
@@ -149,7 +152,7 @@ function placeBars(drawn, clients, available) {
     return { bars, right: x - gap };
   };
   const narrow = place(graph.gap);
-  const spare = available - graph.margin - narrow.right;
+  const spare = available - 3 * graph.margin - narrow.right;
   return spare > 0 ? place(graph.gap + Math.min(110, spare / (ends.length - 1))).bars : narrow.bars;
 }
 
@@ -160,7 +163,7 @@ function barText(operation) {
 function drawClientLane(picture, client, y, width) {
   picture.append(
     svgElement("line", { class: "lane", x1: graph.left - 8, x2: width - 6, y1: y, y2: y }),
-    svgElement("text", { class: "lane-name", x: graph.left - 16, y: y + 4, "text-anchor": "end" }, `client ${client}`),
+    svgElement("text", { class: "lane-name", x: graph.left - 16, y: y + 4, "text-anchor": "end" }, `${CLIENT} ${client}`),
   );
 }
 
@@ -180,6 +183,8 @@ function drawBar(picture, operation, bar) {
 function forwardCurve(from, to, kind) {
   const half = graph.bar / 2;
   if (from.y === to.y) return bowOver(from, to);
+  // Between bars that overlap there is no room, so the arrow goes round their left ends.
+  if (to.left < from.right) return [{ x: from.left + 8, y: from.y + Math.sign(to.y - from.y) * half }, { x: from.left + 8, y: to.y }, { x: from.left + 8, y: to.y }, { x: to.left, y: to.y }];
   const down = to.y > from.y ? 1 : -1;
   const start = { x: kind === "real-time" ? from.right : (from.left + from.right) / 2, y: kind === "real-time" ? from.y : from.y + down * half };
   const target = { x: to.left + Math.min(18, (to.right - to.left) / 4), y: to.y - down * half };
@@ -199,6 +204,10 @@ function bowOver(from, to) {
 /** Against time: under everything, so that the contradiction is seen as the way back. */
 function backwardCurve(from, to, floor) {
   const half = graph.bar / 2;
+  if (from.left < to.right) {
+    const x = Math.max(from.right, to.right) + 2 * graph.margin;
+    return [{ x: from.right, y: from.y }, { x, y: from.y }, { x, y: to.y }, { x: to.right, y: to.y }];
+  }
   const start = { x: (from.left + from.right) / 2, y: from.y + half };
   const target = { x: (to.left + to.right) / 2, y: to.y + half };
   return [start, { x: start.x - 30, y: floor + 26 }, { x: target.x + 10, y: floor + 26 }, target];

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use crate::soak::SoakSummary;
 use crate::trial::run_summary::pluralize;
 
-use super::{command, confidence_words, fault_words, seed_list, title};
+use super::{command, confidence_words, fault_words, seed_list};
 
 /// The largest number of annotations. GitHub shows no more per step.
 const ANNOTATIONS_MAX: usize = 10;
@@ -14,12 +14,15 @@ const ANNOTATIONS_MAX: usize = 10;
 pub fn annotations(summary: &SoakSummary) -> String {
     let mut text = String::new();
     for group in summary.groups.iter().take(ANNOTATIONS_MAX) {
-        let example =
-            group.example.as_ref().map_or("no failure is stored in full", |example| &example.message);
+        let (story, level) = (group.story(), if group.is_known { "notice" } else { "error" });
         let again = command(group, |seed| format!("squall run --seed {seed}"));
-        let message = format!("{example}\n{}; {again}", pluralize(group.seeds, "seed"));
-        let _ =
-            writeln!(text, "::error title={}::{}", escape_property(&title(group)), escape_message(&message));
+        let message = format!("{story}\n{}; {again}", pluralize(group.seeds, "seed"));
+        let _ = writeln!(
+            text,
+            "::{level} title={}::{}",
+            escape_property(&group.title()),
+            escape_message(&message)
+        );
     }
     if summary.verdicts.unknown > 0 {
         let message =
@@ -77,14 +80,12 @@ pub fn step_summary(summary: &SoakSummary) -> String {
         );
     }
     for group in &summary.groups {
-        let example = group.example.as_ref().map_or(String::new(), |example| escape_cell(&example.message));
+        let example = escape_cell(group.sentence());
         let again = command(group, |seed| format!("squall run --seed {seed}"));
         let _ = writeln!(
             text,
-            "| {} {} {} | {} | {} | {example} | `{}` |",
-            escape_cell(&group.mode),
-            escape_cell(&group.check),
-            escape_cell(&group.kind),
+            "| {} | {} | {} | {example} | `{}` |",
+            escape_cell(&group.title()),
             escape_cell(&fault_words(group)),
             group.seeds,
             escape_cell(&again)

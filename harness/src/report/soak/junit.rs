@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use crate::soak::{ConfigurationLine, FailureGroup, SoakSummary};
 use crate::trial::run_summary::pluralize;
 
-use super::{command, seed_list, title};
+use super::{command, seed_list};
 
 /// Returns the text of `junit.xml`, which test reporters read.
 pub fn junit(summary: &SoakSummary) -> String {
@@ -34,13 +34,14 @@ fn suite(
     let clean: Vec<_> = lines.iter().filter(|line| line.verdicts.invalid == 0).collect();
     let undecided = clean.iter().filter(|line| line.verdicts.unknown > 0).count();
     let vacuous = |line: &ConfigurationLine| line.verdicts.valid + line.verdicts.unknown == 0;
-    let skipped = clean.iter().filter(|line| vacuous(line)).count();
+    let known = groups.iter().filter(|group| group.is_known).count();
+    let skipped = known + clean.iter().filter(|line| vacuous(line)).count();
     let _ = writeln!(
         xml,
         "  <testsuite name=\"squall.{}\" tests=\"{}\" failures=\"{}\" errors=\"{undecided}\" skipped=\"{skipped}\">",
         escaped(mode),
         clean.len() + groups.len(),
-        groups.len()
+        groups.len() - known
     );
     for line in clean {
         let name = format!("{} of {}", pluralize(line.verdicts.all(), "seed"), line.workload);
@@ -56,18 +57,20 @@ fn suite(
         case(xml, mode, &name, &inside);
     }
     for group in groups {
-        let example =
-            group.example.as_ref().map_or("no failure is stored in full", |example| &example.message);
+        if group.is_known {
+            case(xml, mode, &group.title(), "<skipped message=\"a known cause\"/>");
+            continue;
+        }
         let again = command(group, |seed| format!("squall run --seed {seed} (with the flags of the soak)"));
         let (count, first) = (pluralize(group.seeds, "seed"), seed_list(&group.first_seeds));
-        let text = format!("{example}\n{count}, first {first}\n{again}");
+        let text = format!("{}\n{count}, first {first}\n{again}", group.story());
         let inside = format!(
             "<failure type=\"{}\" message=\"{}\">{}</failure>",
             escaped(&group.check),
-            escaped(example),
+            escaped(group.sentence()),
             escaped(&text)
         );
-        case(xml, mode, &title(group), &inside);
+        case(xml, mode, &group.title(), &inside);
     }
     let _ =
         writeln!(xml, "    <system-out>results: {}</system-out>\n  </testsuite>", escaped(&summary.results));

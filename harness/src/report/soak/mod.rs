@@ -16,12 +16,7 @@ pub use page::index;
 use crate::soak::FailureGroup;
 use crate::trial::run_summary::replay_command;
 
-/// Names a group of failures: mode, check, anomaly and remaining faults.
-fn title(group: &FailureGroup) -> String {
-    format!("{} {} {} ({})", group.mode, group.check, group.kind, fault_words(group))
-}
-
-/// Returns the kinds of fault that remain in the shrunk plans of a group, joined by "and".
+/// Returns the kinds of fault that remain in the smallest plan of a group, joined by "and".
 fn fault_words(group: &FailureGroup) -> String {
     match group.faults.as_deref() {
         None => "not shrunk".into(),

@@ -9,6 +9,7 @@ use squall_host::{DiskFaults, Loss};
 use crate::nemesis::{
     ClockChange, DiskEffect, DiskLoss, Endpoint, Fault, FaultId, LinkEffect, Surface, Target,
 };
+use crate::sim::lost_message::LostMessage;
 use crate::sim::message_counts::MessageCounts;
 use crate::sim::recorded_world::RecordedWorld;
 use crate::sim::trace::{TRACE_ENTRIES_MAX, TraceEntry};
@@ -42,11 +43,12 @@ impl TokioWorld {
     }
 
     pub(super) fn add_node_event(&mut self, server: usize, kind: &'static str, detail: String) {
-        let digest = &mut self.links.borrow_mut().digest;
-        digest.write_u64(self.now.0 << 8 | server as u64);
-        digest.write(kind.as_bytes());
+        let mut links = self.links.borrow_mut();
+        links.digest.write_u64(self.now.0 << 8 | server as u64);
+        links.digest.write(kind.as_bytes());
         if self.node_events.len() < NODE_EVENTS_MAX {
-            self.node_events.push(NodeEvent { time: self.now, server, kind, detail });
+            let trace_position = links.trace.as_ref().map_or(0, Vec::len);
+            self.node_events.push(NodeEvent { time: self.now, server, kind, detail, trace_position });
         }
     }
 }
@@ -190,6 +192,10 @@ impl Surface for TokioWorld {
 }
 
 impl RecordedWorld for TokioWorld {
+    fn lose_message(&mut self, from: Endpoint, to: Endpoint, message: &LostMessage) {
+        self.links.borrow_mut().network.lose(from, to, message);
+    }
+
     fn digest(&self) -> u128 {
         self.links.borrow().digest.finish128().as_u128()
     }

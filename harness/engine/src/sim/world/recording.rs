@@ -32,6 +32,8 @@ pub struct NodeEvent {
     pub kind: &'static str,
     /// A description of the event, for example with the ballot or the incarnation.
     pub detail: String,
+    /// The number of entries that the trace had before the event. It orders events of the same millisecond.
+    pub trace_position: usize,
 }
 
 /// The kinds of events in the digest of a run. Their numbers are part of all golden digests.
@@ -99,7 +101,13 @@ impl<N: Server> World<N> {
 
     pub(super) fn add_node_event(&mut self, server: usize, kind: &'static str, detail: String) {
         if self.node_events.len() < NODE_EVENTS_MAX {
-            self.node_events.push(NodeEvent { time: self.now, server, kind, detail });
+            self.node_events.push(NodeEvent {
+                time: self.now,
+                server,
+                kind,
+                detail,
+                trace_position: self.trace.len(),
+            });
         }
     }
 

@@ -13,6 +13,7 @@ use crate::nemesis::{DiskLoss, Endpoint, Family, Surface};
 use crate::sim::coverage::Coverage;
 use crate::sim::frame::Datagram;
 use crate::sim::hosted_node::HostedNode;
+use crate::sim::lost_message::LostMessage;
 use crate::sim::message_counts::MessageCounts;
 use crate::sim::planned_schedule::{ActiveSchedule, PlannedSchedule};
 use crate::sim::recorded_world::RecordedWorld;
@@ -140,6 +141,10 @@ impl<N: Server> SimulatedWorld for World<N> {
 }
 
 impl<N: Server> RecordedWorld for World<N> {
+    fn lose_message(&mut self, from: Endpoint, to: Endpoint, message: &LostMessage) {
+        self.network.lose(from, to, message);
+    }
+
     fn begin_schedule(&mut self, schedule: &PlannedSchedule) {
         let planned = ActiveSchedule::new(self.now, schedule.clone());
         for (index, (time, node, _)) in (0..).zip(planned.timers()) {

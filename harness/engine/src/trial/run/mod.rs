@@ -19,7 +19,7 @@ use squall_cluster::node::Micros;
 use squall_workloads::{Client, Workload};
 use tokio::sync::Notify;
 
-use crate::nemesis::Nemesis;
+use crate::nemesis::{Endpoint, Nemesis};
 use crate::sim::{Coverage, RecordedWorld, Simulation, TurmoilFaults};
 
 use super::client_executor::{ClientExecutor, ClientFuture, StepWaker};
@@ -164,11 +164,28 @@ impl Run {
 
     /// Runs all phases and returns the outcome.
     fn finish(mut self) -> Outcome {
+        self.lose_messages();
         if let Err(mut violations) = self.run_phases() {
             self.violations.append(&mut violations);
         }
         self.count_fault_effects();
         self.judge()
+    }
+
+    /// Takes away the single messages that the plan names. A message of a node that does not exist is never sent.
+    fn lose_messages(&self) {
+        let Some(world) = &self.world else { return };
+        let endpoint = |name: &String| {
+            let client = name.strip_prefix('c').and_then(|number| number.parse().ok());
+            let client = client.filter(|index| *index < self.clients.crash_signals.len());
+            let server = self.names.iter().position(|server| server == name);
+            server.map(Endpoint::Server).or(client.map(Endpoint::Client))
+        };
+        for message in &self.plan.lost_messages {
+            if let (Some(from), Some(to)) = (endpoint(&message.from), endpoint(&message.to)) {
+                world.borrow_mut().lose_message(from, to, message);
+            }
+        }
     }
 
     fn run_phases(&mut self) -> Result<(), Vec<Violation>> {
@@ -377,6 +394,7 @@ impl Run {
             trace: Vec::new(),
             processor_time: Duration::ZERO,
             is_repeatable: true,
+            calls_digest: 0,
         };
         drop(self.simulation);
         let operations = &self.clients.operations;

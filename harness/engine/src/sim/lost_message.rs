@@ -1,0 +1,25 @@
+//! A single message that a plan takes away. Randomness is keyed, so all other messages arrive as before.
+
+use serde::{Deserialize, Serialize};
+
+/// A message that is lost, named by the key of its random decisions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LostMessage {
+    /// The time at which the message is sent, in milliseconds from the start of the run.
+    pub at_ms: u64,
+    /// The kind of the message, such as `accept`.
+    pub kind: String,
+    /// The name of the sender, such as `n2` or `c0`.
+    pub from: String,
+    /// The name of the receiver.
+    pub to: String,
+    /// The number of earlier messages with the same time, kind, sender and receiver.
+    #[serde(default)]
+    pub earlier: u64,
+}
+
+impl LostMessage {
+    /// The largest number of lost messages in a plan.
+    pub const COUNT_MAX: u64 = 1_000;
+}
