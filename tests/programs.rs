@@ -250,6 +250,10 @@ fn a_stored_run_needs_its_program_again() {
     let replay = format!("replay {}", line["results"].as_str().expect("a folder"));
     let again = squall(&replay, &program);
     assert!(stderr(&again).contains("same run as stored"), "{}", stderr(&again));
+    // A file among the arguments counts as a part of the program, as a script does.
+    std::fs::write(folder.path().join("script"), "new").expect("a file");
+    let changed = squall(&replay, &[&program[..], &["script"]].concat());
+    assert_eq!([&again, &changed].map(|output| stderr(output).contains("have changed")), [false, true]);
     let without = squall(&replay, &[]);
     assert_eq!(without.status.code(), Some(2));
     assert!(stderr(&without).contains("must be named again"), "{}", stderr(&without));
