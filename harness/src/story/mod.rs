@@ -70,12 +70,16 @@ fn shown_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> 
         return vec![write, reader];
     }
     let mut ids = named_operations(run, violation);
-    // A wrong sum names only its read. In a short run, there is room for everything that came before it.
-    if let [only] = ids[..]
-        && violation.check == "convergence"
-        && only < OPERATIONS_MAX
+    // A wrong sum names only its read. In a short run, there is room for everything that began before the read ended.
+    if let [read] = ids[..]
+        && ["convergence", "bank"].contains(&violation.check.as_str())
     {
-        return (0..=only).collect();
+        let begun =
+            run.operations.partition_point(|one| Some(one.invoked_us) < run.operations[read].ended_us);
+        let updates: Vec<usize> = (0..begun).filter(|id| run.operations[*id].result.is_none()).collect();
+        if updates.len() < OPERATIONS_MAX {
+            return [updates, ids].concat();
+        }
     }
     ids.split_off(ids.len().saturating_sub(OPERATIONS_MAX))
 }

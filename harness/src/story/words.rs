@@ -22,6 +22,9 @@ pub(super) fn call(line: &HistoryLine) -> String {
         (Value::Array(pair), "cas") if pair.len() == 2 => {
             Some(format!("{} -> {}", value(&pair[0]), value(&pair[1])))
         }
+        (fields @ Value::Object(_), "transfer") => {
+            Some(format!("{} from {} to {}", fields["amount"], fields["from"], fields["to"]))
+        }
         (other, _) => Some(value(other)),
     };
     [Some(line.f.clone()), line.key.clone(), argument].into_iter().flatten().collect::<Vec<_>>().join(" ")
@@ -121,7 +124,13 @@ pub(crate) fn fault(fault: &FaultRecord) -> String {
         "isolate" => format!("{node} and the other servers cannot reach each other {time}"),
         "mute" => format!("the other servers receive nothing from {node} {time}"),
         "deaf" => format!("{node} receives nothing from the other servers {time}"),
-        "split" => format!("no message passes between {} {time}", rest.replace(" | ", " and ")),
+        "split" => {
+            let side = |side: &str| if side.contains(',') { format!("({side})") } else { side.to_owned() };
+            format!(
+                "no message passes between {} {time}",
+                rest.split(" | ").map(side).collect::<Vec<_>>().join(" and ")
+            )
+        }
         "flapping" => format!("{node} is cut off from the other servers again and again {time}"),
         "client-cut" => {
             format!("{} cannot reach each other {time}", with_clients_named(&rest.replace(" from ", " and ")))
@@ -135,7 +144,7 @@ pub(crate) fn fault(fault: &FaultRecord) -> String {
         "bit-flip" => format!("one bit on the disk of {node} flips"),
         "wipe" => format!("{node} loses everything on its disk"),
         "disk-full" => format!("the disk of {node} is full {time}"),
-        _ => format!("a fault acts {time}: {text}"),
+        _ => format!("the fault \"{text}\" acts {time}"),
     }
 }
 

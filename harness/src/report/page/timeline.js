@@ -99,7 +99,7 @@ function drawLaneNames(scale) {
   // On a phone the word "client" would take a quarter of the width.
   const short = scale.left < 100;
   for (const lane of layout.clients) {
-    if (lane.height >= LANES.client || lane.name === "clients") name(short ? lane.name.replace("client ", "c") : lane.name, lane.y + lane.height / 2, colour("text"));
+    if (lane.height >= LANES.client || lane.name === "clients") name(short ? lane.name.replace(`${CLIENT} `, CLIENT[0]) : lane.name, lane.y + lane.height / 2, colour("text"));
   }
 }
 
