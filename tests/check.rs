@@ -8,6 +8,8 @@ use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::common::page::embedded;
+
 const VALID: &str = "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t1\n";
 const INVALID: &str = "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t2\n";
 
@@ -226,6 +228,7 @@ fn a_report_is_written_for_any_model() {
     let (code, _, stderr) = results(&squall(&folder, &["check", "queue.jsonl", "--report", "report.html"]));
     assert_eq!(code, 1, "{stderr}");
     let page = std::fs::read_to_string(folder.path().join("report.html")).expect("a report");
+    let page = embedded(&page).to_string();
     for part in ["enqueue", "dequeue", "\"simulated_us\":3005"] {
         assert!(page.contains(part), "no {part}");
     }
