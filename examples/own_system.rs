@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "invalid: append exactly-once")]
+    #[should_panic(expected = "invalid: append is not exactly-once")]
     fn stale_reads_from_a_copy_are_found() {
         squall::trial(my_store(true), squall::workloads::append(3))
             .simulator(Simulator::Tokio)
