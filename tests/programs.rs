@@ -235,6 +235,16 @@ fn failures_of_programs_are_explained() {
 }
 
 #[test]
+fn a_failure_with_more_nodes_than_usual_is_shrunk() {
+    if can_run() {
+        let example = example().display().to_string();
+        let options = "maelstrom --workload echo --nodes 3 --duration 1s";
+        let output = squall(command::folder().path(), options, &[&example, "echo", "cut-text"]);
+        assert!(stderr(&output).contains("; shrunk to "), "{}", stderr(&output));
+    }
+}
+
+#[test]
 fn a_stored_run_needs_its_program_again() {
     if !can_run() {
         return;

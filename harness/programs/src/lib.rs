@@ -80,7 +80,8 @@ impl SystemUnderTest<MaelstromWorkload> for MaelstromSystem {
     }
 
     fn can_have(&self, nodes: u32) -> bool {
-        (1..=self.nodes).contains(&nodes)
+        // The programs learn the size of their cluster from `init`.
+        nodes > 0
     }
 
     fn run(

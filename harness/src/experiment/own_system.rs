@@ -121,6 +121,10 @@ impl Experiment {
             experiment.options.simulator = parse_simulator(simulator)?;
         }
         experiment.options.until_breach = requested.until_breach;
+        if requested.nodes.is_some() {
+            // Only the system knows which sizes it can have.
+            experiment.for_plan(&experiment.plan(0))?;
+        }
         Ok(experiment)
     }
 }
