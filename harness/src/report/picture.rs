@@ -62,7 +62,7 @@ fn chosen_ids(events: &[RunEvent], times: &BTreeSet<u64>) -> BTreeSet<usize> {
     let near: BTreeSet<usize> =
         nearest.iter().flat_map(|event| [Some(event.id), event.sent_by]).flatten().collect();
     let mut chosen = near.clone();
-    // Of the events that are left out, the last change of each part of a server's state is needed.
+    // The picture needs the state of each server after a gap, so the last changes in the gap stay.
     let mut last_changes = BTreeMap::new();
     for event in events {
         let kind = event.kind.as_str();

@@ -55,7 +55,7 @@ impl MissedWrite {
 fn named_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> {
     let mut ids: Vec<usize> =
         violation.operations.iter().map(|id| id.index()).filter(|id| *id < run.operations.len()).collect();
-    // Of the operations that the longest legal order lacks, the one that ended first does not fit.
+    // The longest legal order leaves some operations out. The first of them to end is the one that does not fit.
     let order: BTreeSet<usize> = violation.longest_order.iter().map(|step| step.operation.index()).collect();
     let left = ids.iter().copied().filter(|id| !order.is_empty() && !order.contains(id));
     let answered = left.filter(|id| run.operations[*id].ending == Ending::Answered);
