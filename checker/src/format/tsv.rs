@@ -97,7 +97,7 @@ fn read_rows<'a>(source: Source<'a>, part: Range<usize>, table: &mut Table<'a>) 
     Ok(())
 }
 
-/// Parses a line. `None` if it has an error, see [`row_error`]. All columns but the last are parsed byte by byte, which is
+/// Parses a line. `None` if it has an error, see [`row_error`]. All columns but the last are parsed as they come, which is
 /// faster than searching for the tabs, because they are short.
 fn parse_row(line: &str) -> Option<Cells<'_>> {
     let (process, rest) = number_and_tab(line.as_bytes())?;
@@ -118,7 +118,27 @@ fn parse_row(line: &str) -> Option<Cells<'_>> {
 }
 
 /// Parses a number and the tab after it, and returns the rest of the text.
+///
+/// Up to eight digits are parsed at once (Lemire, "Number parsing at a gigabyte per second", 2021).
+#[inline(always)]
 fn number_and_tab(text: &[u8]) -> Option<(u64, &[u8])> {
+    const EACH_BYTE: u64 = u64::MAX / 0xff;
+    let Some(first) = text.first_chunk() else { return long_number_and_tab(text) };
+    let digits = u64::from_le_bytes(*first) ^ (EACH_BYTE * b'0' as u64);
+    // The highest bit of a byte is set if the byte is greater than 9.
+    let others = (digits | digits.wrapping_add(EACH_BYTE * 0x76)) & (EACH_BYTE * 0x80);
+    let length = (others.trailing_zeros() / 8) as usize;
+    let (1.., Some([b'\t', rest @ ..])) = (length, text.get(length..)) else {
+        return long_number_and_tab(text);
+    };
+    let padded = digits << (64 - 8 * length);
+    let pairs = (padded.wrapping_mul(10 << 8 | 1) >> 8) & 0x00ff_00ff_00ff_00ff;
+    let halves = (pairs.wrapping_mul(100 << 16 | 1) >> 16) & 0x0000_ffff_0000_ffff;
+    Some((halves.wrapping_mul(10_000 << 32 | 1) >> 32, rest))
+}
+
+/// Does the same as [`number_and_tab`], digit by digit.
+fn long_number_and_tab(text: &[u8]) -> Option<(u64, &[u8])> {
     let mut number = 0u64;
     for (at, byte) in text.iter().enumerate() {
         match byte.wrapping_sub(b'0') {
@@ -190,6 +210,17 @@ mod tests {
         ] {
             assert_eq!(whole_number(text), None, "{text}");
             assert_eq!(number_and_tab(format!("{text}\t").as_bytes()), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn eight_digits_at_once_give_the_same_as_one_by_one() {
+        for (tab, changed) in (0..12).flat_map(|tab| (0..12).map(move |changed| (tab, changed))) {
+            for byte in 0..=u8::MAX {
+                let mut text = *b"998765432109";
+                (text[tab], text[changed]) = (b'\t', byte);
+                assert_eq!(number_and_tab(&text), long_number_and_tab(&text), "{text:?}");
+            }
         }
     }
 
