@@ -67,6 +67,8 @@ pub(crate) struct HostedNode<N: HostableNode> {
     pub(crate) clock: Clock,
     timers: Timers<N::Timer>,
     inbox: VecDeque<Input<N>>,
+    /// True if no input may overtake those in the inbox, as ordered links promise.
+    pub(crate) keeps_order: bool,
     /// The faults that pause the node.
     pub(crate) paused_by: Vec<FaultId>,
     /// True while active faults have no effect on the node, because the fault model protects it now.
@@ -117,6 +119,7 @@ impl<N: HostableNode> HostedNode<N> {
             clock: Clock::default(),
             timers: Timers::new(),
             inbox: VecDeque::new(),
+            keeps_order: false,
             paused_by: Vec::new(),
             is_sheltered: false,
             halted_by: None,
@@ -201,6 +204,10 @@ impl<N: HostableNode> HostedNode<N> {
                 self.dropped_inputs += 1;
             }
             return Vec::new();
+        }
+        if self.keeps_order && !self.inbox.is_empty() {
+            self.inbox.push_back(input);
+            return self.wake(context);
         }
         self.step(input, context)
     }

@@ -209,6 +209,19 @@ fn a_slow_node_delays_its_inputs() {
 }
 
 #[test]
+fn on_ordered_links_no_input_overtakes_the_inbox() {
+    for (keeps_order, next) in [(false, 5), (true, 3)] {
+        let mut host = ToyHost::booted();
+        host.node.keeps_order = keeps_order;
+        host.node.input_delays.push((4, Micros::from_millis(3)));
+        assert_eq!([host.receive(1), host.receive(3)], [vec![1], vec![]]);
+        // This input arrives at the moment at which the node is no longer busy.
+        host.now = Micros::from_millis(3);
+        assert_eq!(host.receive(5), [next]);
+    }
+}
+
+#[test]
 fn a_failing_disk_stops_the_node() {
     let mut world = ToyHost::booted();
     world.node.disk_faults.push((9, DiskEffect::Full));

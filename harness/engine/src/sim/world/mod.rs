@@ -142,6 +142,7 @@ impl<N: Server> World<N> {
         let server = |(index, (id, node_config, records)): (usize, NewServer<N>)| {
             let mut server = HostedNode::new(id, Endpoint::Server(index), node_config, Disk::new(DISK_BYTES));
             server.clock = Clock::new(id, &config.decide);
+            server.keeps_order = config.has_ordered_links;
             server.provision(&records);
             server
         };
