@@ -396,7 +396,7 @@ impl Kernel {
         if let Some(error) = end.error {
             return Poll::Ready(Err(error.into()));
         }
-        if end.is_shut_down {
+        if end.is_shut_down || !end.is_open {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
         let length: usize = buffers.iter().map(|buffer| buffer.len()).sum();
@@ -437,7 +437,8 @@ impl Kernel {
     pub(crate) fn shut_down(&mut self, id: ConnectionId, side: Side) {
         let Some(connection) = self.connection(id) else { return };
         let end = &mut connection.ends[side];
-        if !end.is_shut_down && end.error.is_none() {
+        // The sockets of a crashed host are closed before they are dropped.
+        if end.is_open && !end.is_shut_down && end.error.is_none() {
             end.is_shut_down = true;
             self.push(id, side, Part::End);
         }
@@ -445,14 +446,12 @@ impl Kernel {
 
     /// Closes a side. The other one gets an error if it has sent something that was not read.
     pub(crate) fn close_stream(&mut self, id: ConnectionId, side: Side) {
+        if self.connection(id).is_some_and(|connection| connection.ends[side].inbox.is_empty()) {
+            self.shut_down(id, side);
+        }
         let Some(connection) = self.connection(id) else { return };
         let end = &mut connection.ends[side];
-        if !std::mem::replace(&mut end.is_open, false) {
-            return;
-        }
-        if end.inbox.is_empty() {
-            self.shut_down(id, side);
-        } else {
+        if std::mem::replace(&mut end.is_open, false) && !end.inbox.is_empty() {
             end.pipe.clear();
             self.refuse(id, side, io::ErrorKind::ConnectionReset);
         }
