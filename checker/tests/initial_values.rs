@@ -120,5 +120,5 @@ fn a_phantom_read_is_not_blamed_on_a_later_write() {
     let (_, judged) =
         verified::judged("h.edn", &events.concat().leak()[..], &JudgeOptions::default(), &Bounds::default())
             .unwrap();
-    assert_snapshot!(judged.outcome.violations[0].message, @"read -> 7 by process 0 returned 7, which nobody wrote");
+    assert_snapshot!(judged.outcome.violations[0].message, @"read -> 7 by process 0 returned 7, which no operation wrote");
 }

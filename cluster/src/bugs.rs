@@ -154,7 +154,7 @@ catalogue! {
     TransferInstalledTwice "C42" "transfer-installed-twice" Views [PrimaryBackup] "a repeated transfer is installed over what was executed since";
     OldBootTaken "C43" "old-boot-taken" Views [PrimaryBackup] "a late ping of an earlier life is taken for the present one";
     RestartUnnoticed "C44" "restart-unnoticed" Views [PrimaryBackup] "a server that restarts quickly is taken for alive, though it lost its state";
-    ViewToldBeforeSync "C45" "view-told-before-sync" Views [PrimaryBackup] "a view is told now and written with a later batch";
+    ViewToldBeforeSync "C45" "view-told-before-sync" Views [PrimaryBackup] "a view is announced now and written with a later batch";
     ForwardExecutedAgain "C46" "forward-executed-again" Views [PrimaryBackup] "a repeated forward is executed again";
     SilentBackupSkipped "C47" "silent-backup-skipped" Views [PrimaryBackup] "a primary goes on alone when its backup does not answer in time";
     RefusalTakenForDeath "C48" "refusal-taken-for-death" Views [PrimaryBackup] "a primary goes on alone when its backup refuses, whatever the boot number";

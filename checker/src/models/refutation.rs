@@ -93,7 +93,7 @@ impl Explanation {
     pub(super) fn written_by_failed(saw: &str, writer: &str, wrote: Option<&str>) -> Self {
         let message = format!("{saw} although {writer} had failed");
         let conclusion = match wrote {
-            Some(wrote) => format!("{saw}, and nobody else {wrote} it"),
+            Some(wrote) => format!("{saw}, and no other operation {wrote} it"),
             None => message.clone(),
         };
         let premise = format!("{writer} failed, so it must never take effect");

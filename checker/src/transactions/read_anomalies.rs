@@ -138,7 +138,7 @@ impl<'h> ReadAnomalies<'h> {
         let id = read.reader;
         self.record(Anomaly::AbortedRead, read, &[writer, id], &|history, _, read| {
             let value = history.value(value);
-            let never = format!("T{writer} aborted, so nobody may ever see its {value}");
+            let never = format!("T{writer} aborted, so no transaction may see its {value}");
             (format!("T{id} {read}, but T{writer}, which wrote the {value}, aborted"), Some(never))
         });
     }

@@ -235,7 +235,7 @@ fn each_status_has_the_read_that_proves_it() {
     5 indeterminate, absent None None
     8 unread None None
     ");
-    insta::assert_snapshot!(all, @"8 appends: 1 once; 1 indeterminate, applied; 1 indeterminate, absent; 1 failed, absent; 1 unread; 1 missing; 1 duplicated; 1 phantom; 1 element that nobody appended");
+    insta::assert_snapshot!(all, @"8 appends: 1 once; 1 indeterminate, applied; 1 indeterminate, absent; 1 failed, absent; 1 unread; 1 missing; 1 duplicated; 1 phantom; 1 element that no operation appended");
     assert_eq!(all.phantoms()[0].element, Value::Int(9));
     assert_eq!(all.entry(OpId(1)).unwrap().status, AppendStatus::Missing);
     assert_eq!(all.entry(OpId(7)), None, "a read");

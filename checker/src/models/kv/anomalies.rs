@@ -19,7 +19,7 @@ impl Explanation {
 
     /// A read returned a value that no operation writes. `wrote` is the verb: `wrote` or `appended`.
     pub(super) fn unwritten(saw: &str, wrote: &str) -> Self {
-        Self::new("phantom", format!("{saw}, which nobody {wrote}"))
+        Self::new("phantom", format!("{saw}, which no operation {wrote}"))
     }
 
     /// A read returned a value before the write of that value began.

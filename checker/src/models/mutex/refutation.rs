@@ -84,13 +84,15 @@ impl Refutation<Mutex> for MutexRefutation {
         };
         let count = within.len();
         let message = match (within.as_slice(), others.len()) {
-            ([only], 0) => format!("{} released a mutex that nobody had acquired", explainer.by(*only)),
+            ([only], 0) => format!("{} released a mutex that no operation had acquired", explainer.by(*only)),
             ([one, next], 0) => format!(
                 "{} and {} both {did} the mutex, and no {other} can have come between",
                 explainer.by(*one),
                 explainer.by(*next)
             ),
-            (_, 0) => format!("the mutex was {did} {count} times within a time in which nobody {undid} it"),
+            (_, 0) => {
+                format!("the mutex was {did} {count} times within a time in which no operation {undid} it")
+            }
             (_, 1) => format!(
                 "the mutex was {did} {count} times within a time in which it was {undid} at most once"
             ),
@@ -101,7 +103,7 @@ impl Refutation<Mutex> for MutexRefutation {
         let steps = vec![
             format!("it was {did} by {}", names(within)),
             match others.len() {
-                0 => format!("meanwhile nobody {undid} it"),
+                0 => format!("meanwhile no operation {undid} it"),
                 _ => format!("meanwhile it can only have been {undid} by {}", names(others)),
             },
             if *is_from_start {

@@ -154,8 +154,11 @@ impl Explainer<'_, '_, Queue> {
 
     /// Says that no removal returned an element.
     fn never_returned(&self, element: ElementOperations) -> String {
-        let words =
-            format!("nobody was told to have {} {}", self.words().removed, self.element(element.insert));
+        let words = format!(
+            "no operation reported that it had {} {}",
+            self.words().removed,
+            self.element(element.insert)
+        );
         match element.remove {
             NONE => words,
             unknown => {
@@ -173,7 +176,7 @@ impl Explainer<'_, '_, Queue> {
                 Explanation::written_by_failed(&saw, &self.by(failed), Some(inserted))
             }
             None => {
-                let message = format!("{words} took what nobody {inserted}");
+                let message = format!("{words} took an element that no operation {inserted}");
                 Explanation::from_steps("phantom", message, Vec::new())
             }
         }

@@ -110,9 +110,11 @@ impl Refutation<Set> for SetRefutation {
                 let saw = format!("{} shows {element}", by(read));
                 match failed {
                     Some(failed) => Explanation::written_by_failed(&saw, &by(failed), Some("added")),
-                    None => {
-                        Explanation::from_steps("phantom", format!("{saw}, which nobody added"), Vec::new())
-                    }
+                    None => Explanation::from_steps(
+                        "phantom",
+                        format!("{saw}, which no operation added"),
+                        Vec::new(),
+                    ),
                 }
             }
             Self::Premature { read, add } => explainer.premature(add, read, "shows", &explainer.element(add)),

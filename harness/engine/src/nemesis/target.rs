@@ -174,7 +174,7 @@ fn separate(left: &mut Vec<Target>, right: &mut Vec<Target>, servers: u32) -> Re
         side.dedup();
     }
     right.retain(|target| !left.contains(target));
-    if right.is_empty() { Err("nobody is on the other side of the cut".to_owned()) } else { Ok(()) }
+    if right.is_empty() { Err("no server is on the other side of the cut".to_owned()) } else { Ok(()) }
 }
 
 /// The servers and clients at which a fault is aimed, after [`resolve`]. Empty for a fault of the whole network.

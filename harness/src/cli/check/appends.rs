@@ -33,8 +33,7 @@ pub(super) fn text(recorded: &Recording<'_>) -> String {
     }
     for phantom in ledger.phantoms().iter().take(LISTED_MAX) {
         let (key, element) = (&phantom.key, &phantom.element);
-        let _ =
-            write!(text, "\n    appended by nobody: {key} {element}, there in line {}", line(phantom.read));
+        let _ = write!(text, "\n    never appended: {key} {element}, there in line {}", line(phantom.read));
     }
     let listed = anomalies.len().min(LISTED_MAX) + ledger.phantoms().len().min(LISTED_MAX);
     let more = anomalies.len() + ledger.phantoms().len() - listed;

@@ -51,7 +51,10 @@ impl CheckedHistory<'_> {
         if recorded.log_messages() > 0 {
             sizes.push(format!("{} left out", pluralize(recorded.log_messages() as u64, "log message")));
         }
-        let check = outcome.violations.first().map_or(String::new(), |first| format!(" {}", first.check));
+        let check = outcome.violations.first().map_or(String::new(), |first| match first.check.as_str() {
+            "linearizable" | "exactly-once" => format!(" is not {}", first.check),
+            other => format!(" fails the check {other}"),
+        });
         let name = recorded.name();
         let mut text = format!("{}: {}{check}, {name} ({})", outcome.verdict, judged.model, sizes.join(", "));
         if recorded.lacks_invocations() {

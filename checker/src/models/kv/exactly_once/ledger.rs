@@ -232,8 +232,8 @@ impl fmt::Display for Ledger {
         }
         match self.phantoms.len() {
             0 => {}
-            1 => write!(f, "{separator}1 element that nobody appended")?,
-            count => write!(f, "{separator}{count} elements that nobody appended")?,
+            1 => write!(f, "{separator}1 element that no operation appended")?,
+            count => write!(f, "{separator}{count} elements that no operation appended")?,
         }
         match self.skipped_keys.len() {
             0 => Ok(()),

@@ -49,7 +49,7 @@ impl<'h> KeyViolations<'_, 'h> {
         let steps = vec![
             match append {
                 Some(append) => format!("{} is the only append of {element}", self.by(append.operation)),
-                None => format!("nobody appended {element}"),
+                None => format!("no operation appended {element}"),
             },
             format!("an append takes effect at most once, yet {reader} shows {element} twice"),
         ];

@@ -385,7 +385,7 @@ fn roles_that_turn_out_to_be_one_server_are_withheld() {
     };
     for (fault, expected) in [
         (Fault::from(same), "both ends of the link are n1"),
-        (alone.into(), "nobody is on the other side of the cut"),
+        (alone.into(), "no server is on the other side of the cut"),
     ] {
         let mut mock = Mock::new(3, 1);
         let events = run(&mut nemesis(vec![planned(1, 0, 10, fault)]), &mut mock, 0..5);
