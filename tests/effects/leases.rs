@@ -1,6 +1,7 @@
 //! Two servers: `n1` has the data, and `n2` answers reads from a copy while it holds a lease. `n1` changes nothing before the
 //! lease is over. Without a mistake it survives every fault; each mistake shows under one effect of faults only.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -227,6 +228,11 @@ impl System for LeasedCopies {
                 let _ = server.answer(stream).await;
             });
         }
+    }
+
+    /// Most pauses strike the leader, so the holder of the lease has this role.
+    fn role(&self, node: &NodeName) -> Option<Cow<'static, str>> {
+        (node.as_str() == "n2").then(|| "leader".into())
     }
 
     async fn connect(self: Rc<Self>, node: NodeName, _: ProcessId) -> Result<LeaseClient, OpError> {

@@ -44,10 +44,7 @@ where
     S::Client: Client<KvSpec>,
 {
     let duration_ms = if nemesis == "all" { 6_000 } else { 3_000 };
-    let trial = trial(system.clone(), append(2))
-        .simulator(Simulator::Tokio)
-        .nemesis(nemesis)
-        .duration_ms(duration_ms);
+    let trial = trial(system.clone(), append(2)).nemesis(nemesis).duration_ms(duration_ms);
     let mut plan = trial.plan(seed);
     plan.faults.retain_mut(|planned| {
         let replaced = replace(&planned.fault);
@@ -93,7 +90,7 @@ where
 {
     if let Some(seeds) = std::env::var("SQUALL_EFFECT_SEEDS").ok().and_then(|count| count.parse().ok()) {
         assert!(count(name, flawed.clone(), 0..seeds, every_fault) > 0, "{name} was not found");
-        assert_eq!(count(&format!("{name}, without {effect}"), flawed, 0..seeds, without), 0);
+        assert_eq!(count(&format!("{name}, without its effect"), flawed, 0..seeds, without), 0);
         return;
     }
     let found = (0..SAMPLE_SEEDS).find(|seed| fails(&flawed, effect, *seed, every_fault));

@@ -20,10 +20,14 @@ use tokio::time::{sleep, timeout};
 /// The time after which a client repeats its request.
 const PATIENCE: Duration = Duration::from_millis(60);
 
+/// The time within which every message arrives if no fault acts on its link.
+const TRANSIT: Duration = Duration::from_millis(30);
+
 /// A mistake of the server or its clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mistake {
-    /// A client believes that a request has arrived, because the server has answered those before and after it.
+    /// A client believes that a request has arrived, because the server has answered heartbeats before and after it, without a
+    /// restart.
     TrustsHeartbeats,
     /// The server recognizes requests that a client repeats, but not those that the network doubles.
     AcceptsDuplicates,
@@ -31,7 +35,7 @@ pub(crate) enum Mistake {
     AcceptsOldRequests,
     /// Nothing checks whether a datagram is damaged.
     NoChecksum,
-    /// The server forgets a request as soon as it has written the answer.
+    /// The server forgets a request soon after it has written the answer.
     ForgetsAnswered,
     /// A client believes that a request had no effect, because the connection was reset.
     TrustsResets,
@@ -70,6 +74,8 @@ struct State {
     lists: BTreeMap<String, Vec<String>>,
     sessions: BTreeMap<u64, Session>,
     log: File,
+    /// The number of earlier starts.
+    boot: u64,
     mistake: Option<Mistake>,
 }
 
@@ -86,7 +92,7 @@ fn unsealed(line: &str, is_trusted: bool) -> Option<&str> {
 
 impl State {
     /// Reads the log, and writes it anew: what an earlier process could not sync may be in memory only.
-    async fn open(mistake: Option<Mistake>) -> io::Result<Self> {
+    async fn open(mistake: Option<Mistake>, boot: u64) -> io::Result<Self> {
         let bytes = fs::read("/data/log").await.unwrap_or_default();
         let mut kept = String::new();
         let mut records = Vec::new();
@@ -105,7 +111,7 @@ impl State {
         if mistake != Some(Mistake::NeverSyncsDirectory) {
             File::open("/data").await?.sync_all().await?;
         }
-        let mut state = Self { lists: BTreeMap::new(), sessions: BTreeMap::new(), log, mistake };
+        let mut state = Self { lists: BTreeMap::new(), sessions: BTreeMap::new(), log, boot, mistake };
         for record in records {
             state.apply(&record);
         }
@@ -151,7 +157,7 @@ impl State {
                 }
                 Ok(format!("{sequence} done"))
             }
-            [beat] => Ok(format!("? {beat}")),
+            [beat] => Ok(format!("{beat} {}", self.boot)),
             _ => Ok("? damaged".into()),
         }
     }
@@ -214,6 +220,9 @@ async fn serve_stream(stream: TcpStream, state: &Mutex<State>) -> io::Result<()>
         // Another node would be asked here. The server may crash before it answers.
         sleep(Duration::from_millis(3)).await;
         stream.write_all(format!("{reply}\n").as_bytes()).await?;
+        if state.lock().await.has(Mistake::ForgetsAnswered) {
+            sleep(TRANSIT).await;
+        }
         let mut state = state.lock().await;
         let is_open =
             stream.get_ref().try_read(&mut []).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
@@ -233,14 +242,14 @@ impl System for Store {
         NodeName::numbered(1)
     }
 
-    async fn serve(self: Rc<Self>, _: NodeContext) -> Result<(), Box<dyn Error>> {
-        let state = State::open(self.mistake).await?;
+    async fn serve(self: Rc<Self>, context: NodeContext) -> Result<(), Box<dyn Error>> {
+        let state = State::open(self.mistake, context.boot).await?;
         if self.tcp { serve_streams(state).await } else { serve_datagrams(state).await }
     }
 
     async fn connect(self: Rc<Self>, _: NodeName, process: ProcessId) -> Result<StoreClient, OpError> {
         let socket = UdpSocket::bind("0.0.0.0:0").await?;
-        Ok(StoreClient { store: *self, id: process.0, sequence: 0, socket, stream: None })
+        Ok(StoreClient { store: *self, id: process.0, sequence: 0, damaged: 0, socket, stream: None })
     }
 }
 
@@ -250,6 +259,8 @@ pub(crate) struct StoreClient {
     store: Store,
     id: u64,
     sequence: u64,
+    /// The number of damaged datagrams that the client has noticed.
+    damaged: u64,
     socket: UdpSocket,
     stream: Option<BufReader<TcpStream>>,
 }
@@ -270,7 +281,13 @@ impl StoreClient {
                 Ok(self.ask_by_datagram(&request).await)
             };
             match reply {
-                Ok(Ok(Some(reply))) => return Ok(reply),
+                Ok(Ok(Some(reply))) => {
+                    // The next request must not overtake the last repetition of this one.
+                    if attempt > 0 {
+                        sleep(TRANSIT).await;
+                    }
+                    return Ok(reply);
+                }
                 Ok(Err(error))
                     if error.kind() == io::ErrorKind::ConnectionReset && self.has(Mistake::TrustsResets) =>
                 {
@@ -297,33 +314,50 @@ impl StoreClient {
     }
 
     async fn ask_by_datagram(&mut self, request: &str) -> io::Result<Option<String>> {
-        let beats = self.has(Mistake::TrustsHeartbeats) && request.contains("append");
-        let (before, after) = (format!("before-{}", self.sequence), format!("after-{}", self.sequence));
-        if beats {
-            self.socket.send_to(sealed(&before).as_bytes(), "n1:7000").await?;
-            sleep(Duration::from_millis(12)).await;
+        let sequence = self.sequence.to_string();
+        if !self.has(Mistake::TrustsHeartbeats) || !request.contains("append") {
+            return self.send_datagram(request, &sequence, PATIENCE).await;
         }
-        self.socket.send_to(sealed(request).as_bytes(), "n1:7000").await?;
-        if beats {
-            sleep(Duration::from_millis(12)).await;
-            self.socket.send_to(sealed(&after).as_bytes(), "n1:7000").await?;
+        let mut boots = BTreeSet::new();
+        let damaged = self.damaged;
+        for step in 0..3 {
+            let beat = format!("beat-{sequence}-{step}");
+            boots.insert(self.send_datagram(&beat, &beat, PATIENCE).await?);
+            // The request follows the first heartbeat. After the second one, the client waits for a late answer.
+            let reply = match step {
+                0 => self.send_datagram(request, &sequence, TRANSIT).await?,
+                1 => self.receive_datagram(&sequence, PATIENCE * 12).await?,
+                _ => None,
+            };
+            if reply.is_some() {
+                return Ok(reply);
+            }
         }
-        let (mut buffer, mut answered, mut is_clear) = ([0; 1_000], BTreeSet::new(), true);
-        let patience = if beats { PATIENCE * 12 } else { PATIENCE };
+        Ok((boots.len() == 1 && !boots.contains(&None) && self.damaged == damaged).then(|| "done".into()))
+    }
+
+    async fn send_datagram(
+        &mut self,
+        text: &str,
+        tag: &str,
+        patience: Duration,
+    ) -> io::Result<Option<String>> {
+        self.socket.send_to(sealed(text).as_bytes(), "n1:7000").await?;
+        self.receive_datagram(tag, patience).await
+    }
+
+    /// Waits for the answer whose first word is `tag`, and returns the rest of it.
+    async fn receive_datagram(&mut self, tag: &str, patience: Duration) -> io::Result<Option<String>> {
+        let mut buffer = [0; 1_000];
         while let Ok(received) = timeout(patience, self.socket.recv_from(&mut buffer)).await {
             let text = String::from_utf8_lossy(&buffer[..received?.0]).into_owned();
             match unsealed(&text, self.has(Mistake::NoChecksum)).and_then(|text| text.split_once(' ')) {
-                Some((sequence, reply)) if sequence == self.sequence.to_string() => {
-                    return Ok(Some(reply.into()));
-                }
-                Some(("?", beat)) if beat == before || beat == after => {
-                    answered.insert(beat.to_owned());
-                }
-                Some(("?", "damaged")) | None => is_clear = false,
+                Some((first, reply)) if first == tag => return Ok(Some(reply.into())),
+                Some(("?", "damaged")) | None => self.damaged += 1,
                 Some(_) => {}
             }
         }
-        Ok((beats && answered.len() == 2 && is_clear).then(|| "done".into()))
+        Ok(None)
     }
 }
 
