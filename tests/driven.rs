@@ -15,7 +15,7 @@ use squall::{Trial, driven, trial};
 
 use crate::common::command;
 
-/// A store whose data is on node 1. It forgets to sync its disk.
+/// A store whose data is on node 1. With the bug `no-sync`, it forgets to sync its disk.
 struct ForgetfulStore {
     node: u64,
     data: BTreeMap<Arc<str>, Value>,
@@ -47,7 +47,12 @@ impl DrivenNode for ForgetfulStore {
             return io.redirect(id, Some(1));
         }
         let result = self.execute(&operation);
+        tracing::info!("executes");
+        io.show("keys", self.data.len());
         io.write(operation);
+        if !squall::has_bug("no-sync") {
+            io.sync();
+        }
         io.reply(id, Ok(result));
     }
 
@@ -56,8 +61,15 @@ impl DrivenNode for ForgetfulStore {
     }
 }
 
+fn careful() -> Trial<Driven<ForgetfulStore>, KeyValue> {
+    trial(driven(3, ForgetfulStore::new), append(2))
+        .duration_ms(2_000)
+        .seeds(0..40)
+        .mutants(&["no-sync", "harmless"])
+}
+
 fn forgetful() -> Trial<Driven<ForgetfulStore>, KeyValue> {
-    trial(driven(3, ForgetfulStore::new), append(2)).duration_ms(2_000).seeds(0..40)
+    careful().bug("no-sync")
 }
 
 /// Runs a test of this program with an environment variable.
@@ -122,14 +134,14 @@ fn a_failure_is_shrunk_and_its_test_repeats_it() {
     }
     let panic = catch_unwind(AssertUnwindSafe(|| trial.assert_valid())).expect_err("the trial fails");
     let message = *panic.downcast::<String>().expect("a formatted message");
-    let shrunk = message.lines().find_map(|line| line.trim_start().strip_prefix("shrunk to: "));
+    let shrunk = message.lines().find_map(|line| line.split_once("shrunk to ")?.1.strip_suffix(')'));
     let shrunk = shrunk.unwrap_or_else(|| panic!("no shrunk plan: {message}"));
     assert!(shrunk.ends_with("1 fault"), "{message}");
     let operations = shrunk.split(", ").nth(2).and_then(|size| size.split(' ').next()?.parse::<u32>().ok());
     assert!(operations.is_some_and(|operations| operations <= 3), "{message}");
     let replay =
         message.lines().find(|line| line.contains("/shrunk ")).expect("the command of the shrunk run");
-    let path = replay.trim().strip_prefix("SQUALL_REPLAY=").and_then(|rest| rest.split(' ').next());
+    let path = replay.split_once("SQUALL_REPLAY=").and_then(|(_, rest)| rest.split(' ').next());
     let output = run_test(
         "driven::a_failure_is_shrunk_and_its_test_repeats_it",
         "SQUALL_REPLAY",
@@ -153,4 +165,49 @@ fn a_test_executes_the_commands_of_squall() {
     let soaks =
         std::fs::read_dir(folder.path()).expect("results").filter_map(|entry| Some(entry.ok()?.path()));
     assert!(soaks.into_iter().any(|soak| soak.join("index.html").exists()), "{printed}");
+}
+
+#[test]
+fn bugs_that_a_user_has_planted_are_hunted() {
+    if std::env::var_os("SQUALL_COMMAND").is_some() {
+        return careful().assert_valid();
+    }
+    let output = run_test(
+        "driven::bugs_that_a_user_has_planted_are_hunted",
+        "SQUALL_COMMAND",
+        "mutants --finds 1 --seeds 0..30",
+    );
+    let printed = text(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+    for part in ["no-sync driven yes", "harmless driven NO", " 0 invalid", "1 of 2 bugs found"] {
+        assert!(printed.contains(part), "{part}: {printed}");
+    }
+}
+
+#[test]
+fn the_log_is_printed_with_the_steps_of_clients() {
+    if std::env::var_os("SQUALL_LOG").is_some() {
+        return careful().nemesis("none").seed(0).assert_valid();
+    }
+    let printed =
+        text(&run_test("driven::the_log_is_printed_with_the_steps_of_clients", "SQUALL_LOG", "info").stderr);
+    for part in
+        [" ms  client 0 begins ", " ms  n1 logs: INFO all::driven: executes", " ms  n1 shows: keys = 1"]
+    {
+        assert!(printed.contains(part), "{part}: {printed}");
+    }
+}
+
+/// The library of a user may refuse a cluster of one node, which shrinking tries.
+#[test]
+fn shrinking_does_not_slip_to_another_panic() {
+    let start = |boot: Boot<KvOp>| {
+        assert!(boot.nodes.len() > 1, "too few nodes");
+        assert!(boot.restarts == 0, "cannot restart");
+        ForgetfulStore::new(boot)
+    };
+    let folder = command::folder();
+    let trial = trial(driven(3, start), append(1)).nemesis("crash").duration_ms(2_000).results(folder.path());
+    let panic = catch_unwind(AssertUnwindSafe(|| trial.assert_valid())).expect_err("the trial fails");
+    let message = *panic.downcast::<String>().expect("a formatted message");
+    assert!(message.contains("shrunk to 3 nodes") && message.contains("cannot restart"), "{message}");
 }

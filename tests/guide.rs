@@ -1,5 +1,6 @@
-//! The guide in `examples/README.md`: every command of squall in it gives the verdict that it shows.
+//! The guides in `examples`: every command in them gives the output that they show.
 
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -14,7 +15,7 @@ fn every_command_of_the_guide_gives_the_verdict_shown() {
         return;
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let guide = std::fs::read_to_string(root.join("examples/README.md")).expect("the guide");
+    let guide = fs::read_to_string(root.join("examples/README.md")).expect("the guide");
     let results = tempfile::tempdir().expect("a folder");
     let (mut lines, mut executed) = (guide.lines(), 0);
     // A runtime that is not installed, or a program that was not built.
@@ -52,4 +53,67 @@ fn every_command_of_the_guide_gives_the_verdict_shown() {
         executed += 1;
     }
     println!("{executed} commands");
+}
+
+/// This builds Squall a second time, as a user does. So it runs only with `SQUALL_GUIDE=1`, which continuous integration sets.
+#[test]
+fn the_guide_for_rust_leads_to_a_bug_and_its_fix() {
+    if std::env::var_os("SQUALL_GUIDE").is_none() {
+        return println!("skipped: set SQUALL_GUIDE=1");
+    }
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let guide = fs::read_to_string(root.join("examples/systems/README.md")).expect("the guide");
+    let home = tempfile::tempdir().expect("a folder");
+    let (mut folder, mut output) = (home.path().to_owned(), String::new());
+    for pair in guide.split("```").collect::<Vec<_>>().chunks_exact(2) {
+        let (language, block) = pair[1].split_once('\n').expect("a block has lines");
+        // The text before a block names its file last.
+        let file = folder.join(pair[0].rsplit('`').nth(1).unwrap_or_default());
+        let old = fs::read_to_string(&file).unwrap_or_default();
+        let side = |other| {
+            block
+                .lines()
+                .filter(|line| !line.starts_with(other))
+                .map(|line| format!("{}\n", &line[1..]))
+                .collect::<String>()
+        };
+        match language {
+            "rust" => fs::write(file, block).expect("a file"),
+            "diff" => fs::write(file, old.replace(&side('+'), &side('-'))).expect("a file"),
+            "toml" => {
+                fs::write(file, old + block).expect("a file");
+                assert!(in_shell(&folder, "cargo tree --depth 0").starts_with("lists"));
+            }
+            _ => {
+                for line in block.lines() {
+                    if let Some(name) = line.strip_prefix("$ cd ") {
+                        folder.push(name);
+                        // A new release of a library must not change the result.
+                        fs::copy(root.join("examples/systems/Cargo.lock"), folder.join("Cargo.lock"))
+                            .expect("a file");
+                    } else if let Some(command) = line.strip_prefix("$ ") {
+                        output = in_shell(&folder, command);
+                        println!("{line}\n{output}");
+                    } else {
+                        assert!(output.contains(line), "the output lacks {line:?}");
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Runs a command of the guide, and returns all of its output.
+fn in_shell(folder: &Path, command: &str) -> String {
+    let mut shell = Command::new("sh");
+    shell
+        .args(["-c", command])
+        .current_dir(folder)
+        .env("SQUALL", env!("CARGO_MANIFEST_DIR"))
+        .env_remove("SQUALL_RESULTS");
+    shell
+        .env("CARGO_TARGET_DIR", Path::new(env!("CARGO_TARGET_TMPDIR")).join("guide"))
+        .env("CARGO_PROFILE_DEV_DEBUG", "false");
+    let output = shell.output().expect("it runs");
+    String::from_utf8_lossy(&output.stdout).into_owned() + &stderr(&output)
 }

@@ -82,7 +82,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
         "harness",
         &[
             "clocks determinism store story",
-            "experiment",
+            "experiment patched_tokio",
             "explore programs",
             "replay shrink",
             "soak",
@@ -101,7 +101,7 @@ fn imports(text: &str) -> Vec<String> {
     let lines = code(text).lines().filter(|line| !line.trim_start().starts_with("//"));
     let text: String = lines.flat_map(|line| [line, " "]).collect();
     let mut found = Vec::new();
-    for (at, _) in text.match_indices("crate::") {
+    for (at, _) in text.match_indices("crate::").filter(|(at, _)| !text[..*at].ends_with('"')) {
         let rest = &text[at + "crate::".len()..];
         let Some(group) = rest.strip_prefix('{') else {
             found.push(name(rest));

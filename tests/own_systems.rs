@@ -36,6 +36,7 @@ struct Store {
     returns_empty: bool,
     /// True if the node opens a socket of tokio.
     opens_socket: bool,
+    opens_socket_of_turmoil: bool,
     /// True if the node logs its start.
     logs: bool,
     /// Returns the leader's name for clients of other nodes. If it is set, there are three nodes, and n2 is the leader.
@@ -54,6 +55,9 @@ impl System for Store {
     async fn serve(self: Rc<Self>, context: NodeContext) -> Result<(), Box<dyn std::error::Error>> {
         if self.opens_socket {
             tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+        }
+        if self.opens_socket_of_turmoil {
+            turmoil::net::TcpListener::bind("0.0.0.0:7000").await?;
         }
         if self.logs {
             tracing::info_span!("start", boot = context.boot)
@@ -190,7 +194,13 @@ fn an_empty_list_may_stand_for_an_absent_key() {
 
 #[test]
 fn a_correct_system_of_one_server_survives_all_faults() {
-    short_trial(Store::default).nemesis("all").duration_ms(3_000).seeds(0..40).assert_valid();
+    // This store has no sockets and files, on which most faults of Squall's hosts act. The example axum has them.
+    short_trial(Store::default)
+        .simulator(Simulator::Turmoil)
+        .nemesis("all")
+        .duration_ms(3_000)
+        .seeds(0..40)
+        .assert_valid();
 }
 
 #[test]
@@ -204,6 +214,20 @@ fn a_socket_of_tokio_is_named_as_the_mistake() {
         let message = failure(|| trial.assert_valid());
         assert!(message.contains(sockets), "{message}");
     }
+}
+
+#[test]
+fn a_socket_of_turmoil_needs_its_simulator() {
+    let trial = short_trial(|| Store { opens_socket_of_turmoil: true, ..Store::default() });
+    let message = &trial.run().violations[0].message;
+    assert!(message.starts_with("n1 panicked") && message.contains("Simulator::Turmoil"), "{message}");
+    assert_eq!(trial.simulator(Simulator::Turmoil).run().violations, []);
+}
+
+#[test]
+fn a_workload_can_draw_with_rand() {
+    let draw = |key| squall::workloads::Decide::new(key).at("test", &[]).random_range(0.0..1.0_f64).to_bits();
+    assert!(draw(1) == draw(1) && draw(1) != draw(2));
 }
 
 #[test]
@@ -230,4 +254,6 @@ fn the_log_and_the_state_of_a_node_are_recorded() {
     assert_eq!(first.len(), 2, "{first:?}");
     assert_eq!(events(1), first);
     assert_ne!(events(2), first);
+    let digest = |logs| short_trial(move || Store { logs, ..Store::default() }).run().digest;
+    assert_eq!(digest(true), digest(false), "a new log statement changes no run");
 }

@@ -1,5 +1,6 @@
 //! The sharded cluster as a whole: shards move under load, groups join and leave, and transactions span groups.
 
+use squall::experiment::ExperimentConfig;
 use squall::trial::Outcome;
 
 use crate::common::written;
@@ -94,4 +95,24 @@ fn a_restart_of_all_servers_loses_nothing() {
 #[test]
 fn a_lost_decision_is_requested_again() {
     run("multi", 6, "at 500ms: filter transaction-decision between servers for 1.5s");
+}
+
+/// Shrinking relies on this: a failure without replicas comes from the bug, not from their absence.
+#[test]
+fn groups_without_replicas_survive_all_faults_that_keep_the_disk() {
+    for (seed, workload) in (0..8).zip(["append", "multi"].into_iter().cycle()) {
+        let requested = ExperimentConfig {
+            mode: Some("sharded".into()),
+            workload: Some(workload.into()),
+            nodes: Some(3),
+            duration_ms: Some(5_000),
+            simulator: Some("event-loop".into()),
+            ..ExperimentConfig::default()
+        };
+        let experiment = requested.experiment().expect("possible");
+        let mut plan = experiment.plan(seed);
+        plan.config.unreplicated = true;
+        plan.faults.retain(|planned| !planned.fault.needs_replication());
+        assert_eq!(experiment.run(&plan).violations, [], "seed {seed}");
+    }
 }

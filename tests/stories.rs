@@ -45,23 +45,14 @@ fn stories_read_well() {
 
 /// Planted failures whose stories do not name a party that is at fault alone, each with the reason.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
-    ("abort-marks-done", "sharded", ALIKE),
     ("accepted-before-sync", "paxos", ALIKE),
-    ("acknowledged-before-transfer", "primary-backup", NAMES_ANOTHER),
-    ("attempt-by-client", "sharded", ALIKE),
     ("configuration-outside-log", "sharded", ALIKE),
-    ("coordinator-forgets", "sharded", ALIKE),
-    ("deduplicated-by-coordinator", "sharded", ALIKE),
+    ("configuration-skipped", "sharded", ALIKE),
     ("deduplication-before-log", "paxos", ALIKE),
-    ("finish-dropped", "sharded", ALIKE),
     ("lease-by-peer-clock", "paxos", NAMES_ANOTHER),
-    ("prepared-across-configurations", "sharded", NAMES_ANOTHER),
     ("rebalance-hash-order", "sharded", ALIKE),
-    ("rebalance-not-minimal", "sharded", ALIKE),
     ("rejection-cached", "paxos", ALIKE),
-    ("restart-unnoticed", "primary-backup", NAMES_ANOTHER),
     ("retry-with-new-sequence", "primary-backup", ALIKE),
-    ("served-after-freeze", "sharded", ALIKE),
     ("sessions-evicted", "paxos", ALIKE),
     ("sessions-evicted", "primary-backup", ALIKE),
 ];
@@ -106,6 +97,15 @@ fn the_party_of_a_story_is_at_fault() {
     }
     println!("the story names the party at fault in {holds} of {} failures", plans.len());
     assert!(wrong.is_empty(), "not as listed: {wrong:#?}");
+    // The first plan of a bug is the one that `squall list bugs NAME` shows.
+    let first: Vec<_> =
+        plans.chunk_by(|one, next| one.config.bugs == next.config.bugs).map(|all| &all[0].config).collect();
+    let named = first
+        .iter()
+        .filter(|one| !EXCEPTIONS.iter().any(|(bug, mode, _)| one.bugs == [*bug] && one.mode == *mode))
+        .count();
+    println!("and in the lessons of {named} of {} bugs", first.len());
+    assert!(named >= 80);
 }
 
 /// Every claim that a plan passes without something has a plan of its own, which passes when it is read and run again.

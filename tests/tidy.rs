@@ -19,7 +19,7 @@ pub(crate) fn sources() -> Vec<(String, String)> {
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder).expect("a folder of the workspace") {
             let path = entry.expect("an entry").path();
-            if path.is_dir() {
+            if path.is_dir() && !path.ends_with("target") {
                 folders.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
                 let name =
@@ -73,7 +73,10 @@ fn only_in(needle: &str, homes: &[&str]) {
 
 #[test]
 fn only_the_simulation_uses_turmoil() {
-    only_in("turmoil::", &["harness/engine/src/sim/", "harness/engine/src/node/", "examples/", "tests/"]);
+    only_in(
+        "turmoil::",
+        &["harness/engine/src/sim/", "harness/engine/src/node/", "harness/benches/", "tests/"],
+    );
 }
 
 #[test]
@@ -84,6 +87,7 @@ fn only_the_command_prints() {
             &[
                 "harness/src/cli/",
                 "harness/src/main.rs",
+                "harness/benches/",
                 "examples/",
                 "tests/",
                 "checker/examples/",
@@ -101,7 +105,7 @@ fn only_the_command_prints() {
 #[test]
 fn only_the_store_writes_files() {
     // Servers under test have folders for their data.
-    let data = ["harness/conductor/", "harness/programs/src/machine.rs"];
+    let data = ["examples/systems/", "harness/conductor/", "harness/programs/src/machine.rs"];
     let stores = ["harness/src/store", "harness/host/src/fs", "tests/", "checker/tests/"];
     for needle in ["fs::write", "File::create", "fs::rename", "create_dir", "OpenOptions"] {
         only_in(needle, &[stores.as_slice(), &data].concat());
@@ -160,6 +164,18 @@ fn no_unfinished_code_is_left() {
         .filter(|(name, text)| *name != own && words.iter().any(|word| text.contains(word)))
         .map(|(name, _)| name);
     complain("no unfinished code is left", &unfinished.collect::<Vec<_>>());
+}
+
+/// Imports, comments and empty lines do not count.
+#[test]
+fn adapters_of_examples_have_at_most_60_lines() {
+    let is_code = |line: &&str| !line.is_empty() && !line.starts_with("//") && !line.starts_with("use ");
+    for (name, text) in sources().iter().filter(|(name, _)| name.ends_with("tests/simulation.rs")) {
+        let (adapter, _) = text.split_once("// The adapter ends here.").expect("the end of the adapter");
+        let lines = adapter.lines().map(str::trim).filter(is_code).count();
+        println!("{name}: {lines} lines");
+        assert!(lines <= 60, "{name}: {lines} lines");
+    }
 }
 
 /// Returns the dependencies of a member of the workspace.

@@ -37,11 +37,16 @@ impl Layout {
     ///
     /// If there are fewer than three hosts, or no groups.
     pub fn spread(hosts: &[NodeId], groups: u32) -> Self {
-        assert!(hosts.len() >= REPLICAS, "a group has three replicas on different hosts");
+        Self::with_replicas(hosts, groups, REPLICAS)
+    }
+
+    /// Like [`spread`](Self::spread), with another number of replicas per group.
+    pub fn with_replicas(hosts: &[NodeId], groups: u32, replicas: usize) -> Self {
+        assert!(hosts.len() >= replicas, "the replicas of a group are on different hosts");
         assert!(groups > 0, "there is at least one group");
         let members = |place: u32| -> Vec<NodeId> {
-            let first = place as usize * REPLICAS;
-            let mut members: Vec<_> = (first..first + REPLICAS).map(|at| hosts[at % hosts.len()]).collect();
+            let first = place as usize * replicas;
+            let mut members: Vec<_> = (first..first + replicas).map(|at| hosts[at % hosts.len()]).collect();
             members.sort_unstable();
             members
         };

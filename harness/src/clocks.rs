@@ -2,6 +2,7 @@
 //!
 //! A run never reads these clocks: it has simulated time only.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cpu_time::{ProcessTime, ThreadTime};
@@ -42,9 +43,19 @@ pub(crate) fn process_cpu_time() -> Duration {
     ProcessTime::try_now().map(|now| now.as_duration()).unwrap_or_default()
 }
 
-/// Returns the processor time of the current thread; zero if the system does not report it.
+thread_local! {
+    /// The processor time that other threads and programs have used for this thread.
+    static DELEGATED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// Charges the current thread with the processor time of a run that had threads or programs of its own.
+pub(crate) fn charge_thread(time: Duration) {
+    DELEGATED.set(DELEGATED.get() + time);
+}
+
+/// Returns the processor time of the current thread and of its runs; zero if the system does not report it.
 pub(crate) fn thread_cpu_time() -> Duration {
-    ThreadTime::try_now().map(|now| now.as_duration()).unwrap_or_default()
+    ThreadTime::try_now().map(|now| now.as_duration()).unwrap_or_default() + DELEGATED.get()
 }
 
 /// Returns the microseconds of processor time that the current thread has used since `began`.

@@ -32,7 +32,7 @@ pub struct NotDeterministic {
 
 /// Lists the common reasons why two runs of a plan differ.
 fn usual_suspects() -> String {
-    let suspects = "an unbiased select! (repeatable with RUSTFLAGS='--cfg tokio_unstable'), another thread, a static \
+    let suspects = "an unbiased select! (repeatable with `squall test`), another thread, a static \
                     variable";
     match squall_still::self_check() {
         Ok(()) => suspects.into(),

@@ -232,7 +232,11 @@ where
 {
     let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client, swarm: true };
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
-    Experiment::own(Arc::new(TrialSubject { system: Arc::new(system), workload }), settings, options)
+    Experiment::own(
+        Arc::new(TrialSubject { system: Arc::new(system), workload, bugs: Vec::new() }),
+        settings,
+        options,
+    )
 }
 
 /// Returns the workload with this name.

@@ -100,6 +100,21 @@ pub struct Draw {
     state: u64,
 }
 
+/// A workload can draw with all distributions of `rand`.
+impl rand_core::RngCore for Draw {
+    fn next_u32(&mut self) -> u32 {
+        (self.u64() >> 32) as u32
+    }
+
+    fn next_u64(&mut self) -> u64 {
+        self.u64()
+    }
+
+    fn fill_bytes(&mut self, bytes: &mut [u8]) {
+        rand_core::impls::fill_bytes_via_next(self, bytes);
+    }
+}
+
 impl Draw {
     /// Returns 64 uniform random bits.
     #[inline]

@@ -1,7 +1,4 @@
 //! The trait that connects a user's own system with the simulation.
-//!
-//! Faults act on such a system through turmoil. The built-in cluster supports more kinds of faults, because Squall
-//! also simulates its disks, clocks and network.
 
 use std::borrow::Cow;
 use std::error::Error;
@@ -14,7 +11,7 @@ use rand::rngs::StdRng;
 use squall_checker::{ProcessId, Violation};
 use squall_workloads::{Decide, OpError};
 
-use crate::sim::add_to_log;
+use crate::sim::NodeLog;
 
 /// The name of a node, which is also its host name in the simulation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -68,17 +65,17 @@ impl NodeContext {
     /// Records a value of the node's state, such as `context.show("k0", value)`. The report lists it among the events of the
     /// node, with the lines that it logs with `tracing`.
     ///
-    /// Only [`Simulator::Tokio`](crate::trial::Simulator::Tokio) records values and logs.
+    /// Nothing is recorded under turmoil.
     pub fn show(&self, name: &str, value: impl fmt::Display) {
-        add_to_log("show", format!("{name} = {value}"));
+        NodeLog::add("show", format!("{name} = {value}"));
     }
 }
 
 /// A distributed system that Squall can test. The [crate documentation](crate) has an example.
 ///
 /// Every run creates a new instance, so that runs share no state. A crash of a node drops the future that
-/// [`serve`](Self::serve) returned, with everything in it. Data that must survive a crash belongs in `self`, for
-/// example in an `Rc<RefCell<…>>` that represents the disk.
+/// [`serve`](Self::serve) returned, with everything in it. The node's files in [`squall_host::fs`] survive, as
+/// far as they were synced. So does everything in `self`.
 pub trait System: 'static {
     /// The connection of a client to a node. It implements [`Client`](squall_workloads::Client).
     type Client: 'static;

@@ -4,10 +4,12 @@
 //! steps. Its clock then jumps, as for a process that was stopped: timers that became due in the meantime fire together.
 
 use std::error::Error;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
@@ -62,11 +64,43 @@ impl std::fmt::Debug for HostsConfig {
 #[derive(Debug)]
 struct RunningSoftware {
     tasks: LocalSet,
+    signal: Arc<TaskSignal>,
     runtime: Runtime,
     /// `None` after the software has ended.
     main: Option<JoinHandle<Result<(), String>>>,
     /// The time that has passed on the clock of the runtime, in milliseconds.
     clock_ms: u64,
+}
+
+/// The waker of a host's local tasks. In most steps none of them is awake, and then they are not polled.
+#[derive(Debug, Default)]
+struct TaskSignal {
+    is_idle: AtomicBool,
+    /// The waker of the future that the host's runtime blocks on. It is the same in every step.
+    runtime: OnceLock<Waker>,
+}
+
+impl Wake for TaskSignal {
+    fn wake(self: Arc<Self>) {
+        self.is_idle.store(false, Ordering::Relaxed);
+        self.runtime.get().into_iter().for_each(Waker::wake_by_ref);
+    }
+}
+
+impl RunningSoftware {
+    /// Runs all tasks until `end` is ready.
+    fn run_until(&mut self, end: impl Future<Output = ()>) {
+        let (Self { tasks, signal, runtime, .. }, mut end) = (self, std::pin::pin!(end));
+        runtime.block_on(poll_fn(|context| {
+            let ended = end.as_mut().poll(context);
+            if ended.is_pending() && !signal.is_idle.swap(true, Ordering::Relaxed) {
+                signal.runtime.get_or_init(|| context.waker().clone());
+                // The set is ready if it has no tasks.
+                let _ = Pin::new(&mut *tasks).poll(&mut Context::from_waker(&Arc::clone(signal).into()));
+            }
+            ended
+        }));
+    }
 }
 
 /// A host and what runs on it.
@@ -133,12 +167,12 @@ impl Hosts {
         let Some(late_ms) = until_ms.checked_sub(running.clock_ms + 1) else { return Ok(()) };
         in_kernel(|kernel| kernel.select(host));
         running.clock_ms = until_ms;
-        running.runtime.block_on(running.tasks.run_until(async {
+        running.run_until(async {
             if late_ms > 0 {
                 tokio::time::advance(Duration::from_millis(late_ms)).await;
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
-        }));
+        });
         let Some(main) = running.main.take_if(|main| main.is_finished()) else { return Ok(()) };
         match running.runtime.block_on(main) {
             Ok(Ok(())) => Ok(()),
@@ -169,7 +203,8 @@ impl Hosts {
             (self.hosts[host].start)()
         };
         let main = tasks.spawn_local(async { software.await.map_err(|error| error.to_string()) });
-        let running = RunningSoftware { tasks, runtime, main: Some(main), clock_ms: now_ms };
+        let running =
+            RunningSoftware { tasks, signal: Arc::default(), runtime, main: Some(main), clock_ms: now_ms };
         self.hosts[host].running = Some(running);
     }
 

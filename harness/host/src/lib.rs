@@ -1,7 +1,7 @@
 //! Sockets and files for software that is written for tokio, on hosts that exist only in a simulated run.
 //!
-//! [`net`] has the types of `tokio::net` and [`fs`] those of `tokio::fs`, under the same names. Software that uses them runs unchanged in a trial with
-//! `Simulator::Tokio`: each node of the system is a host with its own address, its own runtime and its own clock, and a
+//! [`net`] has the types of `tokio::net` and [`fs`] those of `tokio::fs`, under the same names. In a trial, each
+//! node of the system is a host with its own address, its own runtime and its own clock, and a
 //! fault can lose, delay or cut what it sends, and take the power from its disk.
 //!
 //! ```text

@@ -34,6 +34,7 @@ mod shrink;
 mod shrunk_run;
 mod signals;
 mod soak;
+mod test;
 mod traced_run;
 mod verify;
 
@@ -77,6 +78,7 @@ struct Cli {
 enum Command {
     Run(run::RunCommand),
     Soak(soak::SoakCommand),
+    Test(test::TestCommand),
     Maelstrom(maelstrom::MaelstromCommand),
     Explore(explore::ExploreCommand),
     Merge(merge::MergeCommand),
@@ -100,7 +102,8 @@ enum Command {
 
 /// Runs the command and returns its exit code. The first argument is the name of the program.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
-    let cli = match Cli::try_parse_from(arguments) {
+    let line: Vec<OsString> = arguments.into_iter().collect();
+    let cli = match Cli::try_parse_from(&line) {
         Ok(cli) => cli,
         Err(error) => {
             // A closed pipe is not an error: its reader has seen enough.
@@ -112,6 +115,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
         None => demo::run_demo(),
         Some(Command::Run(command)) => command.execute(),
         Some(Command::Soak(command)) => command.execute(),
+        Some(Command::Test(command)) => command.execute(&line),
         Some(Command::Maelstrom(command)) => command.execute(),
         Some(Command::Explore(command)) => command.execute(),
         Some(Command::Merge(command)) => command.execute(),

@@ -5,7 +5,7 @@ use squall_checker::{Verdict, Violation};
 use crate::experiment::ClusterPlan;
 use crate::results::ShrunkRun;
 use crate::shrink::PlanSize;
-use crate::story::{fault_in_words, tell};
+use crate::story::{fault_in_words, log_text, tell};
 use crate::trial::Outcome;
 use crate::trial::run_summary::RunSummary;
 
@@ -47,6 +47,9 @@ pub(super) fn print_run(
 fn print_details(console: &Console, plan: &ClusterPlan, outcome: &Outcome) {
     for violation in &outcome.violations {
         print_explanation(console, violation);
+    }
+    if outcome.node_events.iter().any(|event| ["log", "show"].contains(&event.kind)) {
+        console.detail(log_text(&plan.config, outcome).trim_end());
     }
     for fault in &outcome.faults {
         let effect = match &fault.withheld {

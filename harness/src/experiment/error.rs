@@ -35,6 +35,12 @@ pub enum ExperimentError {
     /// A size or time is out of its bounds, or contradicts another one.
     #[error(transparent)]
     InvalidPlan(#[from] InvalidPlan),
+    /// A user's system has no planted bug with this name.
+    #[error("your system has no planted bug {bug:?}; a trial lists its bugs with .mutants(…)")]
+    BugNotPlanted {
+        /// The name of the bug.
+        bug: String,
+    },
     /// A planted bug does not exist in the selected mode.
     #[error("bug {bug} cannot act in mode {mode}: use --mode {possible}")]
     BugElsewhere {

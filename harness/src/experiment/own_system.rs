@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use squall_workloads::Workload;
 
+use crate::clocks::charge_thread;
 use crate::nemesis::{self, Selection};
 use crate::node::with_steps_of;
 use crate::trial::{InvalidPlan, Outcome, Plan, PlanSettings, RunOptions, SystemUnderTest};
@@ -32,6 +33,9 @@ pub trait OwnSystem: fmt::Debug + Send + Sync {
     /// The first reason for which it cannot.
     fn check(&self, plan: &ClusterPlan) -> Result<(), ExperimentError>;
 
+    /// Returns the names of the bugs that plans can switch on.
+    fn bugs(&self) -> &[String];
+
     /// Runs a plan that has passed [`check`](Self::check).
     fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome;
 }
@@ -40,6 +44,8 @@ pub trait OwnSystem: fmt::Debug + Send + Sync {
 pub(crate) struct TrialSubject<S, W> {
     pub(crate) system: Arc<S>,
     pub(crate) workload: W,
+    /// The names of the bugs that are planted in the system.
+    pub(crate) bugs: Vec<String>,
 }
 
 impl<S, W> fmt::Debug for TrialSubject<S, W> {
@@ -67,9 +73,15 @@ impl<S: SystemUnderTest<W>, W: Workload + Send> OwnSystem for TrialSubject<S, W>
         Ok(())
     }
 
+    fn bugs(&self) -> &[String] {
+        &self.bugs
+    }
+
     fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
         let plan = with_steps_of(&self.workload, plan).expect("plans are checked before they are run");
-        self.system.run(&self.workload, &plan, options)
+        let outcome = self.system.run(&self.workload, &plan, options);
+        charge_thread(outcome.processor_time);
+        outcome
     }
 }
 
@@ -79,7 +91,7 @@ pub(crate) fn with_json_steps<T: serde::Serialize>(plan: &Plan<T>) -> ClusterPla
 }
 
 /// Returns the user's system that the commands of this process test, if there is one.
-pub(super) fn commanded() -> Option<&'static Experiment> {
+pub(crate) fn commanded() -> Option<&'static Experiment> {
     COMMANDED.get()
 }
 
@@ -92,6 +104,11 @@ impl Experiment {
     /// Lets the commands of this process test the system of this experiment. Returns false if they already test another one.
     pub(crate) fn command(self) -> bool {
         COMMANDED.set(self).is_ok()
+    }
+
+    /// Returns the names of the bugs that are planted in a user's system.
+    pub(crate) fn own_bugs(&self) -> &[String] {
+        if let Subject::Own(system) = &self.subject { system.bugs() } else { &[] }
     }
 
     /// Returns this experiment of a user's system with other settings.
@@ -109,6 +126,12 @@ impl Experiment {
             *nemesis = selection.parse::<Selection>()?;
             nemesis.check(&config.topology())?;
             config.nemesis.clone_from(selection);
+        }
+        for bug in &requested.bugs {
+            if !self.own_bugs().contains(bug) {
+                return Err(ExperimentError::BugNotPlanted { bug: bug.clone() });
+            }
+            config.bugs.push(bug.clone());
         }
         config.check()?;
         if let Some(plan) = &requested.plan {

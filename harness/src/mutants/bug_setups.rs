@@ -38,10 +38,12 @@ pub const QUICK: &[Bug] = &[
 impl Hunt {
     /// Returns the hunt for a bug in a mode, or `None` if the mode cannot show the bug.
     pub(super) fn new(bug: Bug, mode: Mode) -> Option<Self> {
-        let all = |workload, expected| Some(Self { bug, mode, workload, scenario: None, expected });
+        let all = |workload, expected| {
+            Some(Self { bug: bug.name(), mode: mode.name(), workload, scenario: None, expected })
+        };
         let by = |scenario, workload, expected| {
             let scenario = Some(find_scenario(scenario).expect("a known scenario"));
-            Some(Self { bug, mode, workload, scenario, expected })
+            Some(Self { bug: bug.name(), mode: mode.name(), workload, scenario, expected })
         };
         match bug {
             // A single server rightly stops if its disk is damaged or empty, with or without the bug.

@@ -45,7 +45,7 @@ impl Lesson {
     /// Runs the stored plan of a bug. Returns `None` if it has none that fails.
     pub fn new(bug: Bug) -> Option<Self> {
         let plan = planted_failures().into_iter().find(|plan| plan.config.bugs == [bug.name()])?;
-        let hunt = hunts_of(bug).into_iter().find(|hunt| hunt.mode.name() == plan.config.mode)?;
+        let hunt = hunts_of(bug).into_iter().find(|hunt| hunt.mode == plan.config.mode)?;
         let outcome =
             Experiment::from_plan(&plan).ok()?.with_simulator(Simulator::EventLoop).run_traced(&plan);
         Some(Self {

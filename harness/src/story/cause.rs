@@ -47,18 +47,51 @@ pub(super) fn find_cause(
     violation: &Violation,
     missed: Option<MissedWrite>,
 ) -> Option<Cause> {
-    let is_hang = violation.operations.is_empty() && violation.check != "monitor";
+    if violation.check == "panic" {
+        return panicking_server(run, violation);
+    }
+    let names_no_operation = violation.operations.is_empty() && violation.check != "monitor";
     let named = named_operations(run, violation).into_iter().map(|id| &run.operations[id]);
     let concerned: Vec<&RecordedOperation> =
-        if is_hang { run.operations.iter().collect() } else { named.collect() };
+        if names_no_operation { run.operations.iter().collect() } else { named.collect() };
     let of_client = CLIENT_RULES.iter().find_map(|(name, rule)| {
         Some(Cause { name, ..concerned.iter().find_map(|operation| rule(run, operation))? })
     });
     let answered = || concerned.iter().rev().find_map(|operation| answerer(operation));
     of_client
-        .or_else(|| broken_invariant(run, if is_hang { &[] } else { &concerned }))
+        .or_else(|| broken_invariant(run, if names_no_operation { &[] } else { &concerned }))
+        .or_else(|| {
+            concerned
+                .iter()
+                .filter(|_| !names_no_operation)
+                .find_map(|operation| commit_without_effect(run, operation))
+        })
         .or_else(|| missed.and_then(|missed| answer_without_write(run, missed)))
-        .or_else(|| if is_hang { elections(run).or_else(|| silent_server(run)) } else { answered() })
+        .or_else(|| match violation.kind.as_str() {
+            "hang" => elections(run).or_else(|| outdated_view(run)).or_else(|| silent_server(run)),
+            _ if names_no_operation => None,
+            _ => answered(),
+        })
+}
+
+/// The server that a panic names, with its last restart and its last message. The run ends in the millisecond of the panic.
+fn panicking_server(run: &RecordedRun<'_>, violation: &Violation) -> Option<Cause> {
+    let outcome = run.outcome;
+    let (server, _) = violation.message.split_once(" panicked")?;
+    let index = outcome.nodes.iter().position(|node| node == server)?;
+    let at_us = outcome.simulated_us.saturating_sub(1_000);
+    let received = run.received_before(server, outcome.trace.len()).filter(|message| message.time == at_us);
+    let text = match received.and_then(|message| message.peer.as_deref()) {
+        Some(peer) => format!("{server} receives a message from {}, and panics", run.name(peer)),
+        None => format!("{server} panics"),
+    };
+    let cause = Cause::new(server.into(), String::new(), at_us).shown_by(at_us, text);
+    let crash = outcome.node_events.iter().rfind(|event| event.server == index && event.kind == "crash");
+    Some(
+        crash
+            .into_iter()
+            .fold(cause, |cause, crash| cause.shown_by(crash.time.0, format!("{server} crashes"))),
+    )
 }
 
 /// A rule that finds the mistake of a client in one of its operations.
@@ -75,7 +108,7 @@ const CLIENT_RULES: [(&str, ClientRule); 4] = [
 /// The client took the answer to another request for the answer to this one.
 fn foreign_answer(_: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
     let Answer { request, server, .. } = operation.answer.as_ref()?;
-    if operation.requests.is_empty() || operation.requests.contains(request) {
+    if operation.requests.is_empty() || operation.requests.contains(request.as_ref()?) {
         return None;
     }
     let party = format!("client {}", operation.client);
@@ -141,7 +174,7 @@ fn broken_invariant(run: &RecordedRun<'_>, concerned: &[&RecordedOperation]) -> 
     if last.is_some_and(|last| last < position) {
         return None;
     }
-    let cause = foreign_data(run, position, breach).or_else(|| sent_twice(run, position, breach));
+    let cause = [foreign_data, sent_twice, misled].into_iter().find_map(|rule| rule(run, position, breach));
     let cause = cause.unwrap_or_else(|| Cause::new(breach.node.clone(), breach.detail.clone(), breach.time));
     Some(Cause { name: breach_name(breach.kind).unwrap_or(breach.kind), ..cause })
 }
@@ -158,6 +191,72 @@ fn foreign_data(run: &RecordedRun<'_>, position: usize, breach: &TraceEntry) -> 
     }
     let text = format!("{sender} sent data to {} that differs: {}", breach.node, breach.detail);
     Some(Cause::new(sender.clone(), text, breach.time))
+}
+
+/// A server broke an invariant by following a message. The sender had the wrong data, decision or acknowledgement.
+fn misled(run: &RecordedRun<'_>, position: usize, breach: &TraceEntry) -> Option<Cause> {
+    let (earlier, node) = (&run.outcome.trace[..position], &breach.node);
+    let last = |what: &str, kind: &str, end: usize| {
+        earlier[..end].iter().rposition(|entry| {
+            entry.node == *node
+                && entry.what == what
+                && entry.kind == kind
+                && entry.requests == breach.requests
+        })
+    };
+    let (at, content) = match breach_name(breach.kind)? {
+        "shard-changed-in-transfer" => {
+            (last("receive", "shard-transfer", position)?, "the copy of the shard")
+        }
+        // After an acknowledgement, a coordinator rightly forgets a commit.
+        "decision-not-followed" if last("send", "transaction-finished", position).is_none() => {
+            let at = last("receive", "transaction-decision", position)?;
+            (earlier[at].detail.contains("commit: None").then_some(at)?, "the order to abort")
+        }
+        "view-changed-too-early" => {
+            // The last announcement is the one that breaks the invariant.
+            let announced = last("event", "view-chosen", last("event", "view-chosen", position)?)?;
+            let acknowledged = last("event", "view-acked", position).filter(|at| *at > announced)?;
+            (
+                last("receive", "ping", acknowledged)?,
+                "an acknowledgement of a view in which it did not serve yet",
+            )
+        }
+        _ => return None,
+    };
+    let sender = earlier[at].peer.as_ref().filter(|sender| *sender != node)?;
+    let text = format!("{sender} sent {node} {content}: {}", breach.detail);
+    let arrival = format!("{node} receives from {sender} {content}");
+    Some(Cause::new(sender.clone(), text, breach.time).shown_by(earlier[at].time, arrival))
+}
+
+/// A server committed its part of a transaction that only writes, but executed nothing of it.
+fn commit_without_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
+    let is_write = operation.ending == Ending::Answered && operation.result.is_none();
+    let request = *operation.requests.last().filter(|_| is_write)?;
+    let commit = run.outcome.trace.iter().find(|entry| {
+        entry.kind == "transaction-finished"
+            && entry.requests == [request]
+            && entry.words.starts_with("commits")
+            && run.executions(request).iter().all(|(server, _)| *server != entry.node)
+    })?;
+    let text = format!("{} committed its part of {}, but never executed it", commit.node, operation.call);
+    let cause =
+        Cause::new(commit.node.clone(), text, commit.time).shown_by(commit.time, run.in_words(commit));
+    Some(Cause { name: "missed-write", ..cause })
+}
+
+/// A member of the last view restarted. The view was acknowledged, so another one could have followed, but none did.
+fn outdated_view(run: &RecordedRun<'_>) -> Option<Cause> {
+    let trace = &run.outcome.trace;
+    let since = &trace[trace.iter().rposition(|entry| entry.kind == "view-chosen")?..];
+    let view = since.first().filter(|_| since.iter().any(|entry| entry.kind == "view-acked"))?;
+    let is_member = |server: &str| view.words.contains(&format!(" {server}."));
+    let restart = since.iter().find(|entry| entry.kind == "server-started" && is_member(&entry.node))?;
+    let text =
+        format!("{} announced no new view after {} had restarted without its data", view.node, restart.node);
+    let cause = Cause::new(view.node.clone(), text, restart.time).shown_by(view.time, run.in_words(view));
+    Some(cause.shown_by(restart.time, run.in_words(restart)))
 }
 
 /// A server executed a request again because another server had sent it again.

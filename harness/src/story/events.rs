@@ -111,6 +111,12 @@ pub fn events(config: &RunConfig, outcome: &Outcome) -> Vec<RunEvent> {
     events
 }
 
+/// Returns the log of a run: one line with the simulated time for each event that is not a message.
+pub fn log_text(config: &RunConfig, outcome: &Outcome) -> String {
+    let line = |RunEvent { at_us, text, .. }| format!("{:>7} ms  {text}\n", at_us / 1_000);
+    events(config, outcome).into_iter().filter(|event| event.peer.is_none()).map(line).collect()
+}
+
 /// Gives every event its id, and every arrival the id of its sending.
 fn number_and_link(events: &mut [RunEvent]) {
     let mut under_way: BTreeMap<_, VecDeque<usize>> = BTreeMap::new();

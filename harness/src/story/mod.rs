@@ -1,6 +1,7 @@
 //! Finds the story of a failure in its recorded run: what clients saw, who acted wrongly, and what led there.
 //!
-//! The rules hold for every protocol. They know requests, answers, restarts, leaders and faults, and no messages of a protocol.
+//! Most rules hold for every protocol: they know requests, answers, restarts, leaders and faults. Three more know views, moving
+//! shards and two-phase commit.
 //! Every sentence says only what the record shows; where a rule finds nothing, its sentence is left out.
 
 mod cause;
@@ -23,7 +24,7 @@ use steps::find_steps;
 
 pub use difference::difference;
 pub(crate) use events::LAST_WRITE;
-pub use events::{EventType, RunEvent, events};
+pub use events::{EventType, RunEvent, events, log_text};
 pub(crate) use words::{capitalized, duration, fault as fault_in_words, with_clients, with_clients_named};
 
 /// The largest number of operations that the steps and the picture show.

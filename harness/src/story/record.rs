@@ -28,8 +28,8 @@ pub(super) struct Answer {
     /// The position of the sending in the trace.
     pub(super) position: usize,
     pub(super) server: String,
-    /// The request that the server answered.
-    pub(super) request: TransactionId,
+    /// The request that the server answered; `None` for bytes on a socket.
+    pub(super) request: Option<TransactionId>,
 }
 
 /// An operation of the history, with its requests and its answer in the trace.
@@ -117,11 +117,26 @@ impl<'a> RecordedRun<'a> {
             }
         }
         let mut sent: SentReplies<'_> = BTreeMap::new();
+        // The position and time of the last sending, by sender, receiver and content.
+        let mut sent_data: BTreeMap<(&str, &str, &str), (usize, u64)> = BTreeMap::new();
+        let is_data = |entry: &TraceEntry| ["tcp-data", "udp"].contains(&entry.kind);
         let mut received: BTreeMap<&str, &TraceEntry> = BTreeMap::new();
         for (position, entry) in self.outcome.trace.iter().enumerate() {
             match (entry.what, entry.peer.as_deref(), entry.requests.first()) {
                 ("send", Some(peer), Some(request)) if entry.kind == "reply" => {
                     sent.entry((&entry.node, peer, *request)).or_default().push((position, entry));
+                }
+                ("send", Some(peer), None) if is_data(entry) => {
+                    sent_data.insert((&entry.node, peer, &entry.detail), (position, entry.time));
+                }
+                // On sockets, the answer is the data at whose arrival the operation ends.
+                ("receive", Some(server), None) if is_data(entry) => {
+                    let index = ended.get(&(entry.node.clone(), entry.time));
+                    let sending = sent_data.get(&(server, entry.node.as_str(), entry.detail.as_str()));
+                    if let (Some(index), Some(&(position, at_us))) = (index, sending) {
+                        self.operations[*index].answer =
+                            Some(Answer { at_us, position, server: server.into(), request: None });
+                    }
                 }
                 ("receive", ..) => {
                     received.insert(&entry.node, entry);
@@ -138,7 +153,7 @@ impl<'a> RecordedRun<'a> {
                         sendings.into_iter().flatten().find(|(_, one)| one.arrivals.contains(&reply.time));
                     let (position, at_us) =
                         sending.map_or((position, entry.time), |(at, one)| (*at, one.time));
-                    let answer = Answer { at_us, position, server: server.clone(), request: *request };
+                    let answer = Answer { at_us, position, server: server.clone(), request: Some(*request) };
                     self.operations[*index].answer = Some(answer);
                 }
                 _ => {}

@@ -36,8 +36,7 @@ pub(super) fn find_steps(
 ) -> Vec<StoryStep> {
     // The most important events come first, because later ones are left out if there are too many.
     let evidence = cause.iter().flat_map(|cause| &cause.evidence);
-    let evidence =
-        evidence.map(|step| Event { at_us: step.at_us, position: usize::MAX, text: step.text.clone() });
+    let evidence = evidence.map(|step| Event { at_us: step.at_us, position: 1, text: step.text.clone() });
     let mut events: Vec<Event> = evidence.collect();
     // The headline of a cycle of transactions calls them by their numbers.
     let has_numbers = violation.check == transactions::NAME && missed.is_none();
@@ -54,13 +53,15 @@ pub(super) fn find_steps(
     if let Some((write, cause)) = missed.and_then(|missed| run.operations.get(missed.write)).zip(cause) {
         events.extend(late_execution(run, write, cause));
     }
-    if violation.operations.is_empty() && violation.check != "monitor" {
+    let is_panic = violation.check == "panic";
+    if violation.kind == "hang" {
         events.extend(unanswered(run));
     }
-    let from_us = events.iter().map(|event| event.at_us).min().unwrap_or(0);
+    let from_us = events.iter().map(|event| event.at_us).min().filter(|_| !is_panic).unwrap_or(0);
     let to_us = cause.map_or(u64::MAX, |cause| cause.at_us);
     events.extend(faults(run, from_us, to_us));
     events.extend(change_of_leader(run, from_us, to_us));
+    events.extend(cause.and_then(|cause| new_configuration(run, &cause.party, from_us, to_us)));
     // An answer may be both the end of an operation and the broken invariant.
     let mut chosen: Vec<Event> = Vec::new();
     for event in events {
@@ -83,13 +84,13 @@ pub(super) fn find_steps(
 fn answer(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Event> {
     let result = operation.result.as_deref().unwrap_or("done");
     let Some(Answer { at_us, position, server, request }) = &operation.answer else {
-        // Bytes on sockets do not show which server answered.
+        // The trace does not show which server answered.
         let at_us = operation.ended_us.filter(|_| operation.ending == Ending::Answered)?;
         let text = format!("client {} gets the answer to {}: {result}", operation.client, operation.call);
         return Some(Event { at_us, position: usize::MAX, text });
     };
     // The client may have taken the answer to another request.
-    let operation = run.owner(*request).unwrap_or(operation);
+    let operation = request.and_then(|request| run.owner(request)).unwrap_or(operation);
     let text = format!("{server} answers {} of client {}: {result}", operation.call, operation.client);
     Some(Event { at_us: *at_us, position: *position, text })
 }
@@ -135,6 +136,15 @@ fn change_of_leader(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Option<E
     };
     let change = run.outcome.trace.iter().enumerate().rev().find(leads);
     change.map(|(position, entry)| event(run, position, entry))
+}
+
+/// Returns the last configuration of shards that a server took up between these times.
+fn new_configuration(run: &RecordedRun<'_>, server: &str, from_us: u64, to_us: u64) -> Option<Event> {
+    let is_new = |entry: &TraceEntry| {
+        entry.kind == "configured" && entry.node == server && (from_us..=to_us).contains(&entry.time)
+    };
+    let position = run.outcome.trace.iter().rposition(is_new)?;
+    Some(event(run, position, &run.outcome.trace[position]))
 }
 
 /// Returns earlier events that are about the same things as a broken invariant: the same request, slot or ballot.

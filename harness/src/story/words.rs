@@ -120,6 +120,9 @@ pub(crate) fn fault(fault: &FaultRecord) -> String {
             format!("all servers crash without their unsynced writes, and are down {time}")
         }
         "crash-all" => format!("all servers crash, and are down {time}"),
+        "rolling-restart" if loses => {
+            format!("one server after the other restarts without its unsynced writes {time}")
+        }
         "rolling-restart" => format!("one server after the other crashes and restarts {time}"),
         "isolate" => format!("{node} and the other servers cannot reach each other {time}"),
         "mute" => format!("the other servers receive nothing from {node} {time}"),
@@ -144,6 +147,15 @@ pub(crate) fn fault(fault: &FaultRecord) -> String {
         "bit-flip" => format!("one bit on the disk of {node} flips"),
         "wipe" => format!("{node} loses everything on its disk"),
         "disk-full" => format!("the disk of {node} is full {time}"),
+        "lose-unsynced" => format!("{node} syncs slowly {time}, and half-way loses its power"),
+        "torn-write" => format!("{node} syncs slowly {time}, and half-way loses its power during a write"),
+        "slow-sync" => format!("{node} syncs slowly {time}"),
+        "failed-sync" => format!("the syncs of {node} fail {time}"),
+        "slow" => format!("{node} runs slowly {time}"),
+        "crash-loop" => format!("{node} crashes again and again {time}"),
+        "client-crash" => format!("{} crashes", with_clients_named(rest)),
+        "join" | "leave" | "move" => format!("the admin requests: {text}"),
+        "storm" => format!("the admin requests: {rest}"),
         _ => format!("the fault \"{text}\" acts {time}"),
     }
 }

@@ -133,3 +133,8 @@ pub fn set_time(elapsed: Duration, wall_offset_us: i64) {
     let elapsed_ns = u64::try_from(elapsed.as_nanos()).expect("a run lasts less than 584 years");
     simulated::set_time(elapsed_ns, wall_offset_us.saturating_mul(1_000));
 }
+
+/// Returns the time since the start of the current thread's run, as [`set_time`] has set it. This does not move the clocks.
+pub fn elapsed() -> Duration {
+    Duration::from_nanos(simulated::elapsed_ns())
+}

@@ -87,6 +87,10 @@ pub(crate) fn set_time(elapsed_ns: u64, wall_offset_ns: i64) {
     });
 }
 
+pub(crate) fn elapsed_ns() -> u64 {
+    STATE.with(|state| state.elapsed_ns.get())
+}
+
 /// Returns the next random word of the run.
 pub(crate) fn next_word() -> u64 {
     STATE.with(|state| {

@@ -14,7 +14,7 @@ use squall_cluster::server_view::ServerView;
 use squall_workloads::Decide;
 
 use crate::nemesis::REPORTED;
-use crate::sim::{EventMonitors, HostableNode, ReportedEvent, Server, TraceEntry};
+use crate::sim::{EventMonitors, HostableNode, NodeLog, ReportedEvent, Server, TraceEntry};
 
 use super::client::Requester;
 use super::message::{DrivenMessage, KeptRecords, MessageNumber};
@@ -177,6 +177,7 @@ impl<N: DrivenNode> Host<N> {
     ) {
         let state = std::mem::take(&mut self.state);
         let mut io = Io::new(now, config.id, config.decide, state, std::mem::take(effects));
+        NodeLog::select(Some(config.id.0 as usize - 1));
         act(&mut self.node, &mut io);
         let is_leader = self.node.is_leader();
         if is_leader != self.was_leader {
@@ -184,6 +185,7 @@ impl<N: DrivenNode> Host<N> {
             let kind = if is_leader { "leader-elected" } else { "step-down" };
             io.effects.event(DrivenEvent::seen(kind, format!("term {}", self.node.term())));
         }
+        NodeLog::select(None);
         (self.state, *effects) = io.finish();
     }
 }
@@ -205,6 +207,7 @@ impl<N: DrivenNode> Node for Host<N> {
     ) -> Self {
         // The clocks of the nodes do not tick together.
         effects.arm(DrivenTimer::Tick, Micros(1)..=config.tick);
+        NodeLog::select(Some(config.id.0 as usize - 1));
         let node = (config.start)(Boot {
             node: config.id.0.into(),
             nodes: (1..=config.nodes).map(u64::from).collect(),

@@ -3,10 +3,13 @@
 //! Everything is an effect of the current call, in the order in which the node requested it. The simulated world carries it
 //! out when the call is over.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use squall_cluster::node::{Effects, Micros, NodeId, Output, SyncRequest};
 use squall_workloads::{Decide, OpError};
+
+use crate::sim::NodeLog;
 
 use super::host::{DrivenEvent, DrivenTimer, Host, HostState};
 use super::message::DrivenMessage;
@@ -135,6 +138,11 @@ impl<N: DrivenNode> Io<N> {
     /// Says what the node does, for the picture of a failing run: `reads 7 from its cache`. No fault begins at a note.
     pub fn note(&mut self, words: impl Into<String>) {
         self.effects.event(DrivenEvent::seen("note", words.into()));
+    }
+
+    /// Records a value of the node's state, such as `io.show("k0", value)`. The report shows it for every moment of the run.
+    pub fn show(&mut self, name: &str, value: impl Display) {
+        NodeLog::add("show", format!("{name} = {value}"));
     }
 
     /// Returns the state of the host and the effects of the call.

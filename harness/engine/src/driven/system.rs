@@ -108,7 +108,7 @@ impl<N: DrivenNode, W: Workload<Spec = N::Spec> + Clone> SystemUnderTest<W> for 
     }
 
     fn run(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions) -> Outcome {
-        in_simulated_thread(plan.key, || {
+        in_simulated_thread(plan.key, &plan.config.bugs, || {
             let clients = plan.script.len() as u64;
             let world = self.world(&plan.without_script(), clients, options);
             let cluster = Rc::new(RunningCluster::new(world, options.simulator));

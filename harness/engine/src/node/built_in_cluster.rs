@@ -30,8 +30,12 @@ pub struct BuiltInCluster {
 }
 
 /// Returns the layout of a sharded cluster: the hosts of each replica of each group.
-pub(super) fn layout(hosts: &[NodeId]) -> Layout {
-    Layout::spread(hosts, SHARD_GROUPS)
+fn layout(hosts: &[NodeId], run: &RunConfig) -> Layout {
+    if run.unreplicated {
+        Layout::with_replicas(hosts, SHARD_GROUPS, 1)
+    } else {
+        Layout::spread(hosts, SHARD_GROUPS)
+    }
 }
 
 /// Returns a replicated key-value store: Multi-Paxos over an odd number of replicas.
@@ -102,9 +106,14 @@ impl BuiltInCluster {
             (0..clients.count).map(|client| with_address(clients.config(client, 0, ids.len())));
         let servers = ids.iter().map(server).collect();
         let administrator =
-            self.administrator(clients).map(|(config, groups)| (with_address(config), groups));
-        let world =
-            World::<N>::new(config, servers, client_configs.collect(), administrator, N::monitors(&ids));
+            self.administrator(clients, &plan.config).map(|(config, groups)| (with_address(config), groups));
+        let world = World::<N>::new(
+            config,
+            servers,
+            client_configs.collect(),
+            administrator,
+            N::monitors(&ids, &plan.config),
+        );
         RunningCluster::new(world, options.simulator)
     }
 
@@ -131,23 +140,23 @@ impl BuiltInCluster {
             count: u32::try_from(clients).expect("bounded"),
             timeout: Micros::from_millis(config.timeout_ms),
             bugs: config.bugs.clone(),
-            routing: self.routing(),
+            routing: self.routing(config),
             has_common_home,
         }
     }
 
     /// Returns the way in which clients of this mode find the server for a request.
-    fn routing(&self) -> Routing {
+    fn routing(&self, run: &RunConfig) -> Routing {
         match self.mode {
             Mode::Single | Mode::Paxos => Routing::AnyServer,
             Mode::PrimaryBackup => Routing::Views { service: NodeId(1) },
-            Mode::Sharded => Routing::Shards { controllers: layout(&self.ids()).controllers },
+            Mode::Sharded => Routing::Shards { controllers: layout(&self.ids(), run).controllers },
         }
     }
 
     /// Returns the configuration of the administrator of a sharded cluster, and the groups of the cluster.
-    fn administrator(&self, clients: &ClientSettings) -> Option<(ClientConfig, Groups)> {
-        let groups = (self.mode == Mode::Sharded).then(|| layout(&self.ids()).groups)?;
+    fn administrator(&self, clients: &ClientSettings, run: &RunConfig) -> Option<(ClientConfig, Groups)> {
+        let groups = (self.mode == Mode::Sharded).then(|| layout(&self.ids(), run).groups)?;
         // The administrator never gives up on an operation.
         let settings = ClientSettings { timeout: Micros(u64::MAX >> 16), ..clients.clone() };
         Some((settings.config(clients.count, 0, self.ids().len()), groups))
@@ -191,7 +200,7 @@ trait ServerSetup: Server<Client = ClientNode, Monitors = Monitors> {
     fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, run: &RunConfig) -> Self::Config;
     /// Returns the records on the disk before the first start, which identify the server.
     fn initial_records(config: &Self::Config) -> Vec<Self::Record>;
-    fn monitors(members: &[NodeId]) -> Monitors {
+    fn monitors(members: &[NodeId], _run: &RunConfig) -> Monitors {
         Monitors::new(members.iter().copied())
     }
 }
@@ -238,7 +247,7 @@ impl ServerSetup for PrimaryBackupHost {
 
 impl ServerSetup for sharded::host::Host {
     fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, run: &RunConfig) -> sharded::host::HostConfig {
-        let mut config = sharded::host::HostConfig::new(id, &layout(members), bugs);
+        let mut config = sharded::host::HostConfig::new(id, &layout(members, run), bugs);
         config.limit(|limits| set_limits(limits, run));
         config
     }
@@ -247,7 +256,7 @@ impl ServerSetup for sharded::host::Host {
         sharded::host::identity_records(config)
     }
 
-    fn monitors(members: &[NodeId]) -> Monitors {
-        Monitors::with_groups(members.iter().copied(), &layout(members))
+    fn monitors(members: &[NodeId], run: &RunConfig) -> Monitors {
+        Monitors::with_groups(members.iter().copied(), &layout(members, run))
     }
 }

@@ -14,7 +14,7 @@ use squall_checker::models::multi_register::{MultiRegisterOp, RegisterStep};
 use squall_checker::models::mutex::{MutexAction, MutexOp};
 use squall_checker::models::set::{SetAction, SetOp, SetRet};
 use squall_cluster::bugs::Mode;
-use squall_cluster::configuration::{Administration, Change, Configuration};
+use squall_cluster::configuration::{Administration, Change, Configuration, Layout};
 use squall_cluster::ids::{GroupId, ShardId};
 use squall_cluster::key_value::{self, Key, MicroOperation, OPENING_BALANCE, Operation, Reply};
 use squall_cluster::node::NodeId;
@@ -27,7 +27,7 @@ use squall_workloads::{
 
 use crate::trial::{OpOf, RetOf};
 
-use super::built_in_cluster::layout;
+use crate::nemesis::SHARD_GROUPS;
 
 /// The next step of a client's operation, after the cluster has replied to its last request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -333,7 +333,8 @@ impl RequestMapping for ConfigWorkload {
             ConfigOp::Query { num } => return Operation::Administer(Administration::Query { num }),
             ConfigOp::Join { group } => {
                 let hosts: Vec<NodeId> = (1..=context.servers).map(NodeId).collect();
-                let members = layout(&hosts).groups.remove(&GroupId(group)).unwrap_or_default();
+                let members =
+                    Layout::spread(&hosts, SHARD_GROUPS).groups.remove(&GroupId(group)).unwrap_or_default();
                 Change::Join([(GroupId(group), members)].into())
             }
             ConfigOp::Leave { group } => Change::Leave([GroupId(group)].into()),

@@ -1,11 +1,11 @@
 //! The log of the software under test: what it traces with [`tracing`], and what it shows of its state.
 //!
-//! Everything belongs to the server whose software runs. `SQUALL_LOG=debug` also prints it, with the simulated time.
+//! Every line belongs to the server whose software runs. `SQUALL_LOG=debug` records more. The log is no part of the digest, so a
+//! failure can be replayed with another level, or with new log statements.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Write as _};
-use std::io::Write as _;
 
 use squall_cluster::node::Micros;
 use tracing::field::{Field, Visit};
@@ -14,25 +14,23 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::DefaultGuard;
 use tracing::{Event, Metadata, Subscriber};
 
+use super::trace::TraceEntry;
+use super::world::{NODE_EVENTS_MAX, NodeEvent};
+
 thread_local! {
     /// The log of the run on this thread; `None` if it has none.
     static LOG: RefCell<Option<LogState>> = const { RefCell::new(None) };
 }
 
-/// A line of the log: its kind, `log` or `show`, and its text.
-pub(crate) type LogLine = (&'static str, String);
-
 #[derive(Debug, Default)]
 struct LogState {
-    /// The time and the name of the host whose software runs.
-    now: Micros,
-    host: String,
-    lines: Vec<LogLine>,
+    /// The index of the server whose software runs; `None` while clients run.
+    server: Option<usize>,
+    lines: Vec<NodeEvent>,
     /// The text of each open span, and the number of its handles.
     spans: BTreeMap<u64, (String, usize)>,
     last_span: u64,
     entered: Vec<u64>,
-    prints: bool,
 }
 
 /// Collects the log of the current thread's run until it is dropped.
@@ -44,24 +42,53 @@ pub(crate) struct NodeLog {
 impl NodeLog {
     /// Starts to collect what software logs on this thread.
     pub(crate) fn start() -> Self {
-        let level = std::env::var("SQUALL_LOG").ok().and_then(|level| level.parse::<LevelFilter>().ok());
-        LOG.set(Some(LogState { prints: level.is_some(), ..LogState::default() }));
-        let level = level.unwrap_or(LevelFilter::INFO).max(LevelFilter::INFO);
-        Self { _subscriber: tracing::subscriber::set_default(LogSubscriber { level }) }
+        let level = std::env::var("SQUALL_LOG").ok().and_then(|level| level.parse().ok());
+        LOG.set(Some(LogState::default()));
+        let subscriber = LogSubscriber { level: level.unwrap_or(LevelFilter::INFO) };
+        Self { _subscriber: tracing::subscriber::set_default(subscriber) }
     }
 
-    /// Sets the host whose software runs from now on.
-    pub(crate) fn select(&self, now: Micros, host: &str) {
+    /// Sets the server whose software runs from now on; `None` for clients, whose lines are not kept.
+    pub(crate) fn select(server: Option<usize>) {
+        with_log(|log| log.server = server);
+    }
+
+    /// Returns the server whose software runs. A panic may ask for it while the log is in use.
+    pub(super) fn selected() -> Option<usize> {
+        LOG.try_with(|log| log.try_borrow().ok()?.as_ref()?.server).ok()?
+    }
+
+    /// Adds a line of the selected server. Its kind is `log` or `show`.
+    pub(crate) fn add(kind: &'static str, detail: String) {
         with_log(|log| {
-            log.now = now;
-            log.host.clear();
-            log.host.push_str(host);
+            let Some(server) = log.server.filter(|_| log.lines.len() < NODE_EVENTS_MAX) else { return };
+            let time =
+                Micros(u64::try_from(squall_still::elapsed().as_micros()).expect("simulated time fits"));
+            log.lines.push(NodeEvent { time, server, kind, detail, trace_position: 0 });
         });
     }
 
-    /// Returns the lines since the last call.
-    pub(crate) fn take(&self) -> Vec<LogLine> {
-        with_log(|log| std::mem::take(&mut log.lines)).unwrap_or_default()
+    /// Adds the lines to the other events of the servers. Returns a remark if the log has reached its bound.
+    ///
+    /// Within its millisecond, a line stands before the first message that its server sends.
+    pub(crate) fn finish(
+        self,
+        servers: &[String],
+        trace: &[TraceEntry],
+        events: &mut Vec<NodeEvent>,
+    ) -> Option<String> {
+        let lines = with_log(|log| std::mem::take(&mut log.lines))?;
+        let is_full = lines.len() >= NODE_EVENTS_MAX;
+        for line in lines {
+            let first = trace.partition_point(|entry| entry.time < line.time.0);
+            let is_earlier = |entry: &&TraceEntry| {
+                entry.time == line.time.0 && (entry.what != "send" || entry.node != servers[line.server])
+            };
+            let trace_position = first + trace[first..].iter().take_while(is_earlier).count();
+            events.push(NodeEvent { trace_position, ..line });
+        }
+        events.sort_by_key(|event| event.time);
+        is_full.then(|| format!("the log reached its bound of {NODE_EVENTS_MAX} lines and stops there"))
     }
 }
 
@@ -73,18 +100,6 @@ impl Drop for NodeLog {
 
 fn with_log<R>(act: impl FnOnce(&mut LogState) -> R) -> Option<R> {
     LOG.with_borrow_mut(|log| log.as_mut().map(act))
-}
-
-/// Adds a line to the log of the current thread's run, if it has one.
-pub(crate) fn add(kind: &'static str, text: String) {
-    with_log(|log| {
-        if log.prints {
-            let (seconds, ms) = (log.now.0 / 1_000_000, log.now.0 / 1_000 % 1_000);
-            // A log that cannot be printed is still recorded.
-            let _ = writeln!(std::io::stderr(), "[{seconds:>3}.{ms:03} {}] {text}", log.host);
-        }
-        log.lines.push((kind, text));
-    });
 }
 
 /// The part of a log line that names the values of fields: the message first, then `name=value`.
@@ -115,7 +130,7 @@ struct LogSubscriber {
 
 impl Subscriber for LogSubscriber {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        *metadata.level() <= self.level
+        *metadata.level() <= self.level && !metadata.target().starts_with("turmoil")
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
@@ -147,7 +162,7 @@ impl Subscriber for LogSubscriber {
         });
         let (metadata, spans) = (event.metadata(), spans.unwrap_or_default());
         let FieldText { message, others } = fields;
-        add("log", format!("{} {}: {spans}{message}{others}", metadata.level(), metadata.target()));
+        NodeLog::add("log", format!("{} {}: {spans}{message}{others}", metadata.level(), metadata.target()));
     }
 
     fn enter(&self, span: &Id) {

@@ -14,7 +14,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use squall_cluster::node::Micros;
 
-use super::panics::PanicRecorder;
+use super::panics::{Panic, PanicRecorder};
 use super::tokio_world::TokioWorld;
 
 /// The simulated time of one step. Turmoil is exact only at one millisecond.
@@ -95,13 +95,20 @@ impl Simulation {
         Micros::from_millis(self.steps)
     }
 
+    /// Returns the panics since the last step, after one was caught.
+    pub(crate) fn take_panics(&self) -> Vec<Panic> {
+        let panics = self.panics.take();
+        // Another panic hook may have replaced the recorder.
+        if panics.is_empty() { vec!["the simulation panicked".to_owned().into()] } else { panics }
+    }
+
     /// Simulates one millisecond.
     ///
     /// # Errors
     ///
     /// A description of each panic and of each failed host. The run cannot continue. The event loop ends the step
     /// at the panic, while turmoil may execute further hosts.
-    pub(crate) fn step(&mut self) -> Result<(), Vec<String>> {
+    pub(crate) fn step(&mut self) -> Result<(), Vec<Panic>> {
         let (now, elapsed) = (self.now(), Duration::from_millis(self.steps));
         let engine = &mut self.engine;
         let result = catch_unwind(AssertUnwindSafe(|| match engine {
@@ -119,12 +126,12 @@ impl Simulation {
             }
         }));
         self.steps += 1;
+        let result = result.map_err(|_| self.take_panics())?;
         let mut failures = self.panics.take();
-        match result {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) if failures.is_empty() => failures.push(error),
-            Err(_) if failures.is_empty() => failures.push("the simulation panicked".into()),
-            Ok(Err(_)) | Err(_) => {}
+        if let Err(error) = result
+            && failures.is_empty()
+        {
+            failures.push(error.into());
         }
         if failures.is_empty() { Ok(()) } else { Err(failures) }
     }

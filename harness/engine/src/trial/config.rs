@@ -76,6 +76,9 @@ pub struct RunConfig {
     /// The maximum number of proposals that a leader has in flight. It drops further requests.
     #[serde(default = "default_in_flight")]
     pub in_flight: u64,
+    /// True if each group of mode sharded has one replica instead of three. Shrinking tries this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unreplicated: bool,
     /// The names of the planted bugs that are switched on in the servers.
     pub bugs: Vec<String>,
 }
@@ -114,6 +117,7 @@ impl Default for RunConfig {
             compaction_slots: default_compaction_slots(),
             batch_entries: default_batch_entries(),
             in_flight: default_in_flight(),
+            unreplicated: false,
             bugs: Vec::new(),
         }
     }
@@ -206,6 +210,13 @@ impl RunConfig {
             return Some(format!(
                 "mode {mode} has no choice of reads: use --mode paxos for {reads}, or --reads log"
             ));
+        }
+        // The workload config names the replicas of groups, and a group without replicas is unavailable during a fault.
+        if self.unreplicated && (!is(Mode::Sharded) || self.workload == "config" || self.gap_max_ms > 0) {
+            return Some(
+                "unreplicated is for mode sharded, without the workload config and gap_max_ms: remove it"
+                    .into(),
+            );
         }
         if is(Mode::Single) && nodes != 1 {
             return Some(format!("mode single has one server, not {nodes}: use --nodes 1"));

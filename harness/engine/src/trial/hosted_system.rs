@@ -4,6 +4,7 @@
 //! controls the cluster's simulated world. Code for `dyn HostedSystem` is compiled once, not once for every system
 //! and workload.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::future::Future;
 use std::rc::Rc;
@@ -29,8 +30,8 @@ pub(crate) trait HostedSystem {
     /// Checks the final state of the system, for example that all replicas are equal.
     fn settled(&self) -> Result<(), Violation>;
 
-    /// Returns the index of the leader, for faults that turmoil causes.
-    fn leader(&self) -> Option<usize> {
+    /// Returns the role of a server of a user's own system, such as `leader`.
+    fn role(&self, _node: &NodeName) -> Option<Cow<'static, str>> {
         None
     }
 
@@ -93,9 +94,8 @@ impl<S: System> HostedSystem for S {
         Err(Violation { steps, ..Violation::new("settled", "replicas-differ", message) })
     }
 
-    fn leader(&self) -> Option<usize> {
-        let leads = |node: &NodeName| self.role(node).is_some_and(|role| role == "leader");
-        System::nodes(self).iter().position(leads)
+    fn role(&self, node: &NodeName) -> Option<Cow<'static, str>> {
+        System::role(self, node)
     }
 }
 

@@ -29,7 +29,7 @@ pub use options::{RunOptions, Simulator};
 pub use outcome::{FaultRecord, OperationCounts, Outcome};
 pub use phase::RunPhase;
 pub use plan::{Minima, Plan, PlanSettings};
-pub use planted_bug::PlantedBug;
+pub use planted_bug::{PlantedBug, has_bug};
 pub use recorder::{Actor, HistoryLine};
 pub(crate) use recorder::{OpOf, RetOf};
 pub use recovery::{Recovery, recoveries};

@@ -16,8 +16,8 @@ pub enum Simulator {
     Turmoil,
     /// A loop that executes only state machines, many times faster: the built-in cluster and users' driven nodes.
     EventLoop,
-    /// Squall's own hosts, each with a tokio runtime. They run only users' own systems, which import their sockets from
-    /// `squall::host`, and support every kind of fault.
+    /// Squall's own hosts, each with a tokio runtime. They support every kind of fault. They run only users' own systems,
+    /// and are the default for them.
     Tokio,
 }
 

@@ -107,11 +107,21 @@ impl<T> Plan<T> {
             ])?;
         }
         for name in &self.config.bugs {
-            if PlantedBug::parse(name).is_none() {
+            if self.config.topology().system == nemesis::SystemKind::BuiltIn
+                && PlantedBug::parse(name).is_none()
+            {
                 return Err(InvalidPlan::Contradiction(format!(
                     "there is no bug named {name:?}: see squall list bugs"
                 )));
             }
+        }
+        if let Some(planned) =
+            self.faults.iter().find(|one| self.config.unreplicated && one.fault.needs_replication())
+        {
+            let name = planned.fault.name();
+            return Err(InvalidPlan::Contradiction(format!(
+                "no group survives the fault {name} without replicas: remove unreplicated"
+            )));
         }
         nemesis::validate(&self.faults, &self.config.topology())?;
         if let Some(schedule) = &self.schedule {

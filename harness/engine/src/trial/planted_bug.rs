@@ -2,6 +2,7 @@
 //!
 //! Without the bug on a single node, the same plan shows whether that node caused the failure.
 
+use std::cell::RefCell;
 use std::fmt;
 
 use squall_cluster::bugs::{Bug, Bugs};
@@ -9,6 +10,22 @@ use squall_cluster::node::NodeId;
 
 /// The words between a bug and the node that does not have it.
 const EXCEPT: &str = " except ";
+
+thread_local! {
+    /// The bugs that are switched on in the user's system that runs on this thread.
+    static OWN_BUGS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Returns true if the current run switches on the bug with this name. Use it to plant a bug in your own system, and to see that
+/// your trial finds it. Outside of runs it returns false.
+pub fn has_bug(name: &str) -> bool {
+    OWN_BUGS.with_borrow(|bugs| bugs.iter().any(|bug| bug == name))
+}
+
+/// Switches on bugs of the user's system that runs on this thread.
+pub(super) fn switch_on(bugs: &[String]) {
+    OWN_BUGS.set(bugs.to_vec());
+}
 
 /// A planted bug, such as `local-reads`, or `local-reads except n2`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,12 +7,14 @@ use std::thread;
 use cpu_time::ThreadTime;
 use squall_workloads::{Client, Workload};
 
+use crate::sim::NodeLog;
 use crate::system::System;
 
-use super::config::OWN_MODE;
+use super::config::HOSTED_MODE;
 use super::options::{RunOptions, Simulator};
 use super::outcome::Outcome;
 use super::plan::Plan;
+use super::planted_bug::switch_on;
 use super::run::run;
 
 /// The size of the stack on which a user's system runs, as large as that of a main thread.
@@ -25,7 +27,7 @@ const STACK_BYTES: usize = 8 << 20;
 /// [`sharded`](crate::node::sharded) return the built-in cluster, and [`driven`](crate::driven::driven) a system of nodes
 /// without tasks.
 pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
-    /// Returns the name of the mode in plans; `own` for a user's system.
+    /// Returns the name of the mode in plans; `own-hosts` for a user's system.
     fn mode(&self) -> String;
 
     /// Returns the number of servers in the system.
@@ -62,11 +64,15 @@ where
     W: Workload + Clone,
 {
     fn mode(&self) -> String {
-        OWN_MODE.into()
+        HOSTED_MODE.into()
     }
 
     fn nodes(&self) -> u32 {
         u32::try_from(self().nodes().len()).expect("few nodes")
+    }
+
+    fn default_simulator(&self) -> Simulator {
+        Simulator::Tokio
     }
 
     fn run(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions) -> Outcome {
@@ -74,22 +80,30 @@ where
             options.simulator != Simulator::EventLoop,
             "the event loop runs only state machines: use Simulator::Turmoil or Simulator::Tokio"
         );
-        in_simulated_thread(plan.key, || {
+        in_simulated_thread(plan.key, &plan.config.bugs, || {
             let system = Rc::new(self());
             run(system.clone(), system, Rc::new(workload.clone()), plan, options)
         })
     }
 }
 
-/// Calls `run` on a new thread, and adds its processor time to the outcome. The thread's clocks and random numbers are those of the
-/// simulated run with this key.
+/// Calls `run` on a new thread, and adds its log and its processor time to the outcome. The thread's clocks and random numbers
+/// are those of the simulated run with this key.
 ///
 /// `HashMap` and `rand` draw random numbers once per thread, so each run needs a new thread.
-pub(crate) fn in_simulated_thread(key: u64, run: impl FnOnce() -> Outcome + Send) -> Outcome {
+pub(crate) fn in_simulated_thread(
+    key: u64,
+    bugs: &[String],
+    run: impl FnOnce() -> Outcome + Send,
+) -> Outcome {
     let run_simulated = || {
         let _run = squall_still::Run::enter(key);
         fastrand::seed(key);
-        run()
+        switch_on(bugs);
+        let log = NodeLog::start();
+        let mut outcome = run();
+        outcome.remarks.extend(log.finish(&outcome.nodes, &outcome.trace, &mut outcome.node_events));
+        outcome
     };
     let run_here = || {
         let mut outcome = run_simulated();

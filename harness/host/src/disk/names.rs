@@ -73,9 +73,8 @@ fn apply(tree: &mut Tree, change: &NameChange) {
             }
         }
         NameChange::Rename { from: (directory, name), to: (target, new_name) } => {
-            if let Some(inode) = tree.get_mut(directory).and_then(|names| names.remove(name))
-                && let Some(names) = tree.get_mut(target)
-            {
+            let inode = tree.get_mut(directory).and_then(|names| names.remove(name));
+            if let (Some(inode), Some(names)) = (inode, tree.get_mut(target)) {
                 names.insert(new_name.clone(), inode);
             }
         }
@@ -187,7 +186,7 @@ impl Names {
     }
 
     /// Returns everything that has a name now, or would have one after a loss of power.
-    pub(super) fn inodes(&self) -> impl Iterator<Item = Inode> {
+    pub(super) fn inodes(&self) -> impl Iterator<Item = Inode> + '_ {
         let names = self.current.values().chain(self.durable.values()).flat_map(BTreeMap::values);
         // A file in the journal may survive without having a name now.
         let journal = self.journal.iter().filter_map(|(_, change)| match change {

@@ -84,7 +84,9 @@ pub(crate) struct Kernel {
 
 /// Returns the error of a socket that is used outside a simulation.
 fn outside() -> io::Error {
-    io::Error::other("squall::host works only in a trial with Simulator::Tokio: use tokio::net elsewhere")
+    io::Error::other(
+        "this socket or file is simulated, and works only on the thread of a Squall trial with Simulator::Tokio",
+    )
 }
 
 /// Calls `act` with the kernel of the current thread, then wakes the tasks for which something has changed.
@@ -145,9 +147,7 @@ impl Kernel {
     pub(crate) fn advance(&mut self, now_ms: u64) {
         assert!(now_ms >= self.now_ms, "simulated time never goes backwards");
         self.now_ms = now_ms;
-        while let Some(next) = self.events.first_entry()
-            && next.key().0 <= now_ms
-        {
+        while let Some(next) = self.events.first_entry().filter(|next| next.key().0 <= now_ms) {
             match next.remove() {
                 Event::Head { connection, side } => self.advance_pipe(connection, side),
                 Event::Reset { connection, side, error } => self.receive_reset(connection, side, error),

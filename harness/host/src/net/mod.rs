@@ -3,13 +3,15 @@
 //! Names of nodes are also their host names: `TcpStream::connect("n1:7379")`.
 
 mod address;
-mod tcp_halves;
+mod options;
+pub mod tcp;
 mod tcp_listener;
+mod tcp_socket;
 mod tcp_stream;
 mod udp_socket;
 
 pub use address::{ToSocketAddrs, lookup_host};
-pub use tcp_halves::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, ReuniteError, WriteHalf};
 pub use tcp_listener::TcpListener;
+pub use tcp_socket::TcpSocket;
 pub use tcp_stream::TcpStream;
 pub use udp_socket::UdpSocket;

@@ -27,6 +27,15 @@ impl TcpListener {
         first_that_works(&address, Self::listen)
     }
 
+    /// Closes a listener of the operating system, and listens on the same port of the current host.
+    ///
+    /// # Errors
+    ///
+    /// As [`bind`](Self::bind).
+    pub fn from_std(listener: std::net::TcpListener) -> io::Result<Self> {
+        Self::listen(listener.local_addr()?)
+    }
+
     pub(super) fn listen(address: SocketAddr) -> io::Result<Self> {
         let socket = kernel::with(|kernel| kernel.listen(address))??;
         let ip = if address.ip().is_unspecified() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { address.ip() };

@@ -6,14 +6,13 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::kernel::{self, ConnectionId, Side};
 
 use super::address::ToSocketAddrs;
-use super::tcp_halves::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
+use super::tcp::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
 
 /// A TCP connection, like `tokio::net::TcpStream`.
 ///
@@ -112,8 +111,13 @@ impl TcpStream {
     ///
     /// If there is no simulation.
     pub async fn readable(&self) -> io::Result<()> {
+        poll_fn(|context| self.poll_read_ready(context)).await
+    }
+
+    /// Returns `Ready` if something has arrived or the stream has ended.
+    pub fn poll_read_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         // Errors of the connection appear when it is read.
-        poll_fn(|context| self.read(&mut [0], true, Some(context)).map(|_| Ok(()))).await
+        self.read(&mut [0], true, Some(context)).map(|_| Ok(()))
     }
 
     /// Waits until something can be written.
@@ -122,11 +126,12 @@ impl TcpStream {
     ///
     /// If there is no simulation.
     pub async fn writable(&self) -> io::Result<()> {
-        poll_fn(|context| match kernel::with(|kernel| kernel.poll_writable(self.place(), context)) {
-            Ok(poll) => poll.map(Ok),
-            Err(error) => Poll::Ready(Err(error)),
-        })
-        .await
+        poll_fn(|context| self.poll_write_ready(context)).await
+    }
+
+    /// Returns `Ready` if something can be written.
+    pub fn poll_write_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        kernel::with(|kernel| kernel.poll_writable(self.place(), context))?.map(Ok)
     }
 
     /// Reads what has arrived, and leaves it in the connection.
@@ -138,15 +143,6 @@ impl TcpStream {
         poll_fn(|context| self.read(buffer, true, Some(context))).await
     }
 
-    /// Accepts the option, which changes nothing: every write is sent at once.
-    ///
-    /// # Errors
-    ///
-    /// None; the signature is tokio's.
-    pub fn set_nodelay(&self, _nodelay: bool) -> io::Result<()> {
-        Ok(())
-    }
-
     /// Returns true: every write is sent at once.
     ///
     /// # Errors
@@ -156,22 +152,14 @@ impl TcpStream {
         Ok(true)
     }
 
-    /// Accepts the option, which changes nothing.
+    /// Refuses a connection of the operating system, which leads out of the simulation.
     ///
     /// # Errors
     ///
-    /// None; the signature is tokio's.
-    pub fn set_linger(&self, _linger: Option<Duration>) -> io::Result<()> {
-        Ok(())
-    }
-
-    /// Accepts the option, which changes nothing.
-    ///
-    /// # Errors
-    ///
-    /// None; the signature is tokio's.
-    pub fn set_ttl(&self, _ttl: u32) -> io::Result<()> {
-        Ok(())
+    /// Always `Unsupported`.
+    pub fn from_std(_stream: std::net::TcpStream) -> io::Result<Self> {
+        let message = "a connection of std::net cannot be simulated: use TcpStream::connect or TcpSocket";
+        Err(io::Error::new(io::ErrorKind::Unsupported, message))
     }
 
     fn place(&self) -> (ConnectionId, Side) {

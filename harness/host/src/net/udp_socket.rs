@@ -29,12 +29,22 @@ impl UdpSocket {
     ///
     /// If the port is in use, or there is no simulation.
     pub async fn bind(address: impl ToSocketAddrs) -> io::Result<Self> {
-        first_that_works(&address, |address| {
-            let socket = kernel::with(|kernel| kernel.bind_datagrams(address))??;
-            let any = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
-            let ip = if address.ip().is_unspecified() { any } else { address.ip() };
-            Ok(Self { socket, ip, peer: OnceLock::new() })
-        })
+        first_that_works(&address, Self::open)
+    }
+
+    /// Closes a socket of the operating system, and opens the same port of the current host.
+    ///
+    /// # Errors
+    ///
+    /// As [`bind`](Self::bind).
+    pub fn from_std(socket: std::net::UdpSocket) -> io::Result<Self> {
+        Self::open(socket.local_addr()?)
+    }
+
+    fn open(address: SocketAddr) -> io::Result<Self> {
+        let socket = kernel::with(|kernel| kernel.bind_datagrams(address))??;
+        let ip = if address.ip().is_unspecified() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { address.ip() };
+        Ok(Self { socket, ip, peer: OnceLock::new() })
     }
 
     /// Restricts the socket to one other address.

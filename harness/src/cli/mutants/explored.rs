@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::clocks::saturated;
 use crate::explore::{ExploreHunt, hunt_bug};
-use crate::mutants::MutantSettings;
+use crate::mutants::{Hunt, MutantSettings};
 use crate::soak::{Percentiles, in_parallel};
 use crate::trial::run_summary::pluralize;
 
@@ -17,7 +17,11 @@ const BUDGET: Duration = Duration::from_secs(3);
 
 /// Hunts for all bugs, and prints the results.
 pub(super) fn explore_bugs(console: &Console, settings: &MutantSettings) -> anyhow::Result<Exit> {
-    let hunts = settings.hunts();
+    let hunts: Vec<_> = settings.hunts.iter().filter_map(Hunt::built_in).collect();
+    anyhow::ensure!(
+        hunts.len() == settings.hunts.len(),
+        "--explore is for the built-in cluster; call squall::explore in a test"
+    );
     let mut progress = ProgressMeter::new(console, "hunts", hunts.len() as u64);
     let next = std::sync::atomic::AtomicUsize::new(0);
     let next_hunt = || hunts.get(next.fetch_add(1, std::sync::atomic::Ordering::Relaxed));
@@ -25,7 +29,7 @@ pub(super) fn explore_bugs(console: &Console, settings: &MutantSettings) -> anyh
     in_parallel(
         settings.jobs,
         &next_hunt,
-        &|hunt| hunt_bug(hunt.bug, hunt.mode, BUDGET),
+        &|(bug, mode)| hunt_bug(*bug, *mode, BUDGET),
         &mut |_, result| -> anyhow::Result<()> {
             results.push(result.map_err(anyhow::Error::msg)??);
             progress.step(String::new);

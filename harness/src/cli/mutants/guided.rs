@@ -44,13 +44,13 @@ struct SearchComparisonsJson {
 
 /// Compares the guided search with one plan per seed on every hunt, and prints the results.
 pub(super) fn compare(console: &Console, settings: &MutantSettings, json: bool) -> anyhow::Result<Exit> {
-    let (seeds, hunts) = (&settings.seeds, settings.hunts());
+    let (seeds, hunts) = (&settings.seeds, &settings.hunts);
     let runs_max = seeds.end - seeds.start;
     let simulator = Some(Simulator::EventLoop.name().to_owned());
     let base = ExperimentConfig { simulator, ..settings.base.clone() };
     let experiment = |hunt: Hunt| hunt.requested(&base).experiment().map(|experiment| (experiment, hunt));
     let experiments: Vec<(Experiment, Hunt)> =
-        hunts.into_iter().map(experiment).collect::<Result<_, ExperimentError>>()?;
+        hunts.iter().copied().map(experiment).collect::<Result<_, ExperimentError>>()?;
     let work = |at: usize| compare_hunt(&experiments[at].1, &experiments[at].0, seeds.start, runs_max);
     let bugs = map_in_parallel(settings.jobs, experiments.len(), &work);
     let times_fewer_median = print_comparisons(console, &bugs);
@@ -99,7 +99,7 @@ fn compare_hunt(hunt: &Hunt, experiment: &Experiment, seed_first: u64, runs_max:
     let guided = if is_easy { Vec::new() } else { runs(true) };
     let ratio = || float(median(&drawn, runs_max)) / float(median(&guided, runs_max));
     let times_fewer = (!is_easy).then(ratio);
-    SearchComparison { bug: hunt.bug.name(), mode: hunt.mode.name(), drawn, guided, times_fewer }
+    SearchComparison { bug: hunt.bug, mode: hunt.mode, drawn, guided, times_fewer }
 }
 
 /// Returns the median number of runs. A search that did not find the bug counts as `runs_max`.

@@ -71,7 +71,7 @@ fn bug_json(bug: &BugResult) -> BugResultJson<'_> {
     let [seeds, cpu_us] = cost_per_find(&bug.hunts);
     let find = bug.hunts.iter().find_map(|hunt| hunt.find.as_ref());
     BugResultJson {
-        name: bug.bug.name(),
+        name: bug.bug,
         found: bug.is_found(),
         check: find.map(|find| find.cause.check.as_str()),
         seeds_median: seeds.p50,
@@ -86,7 +86,7 @@ fn bug_json(bug: &BugResult) -> BugResultJson<'_> {
 fn hunt_json(result: &HuntResult) -> HuntJson<'_> {
     let [seeds, cpu_us] = cost_per_find(std::slice::from_ref(result));
     HuntJson {
-        mode: result.hunt.mode.name(),
+        mode: result.hunt.mode,
         workload: result.hunt.workload,
         simulator: result.simulator.name(),
         found: result.find.is_some(),

@@ -11,10 +11,10 @@ use anyhow::Context;
 use clap::Args;
 use squall_cluster::bugs::Bug;
 
-use crate::experiment::{ExperimentConfig, parse_bug, parse_mode, parse_simulator};
+use crate::experiment::{ExperimentConfig, commanded, parse_bug, parse_mode, parse_simulator};
 use crate::mutants::{
-    Baseline, Find, HuntResult, MutantResults, MutantSettings, QUICK, ShrunkFind, cost_per_find, measure,
-    tasks,
+    Baseline, Find, Hunt, HuntResult, MutantResults, MutantSettings, QUICK, ShrunkFind, cost_per_find,
+    hunts_of, measure, own_hunts, tasks,
 };
 use crate::report::mutants_page;
 use crate::shrink::PlanSize;
@@ -80,12 +80,16 @@ pub(super) struct MutantsCommand {
 }
 
 impl MutantsCommand {
-    fn settings(&self) -> anyhow::Result<MutantSettings> {
-        let requested = self.experiment.requested();
-        anyhow::ensure!(
-            requested.workload.is_none(),
-            "`squall mutants` chooses the workload for each bug; remove --workload"
-        );
+    /// Returns the hunts that the flags select.
+    fn hunts(&self, requested: &ExperimentConfig) -> anyhow::Result<Vec<Hunt>> {
+        if let Some(own) = commanded().filter(|own| own.is_own()) {
+            requested.experiment()?;
+            let mut hunts = own_hunts(own);
+            anyhow::ensure!(!hunts.is_empty(), "this trial has no planted bugs; list them with .mutants(…)");
+            hunts
+                .retain(|hunt| requested.bugs.is_empty() || requested.bugs.iter().any(|bug| bug == hunt.bug));
+            return Ok(hunts);
+        }
         let mode = requested.mode.as_deref().map(parse_mode).transpose()?;
         let named: Vec<Bug> = requested.bugs.iter().map(|name| parse_bug(name)).collect::<Result<_, _>>()?;
         let bugs = match (named.is_empty(), self.quick) {
@@ -93,16 +97,25 @@ impl MutantsCommand {
             (true, true) => QUICK.to_vec(),
             (true, false) => Bug::ALL.to_vec(),
         };
+        let is_selected = |hunt: &Hunt| mode.is_none_or(|mode| mode.name() == hunt.mode);
+        Ok(bugs.into_iter().flat_map(hunts_of).filter(is_selected).collect())
+    }
+
+    fn settings(&self) -> anyhow::Result<MutantSettings> {
+        let requested = self.experiment.requested();
+        anyhow::ensure!(
+            requested.workload.is_none(),
+            "`squall mutants` chooses the workload for each bug; remove --workload"
+        );
         let simulators = match requested.simulator.as_deref() {
-            None => vec![Simulator::EventLoop],
+            None => vec![commanded().map_or(Simulator::EventLoop, |own| own.options().simulator)],
             Some(ALL) => Simulator::ALL.to_vec(),
             Some(name) => vec![parse_simulator(name)?],
         };
         let (seeds, finds) = if self.quick { (SEEDS_QUICK, FINDS_QUICK) } else { (SEEDS, FINDS) };
         Ok(MutantSettings {
+            hunts: self.hunts(&requested)?,
             base: ExperimentConfig { mode: None, bugs: Vec::new(), simulator: None, ..requested },
-            bugs,
-            mode,
             seeds: self.seeds.seeds(seeds),
             finds_max: self.finds.map_or(finds, usize::from),
             simulators,
@@ -175,7 +188,7 @@ fn run(console: &Console, settings: &MutantSettings) -> anyhow::Result<MutantRes
         if let Some(result) = hunt {
             progress.suspend(|| console.detail(row(result).join("  ")));
         }
-        progress.step(|| hunt.map_or("control", |result| result.hunt.bug.name()).to_owned());
+        progress.step(|| hunt.map_or("control", |result| result.hunt.bug).to_owned());
     };
     let results = measure(settings, &tasks, &mut on_result);
     progress.finish();
@@ -200,7 +213,7 @@ fn row(result: &HuntResult) -> Vec<String> {
     let (found, by, seeds) = match &result.find {
         Some(Find { cause, .. }) => {
             let (check, kind) = (&cause.check, cause.name());
-            let expected = if hunt.expected.contains(&check.as_str()) {
+            let expected = if hunt.expected.is_empty() || hunt.expected.contains(&check.as_str()) {
                 String::new()
             } else {
                 format!(" (expected {})", hunt.expected.join(" or "))
@@ -211,12 +224,12 @@ fn row(result: &HuntResult) -> Vec<String> {
     };
     let seconds = |us: u64| format!("{}.{:02}", us / 1_000_000, us / 10_000 % 100);
     let simulator = match result.simulator {
-        Simulator::EventLoop => "",
-        Simulator::Turmoil | Simulator::Tokio => " (turmoil)",
+        Simulator::EventLoop | Simulator::Tokio => "",
+        Simulator::Turmoil => " (turmoil)",
     };
     vec![
-        hunt.bug.name().into(),
-        format!("{}{simulator}", hunt.mode.name()),
+        hunt.bug.into(),
+        format!("{}{simulator}", hunt.mode),
         found.into(),
         by,
         seeds,
@@ -260,9 +273,14 @@ fn print_shrinking(console: &Console, results: &MutantResults) {
     let cpu_ms = percentiles(|shrunk| shrunk.cpu_us / 1_000);
     let minimal = all.iter().filter(|shrunk| shrunk.is_minimal).count();
     let holds = all.iter().filter(|shrunk| shrunk.holds_under_turmoil).count();
+    let holds = if commanded().is_some() {
+        String::new()
+    } else {
+        format!(", {holds} of {} also fail under turmoil", all.len())
+    };
     console.say(format!(
         "shrunk failures: median {} and {}, at most {} and {}; median {} ms of processor time, at most {} ms; {minimal} of \
-         {count} are minimal, {holds} of {count} also fail under turmoil",
+         {count} are minimal{holds}",
         pluralize(operations.p50, "operation"),
         pluralize(faults.p50, "fault"),
         operations.max,

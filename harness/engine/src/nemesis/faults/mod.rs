@@ -270,6 +270,11 @@ impl Fault {
         )
     }
 
+    /// Returns true if a group survives this fault only because its other replicas have the data.
+    pub fn needs_replication(&self) -> bool {
+        self.definition().tolerance(Mode::Sharded, None) == Tolerance::Minority
+    }
+
     /// Milder faults that shrinking tries in place of this one, the mildest first.
     pub fn milder(&self) -> Vec<Self> {
         self.definition().milder()

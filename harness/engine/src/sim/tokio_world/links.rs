@@ -58,6 +58,20 @@ impl SimulatedLinks {
         self.now = now;
     }
 
+    /// Adds the new role of a server to the trace.
+    pub(super) fn trace_role(&mut self, server: usize, role: &str) {
+        let Some(trace) = self.trace.as_mut().filter(|trace| trace.len() < TRACE_ENTRIES_MAX) else { return };
+        trace.push(TraceEntry {
+            time: self.now.0,
+            what: "event",
+            node: self.names[server].clone(),
+            kind: if role == "leader" { "leader-elected" } else { "role-changed" },
+            words: format!("becomes {role}"),
+            shows: Some(("role".into(), role.into())),
+            ..TraceEntry::default()
+        });
+    }
+
     fn endpoints(&self, message: Message<'_>) -> (Endpoint, Endpoint) {
         let endpoint = |host: usize| match host.checked_sub(self.servers) {
             Some(client) => Endpoint::Client(client),

@@ -3,6 +3,7 @@
 //! In every step, messages arrive first. Then each server runs for one millisecond, in the order of the servers, and at
 //! last the clients. The network is that of the built-in cluster, and every random decision has a key.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -30,6 +31,9 @@ use links::{SharedLinks, SimulatedLinks};
 /// The time from the failure of a disk to the restart of the server that it stopped.
 const RESTART_AFTER: Micros = Micros::from_millis(700);
 
+/// Returns the current role of a server, if the system names one.
+type RoleOfServer = Box<dyn Fn(usize) -> Option<Cow<'static, str>>>;
+
 /// The settings of a simulated world, and what it must know of the system and the clients.
 pub(crate) struct TokioWorldConfig {
     /// The names of the servers, in their order.
@@ -40,15 +44,16 @@ pub(crate) struct TokioWorldConfig {
     pub(crate) decide: Decide,
     /// True if the run records every message in a trace.
     pub(crate) trace: bool,
-    /// Returns the index of the leader, if the system names one.
-    pub(crate) leader: Box<dyn Fn() -> Option<usize>>,
+    pub(crate) role: RoleOfServer,
     /// A notification for each client, which crashes it.
     pub(crate) crash_signals: Vec<Rc<Notify>>,
 }
 
-/// The faults that act on one server.
+/// The role of one server, and the faults that act on it.
 #[derive(Debug, Default)]
 struct ServerState {
+    /// The last role in the trace.
+    role: Option<Cow<'static, str>>,
     clock: Clock,
     paused_by: Vec<FaultId>,
     /// The faults that make the server slow. It runs in one of so many steps.
@@ -61,13 +66,11 @@ struct ServerState {
 /// The simulated world of a user's own system.
 pub(crate) struct TokioWorld {
     hosts: Hosts,
-    log: NodeLog,
-    names: Vec<String>,
     links: Rc<RefCell<SimulatedLinks>>,
     decide: Decide,
     servers: Vec<ServerState>,
     now: Micros,
-    leader: Box<dyn Fn() -> Option<usize>>,
+    role: RoleOfServer,
     crash_signals: Vec<Rc<Notify>>,
     node_events: Vec<NodeEvent>,
     /// The number of times that each fault has changed something beside messages.
@@ -80,12 +83,11 @@ impl TokioWorld {
         config: TokioWorldConfig,
         mut start: impl FnMut(usize) -> Box<dyn FnMut() -> HostFuture>,
     ) -> Self {
-        let TokioWorldConfig { servers, latency, sync_ms, decide, trace, leader, crash_signals } = config;
+        let TokioWorldConfig { servers, latency, sync_ms, decide, trace, role, crash_signals } = config;
         let network = Network::new((servers.len(), crash_signals.len()), latency, (false, false));
         let clients = (0..crash_signals.len()).map(|client| format!("c{client}"));
         let names: Vec<String> = servers.iter().cloned().chain(clients).collect();
         let links = Rc::new(RefCell::new(SimulatedLinks::new(network, decide, servers.len(), &names, trace)));
-        let log = NodeLog::start();
         let mut hosts = Hosts::new(HostsConfig {
             names,
             key: decide.key,
@@ -98,13 +100,11 @@ impl TokioWorld {
         }
         Self {
             hosts,
-            log,
-            names: servers.clone(),
             links,
             decide,
             servers: servers.iter().map(|_| ServerState::default()).collect(),
             now: Micros(0),
-            leader,
+            role,
             crash_signals,
             node_events: Vec::new(),
             effects: BTreeMap::new(),
@@ -150,21 +150,28 @@ impl TokioWorld {
             self.run_server(index, until_ms)?;
         }
         squall_still::set_time(elapsed, 0);
-        self.log.select(now, "clients");
-        let result = self.hosts.run(self.servers.len(), step + 1);
-        // Servers alone have events in the history.
-        self.log.take();
-        result
+        NodeLog::select(None);
+        self.hosts.run(self.servers.len(), step + 1)
+    }
+
+    /// Adds the role of a server to the trace, if the run has one and the role has changed.
+    fn trace_role(&mut self, index: usize) {
+        if self.links.borrow().trace.is_none() {
+            return;
+        }
+        let role = (self.role)(index);
+        if let Some(role) = role.as_ref().filter(|_| role != self.servers[index].role) {
+            self.links.borrow_mut().trace_role(index, role);
+        }
+        self.servers[index].role = role;
     }
 
     /// Runs a server until its clock shows `until_ms`. Software may end if its disk has failed: it starts again later.
     fn run_server(&mut self, index: usize, until_ms: u64) -> Result<(), String> {
         let panics = PanicRecorder::count();
-        self.log.select(self.now, &self.names[index]);
+        NodeLog::select(Some(index));
         let result = self.hosts.run(index, until_ms);
-        for (kind, text) in self.log.take() {
-            self.add_node_event(index, kind, text);
-        }
+        self.trace_role(index);
         if !self.servers[index].disk_faults.is_empty() {
             let strikes = self.hosts.take_disk_strikes(index);
             for (fault, _) in self.servers[index].disk_faults.iter().filter(|_| strikes > 0) {

@@ -63,7 +63,9 @@ impl Surface for TokioWorld {
     }
 
     fn leader(&self) -> Option<usize> {
-        (self.leader)()
+        // The system may still name the role that a server had before its crash.
+        (0..self.servers())
+            .find(|server| self.is_up(*server) && (self.role)(*server).is_some_and(|role| role == "leader"))
     }
 
     /// A system that names no leader has one all the same, often its first server.

@@ -1,5 +1,8 @@
 //! The faults of a run: lets the nemesis act on the system, and records each fault in the history and the outcome.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use squall_checker::Violation;
 use squall_cluster::node::Micros;
 
 use crate::nemesis::{FaultId, Nemesis, NemesisEvent, Surface};
@@ -10,24 +13,34 @@ use super::Run;
 
 impl Run {
     /// Lets the nemesis act, if it has something to do at this time.
-    pub(super) fn tick_nemesis(&mut self, chaos_began: Micros) {
+    pub(super) fn tick_nemesis(&mut self, chaos_began: Micros) -> Result<(), Vec<Violation>> {
         let elapsed_ms = (self.now().0 - chaos_began.0) / 1_000;
         if elapsed_ms < self.nemesis_idle_until_ms {
-            return;
+            return Ok(());
         }
         let next_ms = self.nemesis.next_ms().unwrap_or(u64::MAX);
         if next_ms > elapsed_ms && !self.nemesis.is_watching() {
             self.nemesis_idle_until_ms = next_ms;
-            return;
+            return Ok(());
         }
-        let events = self.with_surface(|nemesis, surface| nemesis.tick(elapsed_ms, surface));
-        self.record(events);
+        self.inject(|nemesis, surface| nemesis.tick(elapsed_ms, surface))
     }
 
     /// Ends all faults at the end of the chaos phase.
-    pub(super) fn end_all_faults(&mut self) {
-        let events = self.with_surface(|nemesis, surface| nemesis.heal_all(surface));
-        self.record(events);
+    pub(super) fn end_all_faults(&mut self) -> Result<(), Vec<Violation>> {
+        self.inject(|nemesis, surface| nemesis.heal_all(surface))
+    }
+
+    /// Lets the nemesis act, and records what it did. The error is the panic of a server that it restarts.
+    fn inject(
+        &mut self,
+        act: impl FnOnce(&mut Nemesis, &mut dyn Surface) -> Vec<NemesisEvent>,
+    ) -> Result<(), Vec<Violation>> {
+        let events = catch_unwind(AssertUnwindSafe(|| self.with_surface(act)));
+        // Servers restart at the end of the last step.
+        let at = Micros(self.now().0.saturating_sub(1_000));
+        self.record(events.map_err(|_| self.violations_of(self.simulation.take_panics(), at))?);
+        Ok(())
     }
 
     /// Adds the number of effects to the record of each fault.
@@ -49,7 +62,11 @@ impl Run {
             simulation: &mut self.simulation,
             faults: &mut self.turmoil_faults,
             names: &self.names,
-            leader: self.system.leader(),
+            leader: self
+                .system
+                .nodes()
+                .iter()
+                .position(|node| self.system.role(node).is_some_and(|role| role == "leader")),
             crash_signals: &self.clients.crash_signals,
             latency_max_ms: self.plan.config.latency_max_ms,
         };

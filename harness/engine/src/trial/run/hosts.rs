@@ -50,9 +50,9 @@ pub(super) fn start_hosts(
     crash_signals: &[Rc<Notify>],
     trace: bool,
 ) -> Rc<RefCell<TokioWorld>> {
-    let leader = {
-        let system = Rc::clone(system);
-        Box::new(move || system.leader())
+    let role = {
+        let (system, nodes) = (Rc::clone(system), system.nodes());
+        Box::new(move |server: usize| system.role(&nodes[server]))
     };
     let config = TokioWorldConfig {
         servers: system.nodes().iter().map(ToString::to_string).collect(),
@@ -60,7 +60,7 @@ pub(super) fn start_hosts(
         sync_ms: (plan.config.sync_min_ms, plan.config.sync_max_ms),
         decide: Decide::new(plan.key),
         trace,
-        leader,
+        role,
         crash_signals: crash_signals.to_vec(),
     };
     let mut world = TokioWorld::new(config, |index| Box::new(software(system, index, plan.key)));

@@ -20,7 +20,7 @@ use squall_workloads::{Client, Workload};
 use tokio::sync::Notify;
 
 use crate::nemesis::{Endpoint, Nemesis};
-use crate::sim::{Coverage, RecordedWorld, Simulation, TurmoilFaults};
+use crate::sim::{Coverage, Panic, RecordedWorld, Simulation, TurmoilFaults};
 
 use super::client_executor::{ClientExecutor, ClientFuture, StepWaker};
 use super::client_task::{ClientTask, SharedState};
@@ -201,7 +201,7 @@ impl Run {
         }
         self.enter(RunPhase::Chaos);
         self.run_chaos()?;
-        self.end_all_faults();
+        self.end_all_faults()?;
         self.chaos_operations = self.clients.operations.borrow().issued();
         let healed = self.now();
         let chaos_began = self.clients.shared.progress.borrow().chaos_began;
@@ -249,7 +249,7 @@ impl Run {
             world.borrow_mut().begin_schedule(schedule);
         }
         while self.now().0 - began.0 < Micros::from_millis(self.plan.config.duration_ms).0 {
-            self.tick_nemesis(began);
+            self.tick_nemesis(began)?;
             self.step()?;
             self.check_availability(began)?;
             self.check_recovery()?;
@@ -318,12 +318,11 @@ impl Run {
         self.clients.shared.progress.borrow_mut().now = now;
         self.clients.shared.clock.set_now(now);
         self.system.begin_step(now);
-        self.step_waker.wake();
-        self.simulation.step().map_err(|panics| -> Vec<_> {
-            let seconds = format!("{}.{:03}", now.0 / 1_000_000, now.0 / 1_000 % 1_000);
-            let violation = |text| Violation::new("panic", "panic", format!("at {seconds} s: {text}"));
-            panics.into_iter().map(violation).collect()
-        })?;
+        // On Squall's hosts, sockets and timers wake the clients. The event loop polls them in any case.
+        if self.options.simulator == Simulator::Turmoil {
+            self.step_waker.wake();
+        }
+        self.simulation.step().map_err(|panics| self.violations_of(panics, now))?;
         if self.breach.is_none()
             && let Err(breach) = self.system.probe()
         {
@@ -331,6 +330,10 @@ impl Run {
         }
         // By default the run continues after a breach, because its effects on clients explain it best.
         if self.options.until_breach && self.breach.is_some() { Err(Vec::new()) } else { Ok(()) }
+    }
+
+    fn violations_of(&self, panics: Vec<Panic>, at: Micros) -> Vec<Violation> {
+        panics.into_iter().map(|panic| panic.into_violation(&self.names, at)).collect()
     }
 
     /// Steps until `is_done` returns true. Returns a violation if that takes longer than `bound`.

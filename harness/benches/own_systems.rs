@@ -1,0 +1,191 @@
+//! The processor time of one system under turmoil, on Squall's hosts, and as driven nodes: `cargo bench --bench own_systems`.
+//!
+//! Five servers run without faults. The first one sends each operation to the four others, and answers when all have confirmed
+//! it. The variants take turns, with the same clients and operations.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use squall::checker::kv::{KvOp, KvRet, KvSpec};
+use squall::checker::{ProcessId, Value};
+use squall::driven::{DrivenNode, Io, RequestId};
+use squall::trial::{RunOptions, Simulator, SystemUnderTest};
+use squall::workloads::{Client, KeyValue, OpError, append};
+use squall::{NodeContext, NodeName, Outcome, System};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+
+const SERVERS: u32 = 5;
+const ROUNDS: u64 = 21;
+/// The pause of a client between two operations. Ten clients then issue about 90 operations per second.
+const PAUSE_MS: u32 = 120;
+
+#[derive(Default)]
+struct Lists(BTreeMap<Arc<str>, Value>);
+
+impl Lists {
+    fn execute(&mut self, op: &KvOp) -> KvRet {
+        op.execute(self.0.entry(op.key().clone()).or_default())
+    }
+}
+
+/// Defines the system on the sockets of one simulator.
+macro_rules! tcp_system {
+    ($module:ident, $($net:ident)::+) => {
+        mod $module {
+            use super::*;
+            use $($net)::+::{TcpListener, TcpStream};
+
+            pub(super) struct Servers;
+            pub(super) struct Connection(BufReader<TcpStream>);
+
+            impl Connection {
+                async fn open(node: &str) -> std::io::Result<Self> {
+                    Ok(Self(BufReader::new(TcpStream::connect((node, 7_000)).await?)))
+                }
+
+                async fn send(&mut self, value: &impl serde::Serialize) -> std::io::Result<()> {
+                    self.0.write_all((serde_json::to_string(value)? + "\n").as_bytes()).await
+                }
+
+                async fn receive<T: serde::de::DeserializeOwned>(&mut self) -> std::io::Result<T> {
+                    let mut line = String::new();
+                    self.0.read_line(&mut line).await?;
+                    Ok(serde_json::from_str(&line)?)
+                }
+
+                async fn answer(mut self, lists: Rc<RefCell<Lists>>, mut backups: Vec<Self>) -> std::io::Result<()> {
+                    loop {
+                        let op: KvOp = self.receive().await?;
+                        let result = lists.borrow_mut().execute(&op);
+                        for backup in &mut backups {
+                            backup.send(&op).await?;
+                        }
+                        for backup in &mut backups {
+                            backup.receive::<KvRet>().await?;
+                        }
+                        self.send(if backups.is_empty() { &KvRet::Done } else { &result }).await?;
+                    }
+                }
+            }
+
+            impl System for Servers {
+                type Client = Connection;
+
+                fn nodes(&self) -> Vec<NodeName> {
+                    NodeName::numbered(SERVERS)
+                }
+
+                async fn serve(self: Rc<Self>, context: NodeContext) -> Result<(), Box<dyn Error>> {
+                    let (listener, lists) = (TcpListener::bind(("0.0.0.0", 7_000)).await?, Rc::default());
+                    loop {
+                        let connection = Connection(BufReader::new(listener.accept().await?.0));
+                        let mut backups = Vec::new();
+                        for node in context.nodes[1..].iter().filter(|_| context.index == 0) {
+                            backups.push(Connection::open(node.as_str()).await?);
+                        }
+                        tokio::task::spawn_local(connection.answer(Rc::clone(&lists), backups));
+                    }
+                }
+
+                async fn connect(self: Rc<Self>, _: NodeName, _: ProcessId) -> Result<Connection, OpError> {
+                    Ok(Connection::open("n1").await?)
+                }
+            }
+
+            impl Client<KvSpec> for Connection {
+                async fn invoke(&mut self, op: KvOp) -> Result<KvRet, OpError> {
+                    self.send(&op).await?;
+                    Ok(self.receive().await?)
+                }
+            }
+        }
+    };
+}
+
+tcp_system!(on_turmoil, turmoil::net);
+tcp_system!(on_hosts, squall::host::net);
+
+/// The same server as a driven node.
+#[derive(Default)]
+struct Node {
+    is_first: bool,
+    lists: Lists,
+    /// The result of each open request, and the number of backups that have not confirmed it.
+    open: BTreeMap<RequestId, (KvRet, u32)>,
+}
+
+impl DrivenNode for Node {
+    type Spec = KvSpec;
+    /// A request with its operation, or its confirmation.
+    type Message = (RequestId, Option<KvOp>);
+    type Record = ();
+
+    fn tick(&mut self, _: &mut Io<Self>) {}
+
+    fn receive(&mut self, from: u64, (id, op): Self::Message, io: &mut Io<Self>) {
+        if let Some(op) = op {
+            self.lists.execute(&op);
+            return io.send(from, (id, None));
+        }
+        match self.open.remove(&id).expect("an open request") {
+            (result, 1) => io.reply(id, Ok(result)),
+            (result, missing) => drop(self.open.insert(id, (result, missing - 1))),
+        }
+    }
+
+    fn request(&mut self, id: RequestId, op: KvOp, io: &mut Io<Self>) {
+        if !self.is_first {
+            return io.redirect(id, Some(1));
+        }
+        self.open.insert(id, (self.lists.execute(&op), SERVERS - 1));
+        (2..=SERVERS).for_each(|backup| io.send(backup.into(), (id, Some(op.clone()))));
+    }
+
+    fn is_leader(&self) -> bool {
+        self.is_first
+    }
+}
+
+fn run<S: SystemUnderTest<KeyValue>>(system: impl Fn() -> S, simulator: Simulator, seed: u64) -> Outcome {
+    let trial = squall::trial(system(), append(3)).simulator(simulator).nemesis("none");
+    let mut plan = trial.operations_per_client(75).plan(seed);
+    (plan.config.latency_min_ms, plan.config.latency_max_ms) = (1, 2);
+    plan.script.iter_mut().flat_map(|script| &mut script.steps).for_each(|step| step.pause_ms = PAUSE_MS);
+    system().run(&append(3), &plan, RunOptions { simulator, ..RunOptions::default() })
+}
+
+fn median(values: impl Iterator<Item = f64>) -> f64 {
+    let mut values: Vec<f64> = values.collect();
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+fn main() {
+    // The server has no timers, so its driven twin needs no ticks.
+    let nodes = || {
+        squall::driven(SERVERS, |boot| Node { is_first: boot.node == 1, ..Node::default() }).tick_ms(10_000)
+    };
+    let round = |seed| {
+        [
+            run(|| || on_turmoil::Servers, Simulator::Turmoil, seed),
+            run(|| || on_hosts::Servers, Simulator::Tokio, seed),
+            run(nodes, Simulator::EventLoop, seed),
+        ]
+    };
+    let rounds: Vec<[Outcome; 3]> = (0..ROUNDS).map(round).collect();
+    assert!(rounds.iter().flatten().all(|outcome| outcome.violations.is_empty()));
+    let per_second = |amount: f64, outcome: &Outcome| amount * 1e6 / outcome.simulated_us as f64;
+    let cost_ms = |outcome: &Outcome| per_second(outcome.processor_time.as_secs_f64() * 1e3, outcome);
+    for (index, name) in ["turmoil", "Squall's hosts", "driven nodes"].into_iter().enumerate() {
+        let outcomes = || rounds.iter().map(|round| &round[index]);
+        println!(
+            "{name:<15} {:.0} operations and {:.2} ms of processor time per simulated second: {:.1} times as fast as turmoil",
+            median(outcomes().map(|outcome| per_second(outcome.operations.ok as f64, outcome))),
+            median(outcomes().map(cost_ms)),
+            median(rounds.iter().map(|round| cost_ms(&round[0]) / cost_ms(&round[index]))),
+        );
+    }
+}

@@ -1,0 +1,169 @@
+//! A copy of a project's tokio whose sockets and files are simulated, so that the project is tested without a change.
+//!
+//! The copy is made from the sources that cargo has already fetched. So it has the project's version and features, and needs no
+//! git host. The sources of `squall-host` become a module of the copy, and a second small package exports this module as
+//! `squall-host`. Neither package has a new dependency, so cargo can use them as path overrides, which leave `Cargo.lock` alone.
+
+use std::hash::{Hash, Hasher};
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use siphasher::sip::SipHasher13;
+
+use crate::store::{SourceFiles, StoreError, read_sources, write_sources};
+
+/// The variable that `squall test` sets for the tests, so that they offer this command for replays.
+pub(crate) const PATCHED_VARIABLE: &str = "SQUALL_PATCHED_TOKIO";
+
+/// The changes of tokio: a file, a text in it, and the replacement.
+const CHANGES: [(&str, &str, &str); 3] = [
+    ("src/lib.rs", "pub mod net;", "#[path = \"net/mod.rs\"] pub mod real_net;"),
+    ("src/lib.rs", "pub mod fs;", "#[path = \"fs/mod.rs\"] pub mod real_fs;"),
+    // `select!` and `watch` draw from a seed. Without this counter of the whole process, the seed follows from the run.
+    ("src/loom/std/mod.rs", "COUNTER.fetch_add(1, Relaxed)", "0_u32"),
+];
+
+/// The new end of tokio's `lib.rs`. Build scripts have a tokio without the feature `test-util`, which stays real.
+const EXPORTS: &str = r#"
+#[cfg(feature = "test-util")] pub mod squall_host;
+#[cfg(feature = "test-util")] mod squall_modules;
+#[cfg(feature = "test-util")] pub use squall_modules::{fs, net};
+#[cfg(not(feature = "test-util"))] pub use real_net as net;
+#[cfg(all(feature = "fs", not(feature = "test-util")))] pub use real_fs as fs;
+"#;
+
+/// The reason why a project's tokio cannot be patched.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PatchError {
+    #[error("this project does not depend on Squall; add it with `cargo add squall --dev`")]
+    WithoutSquall,
+    #[error(
+        "this project has several versions of {0}; `cargo tree --duplicates` shows which packages need them"
+    )]
+    SeveralVersions(&'static str),
+    #[error(
+        "cannot patch tokio {version}, because its {file} does not contain `{text}`; update Squall, or choose another tokio \
+         with `cargo update tokio --precise VERSION`"
+    )]
+    UnknownTokio { version: String, file: &'static str, text: &'static str },
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+/// A project, as `cargo metadata` describes it.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Project {
+    packages: Vec<Package>,
+    target_directory: PathBuf,
+}
+
+#[derive(Debug, Deserialize)]
+struct Package {
+    name: String,
+    version: String,
+    manifest_path: PathBuf,
+    dependencies: Vec<Dependency>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Dependency {
+    name: String,
+    req: String,
+    features: Vec<String>,
+}
+
+impl Project {
+    /// Returns the folder for builds with the patched tokio. It keeps them apart from programs that may be shipped.
+    pub(crate) fn build_folder(&self) -> PathBuf {
+        self.target_directory.join("simulation")
+    }
+
+    /// Writes the patched packages, unless they exist. Returns the folder that holds both.
+    pub(crate) fn patch(&self) -> Result<PathBuf, PatchError> {
+        let (host, tokio) = (self.package("squall-host")?, self.package("tokio")?);
+        let patched = patched_tokio(&tokio.version, tokio.sources()?, &host.sources()?)?;
+        let mut files: SourceFiles =
+            patched.into_iter().map(|(path, text)| (Path::new("tokio").join(path), text)).collect();
+        files.insert("host/Cargo.toml".into(), host.plain_manifest());
+        files.insert("host/src/lib.rs".into(), "pub use tokio::squall_host::*;\n".into());
+        let mut hasher = SipHasher13::new();
+        files.hash(&mut hasher);
+        let folder = self.build_folder().join(format!("patched-{:016x}", hasher.finish()));
+        write_sources(&folder, &files)?;
+        Ok(folder)
+    }
+
+    fn package(&self, name: &'static str) -> Result<&Package, PatchError> {
+        match self.packages.iter().filter(|package| package.name == name).collect::<Vec<_>>()[..] {
+            [] => Err(PatchError::WithoutSquall),
+            [package] => Ok(package),
+            _ => Err(PatchError::SeveralVersions(name)),
+        }
+    }
+}
+
+impl Package {
+    fn sources(&self) -> Result<SourceFiles, StoreError> {
+        read_sources(self.manifest_path.parent().expect("a manifest is in a folder"))
+    }
+
+    /// Returns a manifest with the same name, version and dependencies, which belongs to no workspace.
+    fn plain_manifest(&self) -> String {
+        let Self { name, version, dependencies, .. } = self;
+        let line = |Dependency { name, req, features }: &Dependency| {
+            format!("{name} = {{ version = {req:?}, features = {features:?} }}\n")
+        };
+        let lines: String = dependencies.iter().map(line).collect();
+        format!(
+            "[package]\nname = {name:?}\nversion = {version:?}\nedition = \"2021\"\n[workspace]\n[dependencies]\n{lines}"
+        )
+    }
+}
+
+/// Returns the files of tokio with those of `squall-host` in the place of `net` and `fs`.
+fn patched_tokio(
+    version: &str,
+    mut tokio: SourceFiles,
+    host: &SourceFiles,
+) -> Result<SourceFiles, PatchError> {
+    for (file, text, replacement) in CHANGES {
+        let source = tokio.get_mut(Path::new(file)).filter(|source| source.contains(text));
+        let source =
+            source.ok_or_else(|| PatchError::UnknownTokio { version: version.into(), file, text })?;
+        *source = source.replace(text, replacement);
+    }
+    for (path, source) in host {
+        let Ok(path) = path.strip_prefix("src") else { continue };
+        let path = if path == Path::new("lib.rs") { Path::new("mod.rs") } else { path };
+        let source = source.replace("crate::", "crate::squall_host::").replace("tokio::", "crate::");
+        tokio.insert(Path::new("src/squall_host").join(path), source);
+    }
+    // Tokio's own code keeps using the real modules.
+    for source in tokio.values_mut() {
+        for (before, module) in
+            [("crate::", "net"), ("crate::", "fs"), ("crate::{", "net"), ("crate::{", "fs")]
+        {
+            *source = source.replace(&format!("{before}{module}"), &format!("{before}real_{module}"));
+        }
+    }
+    tokio.insert("src/squall_modules.rs".into(), include_str!("modules.rs").into());
+    let root = tokio.entry("src/lib.rs".into()).or_default();
+    *root = format!("#![allow(warnings)] {root}{EXPORTS}");
+    Ok(tokio)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tokio_that_has_changed_is_refused() {
+        let tokio = SourceFiles::from([("src/lib.rs".into(), "pub mod net;".into())]);
+        let error = patched_tokio("1.999.0", tokio, &SourceFiles::new()).expect_err("a text is missing");
+        assert!(
+            error
+                .to_string()
+                .contains("tokio 1.999.0, because its src/lib.rs does not contain `pub mod fs;`")
+        );
+    }
+}
