@@ -14,6 +14,8 @@ use super::{MissedWrite, named_operations};
 
 /// The number of elections after which a cluster that does not recover is described by them.
 const ELECTIONS_MIN: usize = 3;
+/// The number of steps of the last elections that the story shows.
+const SHOWN_ELECTION_STEPS: usize = 5;
 
 /// The act that explains a violation.
 #[derive(Clone, Debug, Default)]
@@ -352,10 +354,18 @@ fn elections(run: &RecordedRun<'_>) -> Option<Cause> {
     if count(party) < ELECTIONS_MIN {
         return None;
     }
-    let elected = later.filter(|entry| entry.kind == "leader-elected" && entry.node == *party).count();
+    let elected =
+        later.clone().filter(|entry| entry.kind == "leader-elected" && entry.node == *party).count();
     let text = format!(
         "{party} stood for election {} times after all faults had ended, and became leader {elected} times",
         count(party)
     );
-    Some(Cause::new(party.clone(), text, healed_us))
+    let changes = later.filter(|entry| ["candidate", "leader-elected"].contains(&entry.kind));
+    let cause = Cause::new(party.clone(), text, healed_us);
+    Some(
+        changes
+            .rev()
+            .take(SHOWN_ELECTION_STEPS)
+            .fold(cause, |cause, step| cause.shown_by(step.time, run.in_words(step))),
+    )
 }

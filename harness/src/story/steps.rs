@@ -50,7 +50,8 @@ pub(super) fn find_steps(
         events.push(event(run, position, breach));
         events.extend(related_events(run, position, breach));
     }
-    if let Some((write, cause)) = missed.and_then(|missed| run.operations.get(missed.write)).zip(cause) {
+    let missed_by = missed.and_then(|missed| run.operations.get(missed.write)).zip(cause);
+    if let Some((write, cause)) = missed_by {
         events.extend(late_execution(run, write, cause));
     }
     let is_panic = violation.check == "panic";
@@ -59,6 +60,10 @@ pub(super) fn find_steps(
     }
     let from_us = events.iter().map(|event| event.at_us).min().filter(|_| !is_panic).unwrap_or(0);
     let to_us = cause.map_or(u64::MAX, |cause| cause.at_us);
+    if let Some((write, cause)) = missed_by {
+        events.extend(roles(run, write, cause));
+        events.extend(move_of_shard(run, write, cause));
+    }
     events.extend(faults(run, from_us, to_us));
     events.extend(change_of_leader(run, from_us, to_us));
     events.extend(cause.and_then(|cause| new_configuration(run, &cause.party, from_us, to_us)));
@@ -104,6 +109,45 @@ fn late_execution(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Caus
     Some(Event { at_us: *at_us, position: usize::MAX, text })
 }
 
+/// Returns the roles in which one server acknowledged a write, and another one answered without it.
+fn roles(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause) -> Vec<Event> {
+    let Some(writer) = write.answer.as_ref().filter(|answer| answer.server != cause.party) else {
+        return Vec::new();
+    };
+    let role = |server: &str, at_us: u64| {
+        let times = run.last_start(server, at_us)..=at_us;
+        last_event(run, |entry| {
+            entry.node == server
+                && times.contains(&entry.time)
+                && entry.shows.as_ref().is_some_and(|(part, _)| part == "role")
+        })
+    };
+    role(&cause.party, cause.at_us).into_iter().chain(role(&writer.server, writer.at_us)).collect()
+}
+
+/// Returns the departure and the arrival of a write's shard, if it left its group between the write and the answer without it.
+fn move_of_shard(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause) -> Vec<Event> {
+    let shard_of =
+        |entry: &TraceEntry| Some(entry.words.split_once("shard ")?.1.split(' ').next()?.to_owned());
+    let mut later = run.outcome.trace.iter().enumerate();
+    let execution = later.find(|(_, entry)| is_execution(entry) && entry.requests == write.requests);
+    let Some(shard) = execution.and_then(|(_, entry)| shard_of(entry)) else { return Vec::new() };
+    let mut next = |kind| {
+        let (position, entry) =
+            later.find(|(_, entry)| entry.kind == kind && shard_of(entry).as_ref() == Some(&shard))?;
+        Some(event(run, position, entry))
+    };
+    let departure = next("shard-frozen").filter(|event| event.at_us <= cause.at_us);
+    let arrival = next("shard-installed").filter(|_| departure.is_some());
+    departure.into_iter().chain(arrival).collect()
+}
+
+/// Returns the last event of the trace that matches.
+fn last_event(run: &RecordedRun<'_>, matches: impl Fn(&TraceEntry) -> bool) -> Option<Event> {
+    let position = run.outcome.trace.iter().rposition(matches)?;
+    Some(event(run, position, &run.outcome.trace[position]))
+}
+
 /// The first operation after the end of all faults that never got an answer.
 fn unanswered(run: &RecordedRun<'_>) -> Option<Event> {
     let waiting = run.unanswered()?;
@@ -130,21 +174,17 @@ fn faults(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Vec<Event> {
 
 /// Returns the last change of the leader between these times.
 fn change_of_leader(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Option<Event> {
-    let leads = |(_, entry): &(usize, &TraceEntry)| {
+    last_event(run, |entry| {
         ["leader-elected", "view-acknowledged"].contains(&entry.kind)
             && (from_us..=to_us).contains(&entry.time)
-    };
-    let change = run.outcome.trace.iter().enumerate().rev().find(leads);
-    change.map(|(position, entry)| event(run, position, entry))
+    })
 }
 
 /// Returns the last configuration of shards that a server took up between these times.
 fn new_configuration(run: &RecordedRun<'_>, server: &str, from_us: u64, to_us: u64) -> Option<Event> {
-    let is_new = |entry: &TraceEntry| {
+    last_event(run, |entry| {
         entry.kind == "configured" && entry.node == server && (from_us..=to_us).contains(&entry.time)
-    };
-    let position = run.outcome.trace.iter().rposition(is_new)?;
-    Some(event(run, position, &run.outcome.trace[position]))
+    })
 }
 
 /// Returns earlier events that are about the same things as a broken invariant: the same request, slot or ballot.
