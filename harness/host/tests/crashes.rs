@@ -32,6 +32,9 @@ fn server() -> Software {
 fn client() -> Software {
     Box::pin(async {
         let _stream = TcpSocket::new_v4()?.connect("10.0.0.1:7000".parse()?).await?;
+        // The connection stays open when a library converts it to set options.
+        #[cfg(unix)]
+        let _stream = squall_host::net::TcpStream::from_std(_stream.into_std()?)?;
         std::future::pending().await
     })
 }

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::task::{Context, Poll};
 
 use super::{FileType, Metadata, on_disk, text};
 
@@ -38,6 +39,11 @@ impl ReadDir {
     /// None; the signature is tokio's.
     pub async fn next_entry(&mut self) -> io::Result<Option<DirEntry>> {
         Ok(self.0.next())
+    }
+
+    /// Returns the next entry, which is always ready.
+    pub fn poll_next_entry(&mut self, _: &mut Context<'_>) -> Poll<io::Result<Option<DirEntry>>> {
+        Poll::Ready(Ok(self.0.next()))
     }
 }
 

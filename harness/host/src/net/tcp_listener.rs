@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use crate::kernel;
 
@@ -58,7 +58,7 @@ impl TcpListener {
     /// As [`accept`](Self::accept).
     pub fn poll_accept(&self, context: &mut Context<'_>) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
         let accepted = kernel::with(|kernel| kernel.poll_accept(self.socket, context))?;
-        let (connection, peer) = ready!(accepted)?;
+        let (connection, peer) = std::task::ready!(accepted)?;
         Poll::Ready(Ok((TcpStream::accepted(connection), peer)))
     }
 

@@ -1,11 +1,12 @@
 //! A TCP connection between simulated hosts.
 
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -13,6 +14,11 @@ use crate::kernel::{self, ConnectionId, Side};
 
 use super::address::ToSocketAddrs;
 use super::tcp::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
+
+thread_local! {
+    /// The connection between `into_std` and `from_std`.
+    static CONVERTED: Cell<Option<(ConnectionId, Side)>> = const { Cell::new(None) };
+}
 
 /// A TCP connection, like `tokio::net::TcpStream`.
 ///
@@ -152,14 +158,30 @@ impl TcpStream {
         Ok(true)
     }
 
-    /// Refuses a connection of the operating system, which leads out of the simulation.
+    /// Returns a real socket that is not connected. Libraries set options on it, and then get this connection back with
+    /// [`from_std`](Self::from_std).
     ///
     /// # Errors
     ///
-    /// Always `Unsupported`.
-    pub fn from_std(_stream: std::net::TcpStream) -> io::Result<Self> {
-        let message = "a connection of std::net cannot be simulated: use TcpStream::connect or TcpSocket";
-        Err(io::Error::new(io::ErrorKind::Unsupported, message))
+    /// If the process cannot open another socket.
+    #[cfg(unix)]
+    pub fn into_std(self) -> io::Result<std::net::TcpStream> {
+        let real = std::os::fd::AsFd::as_fd(&self).try_clone_to_owned()?;
+        CONVERTED.set(Some(std::mem::ManuallyDrop::new(self).place()));
+        Ok(real.into())
+    }
+
+    /// Returns the connection on which `into_std` was called last.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported` for a connection of the operating system, which leads out of the simulation.
+    pub fn from_std(stream: std::net::TcpStream) -> io::Result<Self> {
+        let Some((connection, side)) = CONVERTED.take().filter(|_| stream.peer_addr().is_err()) else {
+            let message = "a connection of std::net cannot be simulated: use TcpStream::connect or TcpSocket";
+            return Err(io::Error::new(io::ErrorKind::Unsupported, message));
+        };
+        Ok(Self { connection, side })
     }
 
     fn place(&self) -> (ConnectionId, Side) {
@@ -184,7 +206,7 @@ impl TcpStream {
     }
 
     pub(super) fn read_into(&self, context: &Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let count = ready!(self.read(buffer.initialize_unfilled(), false, Some(context)))?;
+        let count = std::task::ready!(self.read(buffer.initialize_unfilled(), false, Some(context)))?;
         buffer.advance(count);
         Poll::Ready(Ok(()))
     }

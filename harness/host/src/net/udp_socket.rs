@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::OnceLock;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use tokio::io::ReadBuf;
 
@@ -156,7 +156,8 @@ impl UdpSocket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<SocketAddr>> {
-        let (count, sender) = ready!(self.receive(buffer.initialize_unfilled(), false, Some(context)))?;
+        let (count, sender) =
+            std::task::ready!(self.receive(buffer.initialize_unfilled(), false, Some(context)))?;
         buffer.advance(count);
         Poll::Ready(Ok(sender))
     }
@@ -187,7 +188,7 @@ impl UdpSocket {
     ) -> Poll<io::Result<(usize, SocketAddr)>> {
         let peer = self.peer.get().copied();
         let datagram = kernel::with(|kernel| kernel.poll_datagram(self.socket, peer, peeks, context))?;
-        let (sender, bytes) = ready!(datagram)?;
+        let (sender, bytes) = std::task::ready!(datagram)?;
         let count = bytes.len().min(buffer.len());
         buffer[..count].copy_from_slice(&bytes[..count]);
         Poll::Ready(Ok((count, sender)))
