@@ -153,13 +153,13 @@ impl<'a> Variator<'a> {
 
     fn needed_operations(&mut self) -> Vec<Need> {
         let Shrunk { plan, outcome, .. } = self.shrunk;
-        let calls = calls_of_clients(&plan.config, outcome);
+        let (calls, should_stop) = (calls_of_clients(&plan.config, outcome), self.should_stop);
         let need = |(index, (client, position)): (usize, (usize, usize))| {
             let text = format!("{} of client {client}", calls.get(client)?.get(position)?);
             let variants = without_steps(plan, &self.timetable, index..index + 1);
             variants.into_iter().find_map(|without| self.need(text.clone(), without, None))
         };
-        steps(plan).into_iter().enumerate().filter_map(need).collect()
+        steps(plan).into_iter().enumerate().take_while(|_| !should_stop()).filter_map(need).collect()
     }
 
     /// Loses each message that was sent before the failure, the last one first.
@@ -178,7 +178,8 @@ impl<'a> Variator<'a> {
             *count += 1;
         }
         let (messages_sent, runs_before, mut messages) = (sent.len() as u64, self.runs, Vec::new());
-        for message in sent.into_iter().rev().take(self.runs_max) {
+        let should_stop = self.should_stop;
+        for message in sent.into_iter().rev().take(self.runs_max).take_while(|_| !should_stop()) {
             let LostMessage { at_ms, kind, from, to, .. } = &message;
             let text = with_clients_named(&format!("the {kind} from {from} to {to} at {at_ms} ms"));
             let change = format!("{text} is lost");
