@@ -4,101 +4,231 @@ use std::num::NonZero;
 use std::process::Command;
 use std::time::Duration;
 
-use squall::experiment::ExperimentConfig;
-use squall::explore::{Exploration, ExploreSettings, confirm, explore, hunt, hunt_bug, parse_operations};
+use squall::experiment::{ClusterPlan, Experiment, ExperimentConfig, PlanText};
+use squall::explore::{
+    Exploration, ExploreSettings, Origin, RecordedRun, RunMoment, SmallCluster, confirm, explore, hunt,
+};
 use squall_cluster::bugs::{Bug, Mode};
-use squall_explore::End;
+use squall_explore::{End, Goal, Limits, Story};
 
-fn settings(mode: &str, bug: Option<Bug>, operations: &str) -> ExploreSettings {
-    let script = parse_operations(operations).expect("operations");
-    let requested = ExperimentConfig {
-        mode: Some(mode.into()),
-        nemesis: Some("none".into()),
-        nodes: ["paxos", "primary-backup"].contains(&mode).then_some(3),
-        clients: Some(2),
-        keys: Some(1),
-        bugs: bug.iter().map(|bug| bug.name().to_owned()).collect(),
-        ..ExperimentConfig::default()
-    };
-    ExploreSettings { walks: 100, ..ExploreSettings::new(requested.experiment().expect("possible"), script) }
+fn with_faults(faults: u8) -> ExploreSettings {
+    ExploreSettings { limits: Limits { faults, ..Limits::default() }, ..ExploreSettings::default() }
 }
 
-fn run(settings: &ExploreSettings) -> Exploration {
-    explore(settings, &mut |_| true)
+fn with_walks(walks: u64) -> ExploreSettings {
+    ExploreSettings { walks, only_walks: true, ..ExploreSettings::default() }
 }
 
+fn start(cluster: &SmallCluster, bug: Option<Bug>) -> Origin {
+    let bugs = bug.iter().map(|bug| bug.name().to_owned()).collect();
+    SmallCluster { bugs, ..cluster.clone() }.start().expect("a possible cluster")
+}
+
+fn run(origin: &Origin, settings: &ExploreSettings) -> Exploration {
+    explore(origin, settings, &mut |_| true)
+}
+
+/// Asserts that both simulators repeat a story from its stored plan, and that the plan passes without the bug.
+fn assert_repeats(origin: &Origin, story: &Story) {
+    let confirmed =
+        confirm(origin, story).unwrap_or_else(|| panic!("{:?}: {story:#?}", origin.config().bugs));
+    let mut plan: ClusterPlan =
+        serde_json::from_str(&serde_json::to_string(&confirmed.plan).expect("plain data")).expect("a plan");
+    assert_eq!(plan, confirmed.plan);
+    let bugs = std::mem::take(&mut plan.config.bugs);
+    let violations = Experiment::from_plan(&plan).expect("a plan").run(&plan).violations;
+    assert!(violations.is_empty(), "without {bugs:?}: {violations:?}");
+}
+
+/// Asserts that an exploration passes, and that the same one finds each of these bugs.
+fn assert_tells_apart(origin: impl Fn(Option<Bug>) -> Origin, settings: &ExploreSettings, bugs: &[Bug]) {
+    let clean = run(&origin(None), settings);
+    assert!(clean.found.is_none() && clean.has_answered, "{:#?}", clean.found);
+    for bug in bugs {
+        let origin = origin(Some(*bug));
+        assert_repeats(
+            &origin,
+            &run(&origin, settings).found.unwrap_or_else(|| panic!("{bug:?} is not found")),
+        );
+    }
+}
+
+/// A reduction that is too weak or too strong changes these numbers.
 #[test]
 fn small_clusters_are_correct_in_every_order_of_events() {
-    for (mode, operations) in
-        [("single", "append, read; append"), ("primary-backup", "append; read"), ("paxos", "append; read")]
-    {
-        let result = run(&settings(mode, None, operations));
-        assert!(result.found.is_none(), "{mode}: {:?}", result.found);
-        let search = result.search.expect("nothing was found at random");
-        assert_eq!(search.end, End::Closed, "{mode}");
-        assert!(result.has_answered && result.reached.contains("reply-sent"), "{mode}: {:?}", result.reached);
+    let mut counts = String::new();
+    for (mode, operations, faults) in [
+        (Mode::Single, "append, read; append", 2),
+        (Mode::PrimaryBackup, "append; read", 2),
+        (Mode::Paxos, "append", 2),
+        (Mode::Paxos, "append; read", 1),
+        (Mode::Sharded, "append", 2),
+    ] {
+        let search = run(&start(&SmallCluster::new(mode, operations), None), &with_faults(faults))
+            .search
+            .expect("it ran");
+        assert_eq!(search.end, End::Closed, "{mode:?}");
+        counts += &format!(
+            "{mode:?}, {operations}: {:?}\n",
+            search.levels.iter().map(|level| level.worlds).collect::<Vec<_>>()
+        );
     }
+    insta::assert_snapshot!("explore_worlds", counts);
 }
 
 #[test]
 fn threads_change_neither_the_counts_nor_the_counterexample() {
-    for bug in [None, Some(Bug::QuorumOfHalf)] {
-        let settings = ExploreSettings { walks: 0, ..settings("paxos", bug, "append; append") };
-        let one = run(&settings);
-        let several = run(&ExploreSettings { threads: NonZero::new(4).expect("threads"), ..settings });
+    for bug in [None, Some(Bug::DeduplicationBeforeLog), Some(Bug::RetryWithNewSequence)] {
+        let (origin, mut settings) =
+            (start(&SmallCluster::new(Mode::Paxos, "append; read"), bug), with_faults(1));
+        let one = run(&origin, &settings);
+        settings.limits.threads = NonZero::new(8).expect("threads");
+        let several = run(&origin, &settings);
         assert_eq!((one.search, &one.found), (several.search, &several.found));
-        assert_eq!(one.found.is_some(), bug.is_some());
+        assert!(one.found.is_some() || bug != Some(Bug::RetryWithNewSequence));
     }
 }
 
 #[test]
-fn planted_bugs_are_found_and_repeated_in_both_simulators() {
-    let bugs = [
-        (Bug::NoDeduplication, Mode::Single),
-        (Bug::AcceptedBeforeSync, Mode::Single),
-        (Bug::OwnBallotNotPersisted, Mode::Paxos),
-        (Bug::QuorumOfHalf, Mode::Paxos),
-        (Bug::ReplyBeforeCommit, Mode::Paxos),
-    ];
-    for (bug, mode) in bugs {
-        let result = hunt_bug(bug, mode, Duration::from_secs(20)).expect("the mode has the bug");
-        let story = result.found.unwrap_or_else(|| panic!("{bug:?} is not found"));
-        assert!(story.steps.len() <= 30, "{bug:?}: {} steps", story.steps.len());
-        assert!(result.is_confirmed, "{bug:?} does not replay: {story:?}");
+fn reductions_change_the_verdict_on_no_bug() {
+    let mut found = 0;
+    for (bug, mode) in Bug::ALL.iter().flat_map(|bug| bug.modes().iter().map(move |mode| (*bug, *mode))) {
+        let origin = start(&SmallCluster::new(mode, "append"), Some(bug));
+        let mut settings =
+            with_faults(if mode == Mode::Sharded || bug == Bug::DuelingLeaders { 1 } else { 2 });
+        let reduced = run(&origin, &settings).found;
+        (settings.cluster.merges_states, settings.limits.drops_dead_messages) = (false, false);
+        assert_eq!(reduced.is_some(), run(&origin, &settings).found.is_some(), "{bug:?} in {mode:?}");
+        found += usize::from(reduced.is_some());
+    }
+    assert!(found >= 15, "{found} bugs show with one operation");
+}
+
+#[test]
+fn requests_are_executed_exactly_once_in_every_order() {
+    for mode in [Mode::Single, Mode::Paxos] {
+        let cluster =
+            SmallCluster { nodes: Some(1), ..SmallCluster::new(mode, "append, append, read; append, read") };
+        assert_tells_apart(
+            |bug| start(&cluster, bug),
+            &with_faults(2),
+            &[Bug::NoDeduplication, Bug::LateReply],
+        );
+    }
+}
+
+#[test]
+fn views_and_failovers_are_correct_in_every_order() {
+    let cluster = SmallCluster::new(Mode::PrimaryBackup, "append; read");
+    assert_tells_apart(
+        |bug| start(&cluster, bug),
+        &with_faults(3),
+        &[Bug::ServesBeforeTransfer, Bug::ForwardExecutedAgain, Bug::ViewToldBeforeSync],
+    );
+    let mut settings = with_faults(1);
+    settings.limits.judges_hangs = true;
+    assert_tells_apart(|bug| start(&cluster, bug), &settings, &[Bug::RestartUnnoticed]);
+}
+
+#[test]
+fn restarts_and_lost_disks_are_survived_in_every_order() {
+    let (cluster, mut settings) = (SmallCluster::new(Mode::Paxos, "append"), with_faults(2));
+    settings.cluster.faults.disk_losses = true;
+    assert_tells_apart(
+        |bug| start(&cluster, bug),
+        &settings,
+        &[Bug::OwnVoteNotPersisted, Bug::WipedReplicaVotes, Bug::ChecksumUnchecked],
+    );
+}
+
+#[test]
+fn random_orders_reach_deposed_primaries_holes_late_proposers_and_snapshots() {
+    for (bug, mode) in [
+        (Bug::ReadNotForwarded, Mode::PrimaryBackup),
+        (Bug::HoleNotFilled, Mode::Paxos),
+        (Bug::AnyValueAdopted, Mode::Paxos),
+        (Bug::OldSnapshotInstalled, Mode::Paxos),
+        (Bug::SequenceReused, Mode::Single),
+    ] {
+        let found = hunt(Some(bug), mode, Duration::MAX, 2_000_000).expect("the mode has the bug").found;
+        let (origin, story) = found.unwrap_or_else(|| panic!("{bug:?} is not found"));
+        assert_repeats(&origin, &story);
     }
 }
 
 #[test]
 fn clusters_without_bugs_survive_random_schedules() {
     for mode in [Mode::Single, Mode::Paxos, Mode::PrimaryBackup, Mode::Sharded] {
-        let result = hunt(None, mode, Duration::from_secs(60), 100_000).expect("possible");
-        let (steps, found) = (result.steps, result.found);
-        assert!(
-            found.is_none() && steps >= 100_000,
-            "{mode:?} after {steps} steps: {:?}",
-            found.map(|(_, story)| story)
-        );
+        let found = hunt(None, mode, Duration::MAX, 100_000).expect("possible").found;
+        assert_eq!(found.map(|(_, story)| story), None, "{mode:?}");
+    }
+}
+
+/// Returns a run of three clients with these faults, or else with random ones.
+fn plan(mode: Mode, workload: &str, faults: Option<&str>) -> ClusterPlan {
+    let requested = ExperimentConfig {
+        mode: Some(mode.name().into()),
+        workload: Some(workload.into()),
+        clients: Some(3),
+        duration_ms: Some(3_000),
+        plan: faults.map(|text| PlanText { path: "faults".into(), text: text.into() }),
+        ..ExperimentConfig::default()
+    };
+    requested.experiment().expect("possible").plan(1)
+}
+
+fn at(plan: &ClusterPlan, bug: Option<Bug>, moment: &RunMoment, operations: Option<&str>) -> Origin {
+    let mut plan = plan.clone();
+    plan.config.bugs.extend(bug.map(|bug| bug.name().to_owned()));
+    RecordedRun::new(plan, operations).and_then(|run| run.at(moment)).expect("a moment of the run")
+}
+
+#[test]
+fn a_search_begins_in_the_middle_of_all_faults() {
+    for mode in [Mode::Single, Mode::Paxos, Mode::PrimaryBackup] {
+        let plan = plan(mode, "append", None);
+        for ms in [900, 1_700, 2_500] {
+            let origin = at(&plan, None, &RunMoment::Time(Duration::from_millis(ms)), None);
+            let result = run(&origin, &with_walks(50));
+            assert!(
+                result.found.is_none() && result.has_answered,
+                "{mode:?} at {ms} ms: {:#?}",
+                result.found
+            );
+        }
     }
 }
 
 #[test]
-fn a_plan_with_a_schedule_is_stored_and_read_again() {
-    let settings = settings("paxos", Some(Bug::OwnBallotNotPersisted), "append");
-    let story = run(&settings).found.expect("a bug that shows at once");
-    let confirmed = confirm(&settings, &story).expect("it shows in a simulation");
-    let text = serde_json::to_string(&confirmed.plan).expect("plain data");
-    assert!(text.contains(r#""schedule":{"until_ms":"#), "{text}");
-    assert_eq!(
-        serde_json::from_str::<squall::experiment::ClusterPlan>(&text).expect("a plan"),
-        confirmed.plan
-    );
+fn moving_shards_and_transactions_are_correct_in_random_orders() {
+    let event = |event: &str| RunMoment::Event(Goal { event: event.into(), node: None });
+    for (unreplicated, bug_of_transactions) in
+        [(false, Bug::PreparedForgotten), (true, Bug::UnlockedOnTimeout)]
+    {
+        let mut plan = plan(Mode::Sharded, "multi", Some("at 500ms: reconfigure leave g1 for 1s"));
+        plan.config.unreplicated = unreplicated;
+        assert_tells_apart(
+            |bug| at(&plan, bug, &event("shard-frozen"), None),
+            &with_walks(200),
+            &[Bug::StaleInstall, Bug::SessionsNotTransferred],
+        );
+        assert_tells_apart(
+            |bug| at(&plan, bug, &event("transaction-prepared"), None),
+            &with_walks(200),
+            &[bug_of_transactions],
+        );
+    }
 }
 
 /// Returns the exit code and the text for people. Times and folders are left out.
 fn command(arguments: &[&str]) -> (Option<i32>, String) {
     let results = tempfile::tempdir().expect("a folder");
+    squall(&results, &[&["explore", "--jobs", "1", "--random", "200"], arguments].concat())
+}
+
+fn squall(results: &tempfile::TempDir, arguments: &[&str]) -> (Option<i32>, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_squall"))
-        .args(["explore", "--jobs", "1", "--random", "200"])
+        .current_dir(results)
         .args(arguments)
         .env("SQUALL_RESULTS", results.path())
         .env("NO_COLOR", "1")
@@ -113,9 +243,23 @@ fn command(arguments: &[&str]) -> (Option<i32>, String) {
 fn the_result_is_explained_without_terms_of_model_checking() {
     let (clean, text) = command(&[]);
     insta::assert_snapshot!("explore_clean", text);
-    let (bug, text) = command(&["--bug", "quorum-of-half"]);
+    let (bug, text) = command(&["--bug", "own-ballot-not-persisted"]);
     insta::assert_snapshot!("explore_bug", text);
     let (bound, text) = command(&["--budget", "0s"]);
     assert!(text.contains("unknown: the time limit was reached"), "{text}");
     assert_eq!((clean, bug, bound), (Some(0), Some(1), Some(3)));
+}
+
+#[test]
+fn a_failing_run_is_found_again_in_a_few_steps_which_replay_and_shrink() {
+    let results = tempfile::tempdir().expect("a folder");
+    let command = |line: &str| squall(&results, &line.split(' ').collect::<Vec<_>>());
+    assert_eq!(command("run --mode single --bug no-deduplication --seed 0 --shrink 0s").0, Some(1));
+    let lines = ["--at 1h", "--at leader-elected", "--at 9s", "--ops write", "--random 100", "--at 1s"];
+    let texts =
+        lines.map(|flags| format!("$ {flags}\n{}", command(&format!("explore --from latest {flags}")).1));
+    insta::assert_snapshot!("explore_from", texts.concat());
+    assert!(command("replay latest").1.contains("same run as stored"));
+    let (exit, text) = command("shrink latest");
+    assert!(exit == Some(1) && results.path().join("latest/report.html").exists(), "{text}");
 }

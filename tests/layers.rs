@@ -40,6 +40,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "client paxos replies",
             "primary_backup replica single",
             "sharded",
+            "situation",
         ],
     ),
     (
@@ -58,7 +59,8 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "allowed frontier interner model seen",
             "step_table",
             "explorer",
-            "search walk",
+            "dead_messages differences trail",
+            "search shrink walk",
             "hosted",
             "built_in own",
         ],

@@ -14,7 +14,7 @@ use squall::trial::{RunOptions, Simulator};
 /// Runs a plan in both simulators and compares all results. `description` names the run in messages.
 fn assert_same(experiment: &Experiment, plan: &ClusterPlan, trace: bool, description: &str) -> Outcome {
     let run = |simulator| {
-        let options = RunOptions { simulator, trace, until_breach: false };
+        let options = RunOptions { simulator, trace, ..RunOptions::default() };
         experiment.clone().with_options(options).run(plan)
     };
     let (turmoil, event_loop) = (run(Simulator::Turmoil), run(Simulator::EventLoop));
@@ -123,7 +123,7 @@ fn a_run_can_end_when_an_invariant_is_broken() {
     };
     let seed = (0..40).find(breached).expect("a monitor notices this bug");
     for simulator in Simulator::ALL {
-        let options = RunOptions { simulator, trace: false, until_breach: true };
+        let options = RunOptions { simulator, until_breach: true, ..RunOptions::default() };
         let (plan, ends_early) = (experiment.plan(seed), experiment.clone().with_options(options));
         let (outcome, in_full) = (ends_early.run(&plan), experiment.run(&plan));
         assert_eq!(outcome.verdict, Verdict::Invalid);

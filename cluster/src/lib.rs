@@ -35,5 +35,6 @@ pub mod server_view;
 pub mod session;
 pub mod sharded;
 pub mod single;
+pub mod situation;
 mod sorted_map;
 pub mod view;

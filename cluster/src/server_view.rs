@@ -73,6 +73,15 @@ pub trait ServerView {
         Vec::new()
     }
 
+    /// Returns true if the cluster rightly answers no more, because faults have hit servers that had to be
+    /// [spared](Self::sheltered).
+    fn is_beyond_repair(_servers: &[Option<&Self>]) -> bool
+    where
+        Self: Sized,
+    {
+        false
+    }
+
     /// Returns true if the server believes that it plays `role` now. `group` restricts the question to one group.
     fn plays(&self, role: Role, group: Option<u32>) -> bool {
         let plays = if role == Role::Leader { self.is_leader() } else { self.role() == role.name() };

@@ -126,6 +126,14 @@ impl ServerView for PrimaryBackupHost {
         }
     }
 
+    /// Returns true if the view service has chosen a dead primary, and so waits for ever for its acknowledgement. That takes
+    /// a late ping of the dead server, and the loss of all pings of the last copy.
+    fn is_beyond_repair(servers: &[Option<&Self>]) -> bool {
+        let service = servers[0].and_then(PrimaryBackupHost::as_view_service);
+        let view = service.filter(|service| !service.is_acknowledged).and_then(|service| service.view);
+        view.is_some_and(|view| running_server(servers, view.primary).is_none())
+    }
+
     fn sheltered<'a>(servers: impl Iterator<Item = Option<&'a Self>>) -> Vec<usize> {
         let servers: Vec<_> = servers.collect();
         let service = servers[0].and_then(PrimaryBackupHost::as_view_service);

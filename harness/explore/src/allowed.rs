@@ -50,6 +50,16 @@ impl<O: Object> Allowed<O> {
         assert!(earlier.is_none(), "a client has one operation at a time");
     }
 
+    /// Returns the operation for whose answer a client waits.
+    pub fn operation_of(&self, client: u32) -> Option<&O::Operation> {
+        self.open.get(&client)
+    }
+
+    /// Returns the number of operations without an answer. The judgement tries every order of them.
+    pub fn open_operations(&self) -> usize {
+        self.open.len()
+    }
+
     /// Records a reply. Returns false if no order of the operations explains it.
     #[must_use]
     pub fn reply(&mut self, client: u32, reply: &O::Reply) -> bool {

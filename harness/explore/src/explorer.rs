@@ -1,8 +1,10 @@
 //! The model with everything that is known of it: different states as numbers, and the results of their steps.
 
+use std::collections::BTreeSet;
+
 use crate::interner::Interner;
 use crate::model::{Input, Model};
-use crate::step_table::{BROKEN, KnownStep, MESSAGES_MAX, Missing, Outcome, Report, StepTable, pair};
+use crate::step_table::{BROKEN, KnownStep, MESSAGES_MAX, Missing, Report, StepTable, pair};
 
 pub use crate::step_table::Action;
 
@@ -15,6 +17,11 @@ pub struct Counterexample {
     pub actions: Vec<Action>,
 }
 
+/// Returns the name of a broken rule, which stands before the first colon of its text.
+pub(crate) fn rule(breach: &str) -> &str {
+    breach.split(':').next().unwrap_or_default()
+}
+
 /// A model and what was found out about its states and steps.
 #[derive(Debug)]
 pub struct Explorer<M: Model> {
@@ -25,6 +32,8 @@ pub struct Explorer<M: Model> {
     pub(crate) observers: Interner<M::Observer>,
     pub(crate) facts: Interner<(usize, Vec<M::Fact>)>,
     pub(crate) start: Vec<u32>,
+    /// The kinds of messages that a receiver may ignore at first and react to later.
+    pub(crate) lasting_kinds: BTreeSet<String>,
 }
 
 /// Separates messages and facts from the states of parties and observers in fingerprints.
@@ -38,13 +47,15 @@ impl<M: Model> Explorer<M> {
         let (locals, messages) = (Interner::new(), Interner::new());
         let (observers, facts) = (Interner::new(), Interner::new());
         let (table, start) = (StepTable::default(), Vec::new());
-        let mut explorer = Self { model, table, locals, messages, observers, facts, start };
-        explorer.begin();
+        let mut explorer =
+            Self { model, table, locals, messages, observers, facts, start, lasting_kinds: BTreeSet::new() };
+        explorer.forget();
         explorer
     }
 
-    /// Forgets everything but the first world.
-    fn begin(&mut self) {
+    /// Forgets everything but the first world, so that memory stays bounded. Earlier counterexamples lose their meaning.
+    pub fn forget(&mut self) {
+        self.lasting_kinds.clear();
         let first = self.model.start();
         let (parties, observers) = (first.locals.len(), first.observers.len());
         self.table = StepTable { parties, observers, ..StepTable::default() };
@@ -68,23 +79,9 @@ impl<M: Model> Explorer<M> {
         &self.model
     }
 
-    /// Forgets all steps if more than `steps` are known, so that memory stays bounded. Returns true if it did.
-    pub fn forget_beyond(&mut self, steps: usize) -> bool {
-        let is_full = self.table.steps.len() > steps;
-        if is_full {
-            self.begin();
-        }
-        is_full
-    }
-
     /// Returns the number of steps that ran the code of a party.
     pub fn steps_computed(&self) -> usize {
         self.table.steps.len()
-    }
-
-    /// Returns the number of different states of parties, of observers, and the number of different messages.
-    pub fn sizes(&self) -> (usize, usize, usize) {
-        (self.locals.len(), self.observers.len(), self.messages.len())
     }
 
     /// Iterates over the different facts that any computed step has reported, with the party that reported them.
@@ -129,10 +126,16 @@ impl<M: Model> Explorer<M> {
         match missing {
             Missing::Step { party, local, action } => self.learn_step(party, local, action),
             Missing::Observation { observer, state, facts } => {
-                let (party, list) = &self.facts[facts];
-                let next = self.model.observe(observer.into(), &self.observers[state], *party, list);
-                let next = next.map_or(BROKEN, |next| self.observer(observer.into(), next));
+                let mut next = self.observers[state].clone();
+                let next = match self.observe(&mut next, facts) {
+                    Ok(()) => self.observer(observer.into(), next),
+                    Err(_) => BROKEN,
+                };
                 self.table.observations.insert(pair(state, facts), next);
+            }
+            Missing::Deadness { local, message } => {
+                let is_dead = self.seems_dead(local, message);
+                self.table.dead.insert(pair(local, message), is_dead);
             }
             Missing::Permission { key, party, choice } => {
                 let permitted = self.model.permits(&self.locals_of(world), party, choice);
@@ -145,7 +148,8 @@ impl<M: Model> Explorer<M> {
         world[..self.table.parties].iter().map(|local| &self.locals[*local]).collect()
     }
 
-    pub(crate) fn input(&self, action: Action) -> Input<'_, M::Message> {
+    /// Returns the input that an action of a counterexample stands for.
+    pub fn input(&self, action: Action) -> Input<'_, M::Message> {
         match action.message() {
             Some(message) => Input::Message(&self.messages[message]),
             None => Input::Choice(action.choice_number()),
@@ -155,7 +159,7 @@ impl<M: Model> Explorer<M> {
     fn learn_step(&mut self, party: usize, local: u32, action: Action) {
         let before = &self.locals[local];
         let step = self.model.step(party, before, self.input(action));
-        let is_idle = step.sent.is_empty() && step.facts.is_empty() && step.local == *before;
+        let is_idle = step.is_idle(before);
         let after = self.local(party, step.local);
         let mut sent: Vec<u32> = step.sent.into_iter().map(|message| self.message(message)).collect();
         sent.sort_unstable();
@@ -190,14 +194,36 @@ impl<M: Model> Explorer<M> {
         self.table.steps.insert(pair(local, input.0), known);
     }
 
-    /// Makes the table know the outcome of an action, and returns it.
-    pub(crate) fn outcome(&mut self, world: &[u32], print: u64, action: Action) -> Outcome {
+    /// Returns the step of an action in a world, and computes it if it is not known.
+    pub(crate) fn step(&mut self, world: &[u32], action: Action) -> KnownStep {
         loop {
-            match self.table.outcome(world, print, action) {
-                Ok(outcome) => return outcome,
+            match self.table.step(world, action) {
+                Ok(step) => return *step,
                 Err(missing) => self.learn(world, missing),
             }
         }
+    }
+
+    /// Lets an observer see the list of facts with this number.
+    pub(crate) fn observe(&self, state: &mut M::Observer, facts: u32) -> Result<(), String> {
+        let (party, list) = &self.facts[facts];
+        list.iter().try_for_each(|fact| self.model.observe(state, *party, fact))
+    }
+
+    /// Returns true if a message has no effect on its receiver in this state. The two may never meet, so the step is not
+    /// remembered.
+    pub(crate) fn ignores(&self, local: u32, message: u32) -> bool {
+        if let Some(step) = self.table.steps.get(&pair(local, message)) {
+            return step.is_idle;
+        }
+        let (before, action) = (&self.locals[local], Action::arrival(message));
+        self.model.step(self.table.party(action), before, self.input(action)).is_idle(before)
+    }
+
+    /// Guesses whether a receiver in this state ignores a message for ever. `dead_messages.rs` checks the guess.
+    fn seems_dead(&self, local: u32, message: u32) -> bool {
+        self.ignores(local, message)
+            && !self.lasting_kinds.contains(&self.model.kind(&self.messages[message]))
     }
 
     /// Lists the actions that are possible in a world, each with its faults.
@@ -213,17 +239,11 @@ impl<M: Model> Explorer<M> {
         }
     }
 
-    /// Returns the broken rule if an action breaks one in this world.
+    /// Returns the broken rule if a known action breaks one in this world.
     pub(crate) fn breach(&self, world: &[u32], action: Action) -> Option<String> {
-        let party = self.table.party(action);
-        let step = self.model.step(party, &self.locals[world[party]], self.input(action));
-        let mut lists: Vec<Vec<M::Fact>> = vec![Vec::new(); self.table.observers];
-        for fact in step.facts {
-            lists[self.model.observer(&fact)].push(fact);
-        }
-        lists.iter().enumerate().filter(|(_, facts)| !facts.is_empty()).find_map(|(observer, facts)| {
-            let state = &self.observers[world[self.table.parties + observer]];
-            self.model.observe(observer, state, party, facts).err()
+        self.table.reports(self.table.step(world, action).ok()?).iter().find_map(|report| {
+            let state = &self.observers[world[self.table.parties + usize::from(report.observer)]];
+            self.observe(&mut state.clone(), report.facts).err()
         })
     }
 }

@@ -30,10 +30,6 @@ impl Frontier {
         self.len
     }
 
-    pub(crate) fn bytes(&self) -> usize {
-        self.bytes.capacity()
-    }
-
     pub(crate) fn push(&mut self, parent: u32, action: u32, world: &[u32]) {
         if self.bytes.capacity() - self.bytes.len() < 5 * (world.len() + 3) {
             // Doubling would hold twice the memory of a large level.

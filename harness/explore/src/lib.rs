@@ -7,8 +7,8 @@
 //!
 //! ```text
 //! Model ──► Explorer: states as numbers, steps as a table     model.rs, interner.rs, step_table.rs, explorer.rs
-//!            ├─► search: all worlds, fewest faults first       search.rs, seen.rs, frontier.rs
-//!            └─► walk: random schedules; a failing one is shrunk  walk.rs, shrink.rs
+//!            ├─► search: all worlds, fewest faults first       search.rs, seen.rs, frontier.rs, dead_messages.rs
+//!            └─► walk: random schedules; a failing one is shrunk  walk.rs, shrink.rs, trail.rs
 //! ```
 //!
 //! The crate has no clock and no randomness but keyed one: the same model gives the same counts and the same
@@ -17,6 +17,8 @@
 
 mod allowed;
 mod built_in;
+mod dead_messages;
+mod differences;
 mod explorer;
 mod frontier;
 mod hosted;
@@ -25,15 +27,17 @@ mod model;
 mod own;
 mod search;
 mod seen;
+mod shrink;
 mod step_table;
+mod trail;
 mod walk;
 
 pub use allowed::{Allowed, Object};
-pub use built_in::{ClusterExplorer, ClusterFact, ClusterSettings, Goal};
+pub use built_in::{ClusterExplorer, ClusterFact, ClusterSettings, ClusterStart, Goal};
 pub use explorer::{Action, Counterexample, Explorer};
 pub use hosted::{
-    ArmedTimer, Cause, Envelope, Fact, FactOf, FaultKinds, Hosted, Local, MessageOf, PartyTimer, RecordOf,
-    SentMessage, Story, StoryStep, System, TimerOf, TimerPurpose,
+    ArmedTimer, Cause, Disk, DiskAfterCrash, Fact, FactOf, FaultKinds, Hosted, Local, MessageOf, PartyTimer,
+    RecordOf, SentMessage, Story, StoryStep, System, TimerOf, TimerPurpose,
 };
 pub use model::{Choice, Input, Model, Start, Step};
 pub use own::{OperationOf, OwnExploration, Protocol, ReplyOf, explore};

@@ -23,6 +23,15 @@ pub trait Model {
     /// Returns the index of the party that a message is addressed to.
     fn receiver(&self, message: &Self::Message) -> usize;
 
+    /// Returns the index of the party that sent a message.
+    fn sender(&self, message: &Self::Message) -> usize;
+
+    /// Returns the number of servers. They are the first parties, and the others are clients.
+    fn servers(&self) -> usize;
+
+    /// Returns the name of a message's kind. The search expects that messages of one kind are treated alike, and checks it.
+    fn kind(&self, message: &Self::Message) -> String;
+
     /// Returns the inputs besides messages that a party may get in this state, such as a timer or a crash.
     fn choices(&self, party: usize, local: &Self::Local) -> Vec<Choice>;
 
@@ -34,18 +43,12 @@ pub trait Model {
         0
     }
 
-    /// Returns the state of an observer after the facts of one step.
+    /// Lets an observer see a fact that a party has reported.
     ///
     /// # Errors
     ///
-    /// The rule that the facts break, in words.
-    fn observe(
-        &self,
-        observer: usize,
-        state: &Self::Observer,
-        party: usize,
-        facts: &[Self::Fact],
-    ) -> Result<Self::Observer, String>;
+    /// The rule that the fact breaks, in words.
+    fn observe(&self, state: &mut Self::Observer, party: usize, fact: &Self::Fact) -> Result<(), String>;
 
     /// Returns true if the system promises to survive a choice that is marked [`Choice::is_guarded`], in the present
     /// states of all parties.
@@ -67,12 +70,12 @@ pub trait Model {
         Ok(())
     }
 
-    /// Checks that every client gets an answer if no more faults happen from here on.
+    /// Checks that every client gets an answer if the messages under way are lost and no more faults happen.
     ///
     /// # Errors
     ///
     /// The client that waits for ever, in words.
-    fn recovers(&self, _locals: &[&Self::Local], _messages: &[&Self::Message]) -> Result<(), String> {
+    fn recovers(&self, _locals: &[&Self::Local]) -> Result<(), String> {
         Ok(())
     }
 }
@@ -125,4 +128,11 @@ pub struct Step<M: Model + ?Sized> {
     pub sent: Vec<M::Message>,
     /// The observations of the step, in order.
     pub facts: Vec<M::Fact>,
+}
+
+impl<M: Model> Step<M> {
+    /// Returns true if the step leaves this state as it is, sends nothing and reports nothing.
+    pub(crate) fn is_idle(&self, before: &M::Local) -> bool {
+        self.sent.is_empty() && self.facts.is_empty() && self.local == *before
+    }
 }

@@ -26,10 +26,28 @@ pub struct Limits {
     pub worlds: usize,
     /// The number of threads. It changes neither the counts nor the counterexample.
     pub threads: NonZero<usize>,
+    /// True if worlds count as equal that differ only in messages without any effect. It changes no verdict.
+    pub drops_dead_messages: bool,
+    /// True if every world is also checked for clients that would wait for ever. That takes many times as long.
+    pub judges_hangs: bool,
+}
+
+impl Default for Limits {
+    /// Returns the limits for schedules with one fault, on one thread.
+    fn default() -> Self {
+        Self {
+            faults: 1,
+            duplicates: true,
+            worlds: 4_000_000_000,
+            threads: NonZero::<usize>::MIN,
+            drops_dead_messages: true,
+            judges_hangs: false,
+        }
+    }
 }
 
 /// The worlds that need a certain number of faults.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultLevel {
     /// The number of faults.
     pub faults: u8,
@@ -37,8 +55,8 @@ pub struct FaultLevel {
     pub worlds: usize,
     /// The number of steps that were tried in them.
     pub transitions: u64,
-    /// The largest number of steps after the last fault.
-    pub depth: u32,
+    /// The number of these worlds by the steps that they need after the last fault.
+    pub widths: Vec<usize>,
 }
 
 /// The state of a search that goes on.
@@ -48,8 +66,6 @@ pub struct Progress {
     pub faults: u8,
     /// The number of worlds so far.
     pub worlds: usize,
-    /// The memory for worlds so far, in bytes.
-    pub bytes: usize,
 }
 
 /// The reason why a search ended.
@@ -84,6 +100,8 @@ impl Search {
 /// The number of worlds that are expanded before their successors are added. It is the same for all numbers of threads,
 /// so that states get the same numbers.
 const BLOCK: usize = 4096;
+/// The number of calls of the model after which the bounds are checked. Large states make them slow.
+const CALLS_PER_CHECK: usize = 256;
 /// The smallest number of worlds that are worth a thread.
 const WORLDS_PER_SHARE_MIN: usize = 512;
 
@@ -135,7 +153,7 @@ struct Knowledge<'a> {
     table: &'a StepTable,
     seen: &'a Seen,
     faults_left: u8,
-    duplicates: bool,
+    limits: Limits,
 }
 
 impl Knowledge<'_> {
@@ -143,10 +161,20 @@ impl Knowledge<'_> {
     /// ends it: `from` then counts the actions before it.
     fn expand(self, world: &[u32], print: u64, from: &mut usize, out: &mut Children) -> Result<(), Missing> {
         if *from == 0 {
-            self.table.actions(world, self.faults_left, self.duplicates, &mut out.actions)?;
+            self.table.actions(world, self.faults_left, self.limits.duplicates, &mut out.actions)?;
         }
         while let Some((action, faults)) = out.actions.get(*from).copied() {
-            let outcome = self.table.outcome(world, print, action)?;
+            let mut outcome = self.table.outcome(world, print, action)?;
+            let drops = self.limits.drops_dead_messages && faults == self.faults_left;
+            if let (true, Outcome::World(next)) = (drops, &mut outcome) {
+                self.table.build(world, action, &mut out.next);
+                let (party, sent) =
+                    (self.table.party(action), self.table.sent_by(self.table.step(world, action)?));
+                // All other messages were looked at when this world was built.
+                let is_suspect =
+                    |message, receiver| faults > 0 || receiver == party || sent.contains(&message);
+                *next = next.wrapping_sub(self.table.drop_dead(&mut out.next, is_suspect)?);
+            }
             *from += 1;
             // A copy of a message that has no effect now can have one later, but then it need not arrive now.
             if outcome == Outcome::Idle {
@@ -157,7 +185,9 @@ impl Knowledge<'_> {
                 if self.seen.contains(next) {
                     continue;
                 }
-                self.table.build(world, action, &mut out.next);
+                if !drops {
+                    self.table.build(world, action, &mut out.next);
+                }
                 out.numbers.extend_from_slice(&out.next);
             }
             let begin = out.children.last().map_or(0, |child: &Child| child.place.end);
@@ -165,9 +195,7 @@ impl Knowledge<'_> {
         }
         Ok(())
     }
-}
 
-impl Knowledge<'_> {
     /// Expands some worlds of a block, without those for which the table lacks something.
     fn expand_share(self, block: &Block, indices: Range<usize>) -> Share {
         let mut share = Share { children: Children::default(), worlds: Vec::new() };
@@ -198,60 +226,95 @@ struct Searching<'a, M: Model> {
     /// The fingerprints of local states that were inspected.
     inspected: FxHashSet<u64>,
     levels: Vec<FaultLevel>,
+    /// The first schedule that breaks a rule by one more fault. It counts if no schedule without that fault does.
+    costlier_breach: Option<Counterexample>,
+    goes_on: &'a mut dyn FnMut(Progress) -> bool,
+    /// The number of calls of the model since `goes_on` was asked.
+    calls: usize,
 }
 
 impl<M: Model> Explorer<M> {
     /// Visits every world, those with the fewest faults first. `goes_on` is asked again and again, and ends the search
     /// by returning false.
     pub fn search(&mut self, limits: Limits, goes_on: &mut dyn FnMut(Progress) -> bool) -> Search {
-        let start = self.start.clone();
-        let later = (0..=limits.faults).map(|_| <(Frontier, Seen)>::default()).collect();
-        let mut searching = Searching {
-            explorer: self,
-            limits,
-            seen: Seen::default(),
-            parents: Vec::new(),
-            later,
-            inspected: FxHashSet::default(),
-            levels: Vec::new(),
-        };
-        searching.later[0].0.push(NO_PARENT, 0, &start);
-        let end = searching.run(goes_on);
-        let bytes_seen = searching.seen.bytes() + searching.parents.capacity() * 8;
-        Search { end, levels: searching.levels, bytes_seen }
+        loop {
+            let mut later: Vec<(Frontier, Seen)> = (0..=limits.faults).map(|_| Default::default()).collect();
+            later[0].0.push(NO_PARENT, 0, &self.start);
+            let mut searching = Searching {
+                explorer: self,
+                limits,
+                seen: Seen::default(),
+                parents: Vec::new(),
+                later,
+                inspected: FxHashSet::default(),
+                levels: Vec::new(),
+                costlier_breach: None,
+                goes_on,
+                calls: 0,
+            };
+            let end = match searching.run() {
+                Ok(true) => End::Closed,
+                Ok(false) => continue,
+                Err(End::Bound) => searching.costlier_breach.map_or(End::Bound, End::Breach),
+                Err(end) => end,
+            };
+            let bytes_seen = searching.seen.bytes() + searching.parents.capacity() * 8;
+            return Search { end, levels: searching.levels, bytes_seen };
+        }
     }
 }
 
 impl<M: Model> Searching<'_, M> {
-    fn run(&mut self, goes_on: &mut dyn FnMut(Progress) -> bool) -> End {
+    /// Visits all worlds. Returns false if a dropped message was not dead, so that the search must begin again.
+    fn run(&mut self) -> Result<bool, End> {
+        let mut checked_steps = 0;
         for faults in 0..=self.limits.faults {
             self.levels.push(FaultLevel { faults, ..FaultLevel::default() });
             let mut frontier = std::mem::take(&mut self.later[usize::from(faults)]).0;
-            let mut is_first = true;
             while frontier.len() > 0 {
-                let mut next = Frontier::default();
-                let (mut position, mut block) = (Position::default(), Block::default());
-                while self.read_block(&frontier, &mut position, &mut block, is_first) {
-                    if let Some(breach) = self.inspect(&block) {
-                        return End::Breach(breach);
-                    }
-                    if let Some(breach) = self.expand(&block, &mut next) {
-                        return End::Breach(breach);
-                    }
-                    let waiting = self.later.iter().map(|(frontier, seen)| frontier.bytes() + seen.bytes());
-                    let bytes = self.seen.bytes() + self.parents.capacity() * 8 + waiting.sum::<usize>();
-                    let bytes = bytes + frontier.bytes() + next.bytes();
-                    let progress = Progress { faults, worlds: self.parents.len(), bytes };
-                    if self.parents.len() >= self.limits.worlds || !goes_on(progress) {
-                        return End::Bound;
+                frontier = self.visit(&frontier)?;
+                // A wrong guess costs less the earlier it is noticed.
+                if self.explorer.steps_computed() >= 2 * checked_steps {
+                    checked_steps = self.explorer.steps_computed();
+                    if !self.explorer.check_dead_messages() {
+                        return Ok(false);
                     }
                 }
-                frontier = next;
-                is_first = false;
-                self.level().depth += 1;
+            }
+            if let Some(breach) = self.costlier_breach.take() {
+                return Err(End::Breach(breach));
             }
         }
-        End::Closed
+        Ok(self.explorer.check_dead_messages())
+    }
+
+    /// Visits the worlds at one distance from the last fault. Returns those that need one step more.
+    fn visit(&mut self, frontier: &Frontier) -> Result<Frontier, End> {
+        let is_first = self.level().widths.is_empty();
+        self.level().widths.push(0);
+        let (mut next, mut position, mut block) =
+            (Frontier::default(), Position::default(), Block::default());
+        while self.read_block(frontier, &mut position, &mut block, is_first) {
+            self.inspect(&block)?;
+            self.expand(&block, &mut next)?;
+            self.check_bounds()?;
+        }
+        Ok(next)
+    }
+
+    fn check_bounds(&mut self) -> Result<(), End> {
+        self.calls = 0;
+        let progress = Progress { faults: self.level().faults, worlds: self.parents.len() };
+        if progress.worlds < self.limits.worlds && (self.goes_on)(progress) {
+            Ok(())
+        } else {
+            Err(End::Bound)
+        }
+    }
+
+    fn count_call(&mut self) -> Result<(), End> {
+        self.calls += 1;
+        if self.calls < CALLS_PER_CHECK { Ok(()) } else { self.check_bounds() }
     }
 
     fn level(&mut self) -> &mut FaultLevel {
@@ -287,28 +350,32 @@ impl<M: Model> Searching<'_, M> {
             block.worlds.push((block.numbers.len(), print, number));
         }
         self.level().worlds += block.worlds.len();
+        *self.level().widths.last_mut().expect("a visit has begun") += block.worlds.len();
         !block.worlds.is_empty()
     }
 
     /// Lets the model judge the states of all parties together, once for each combination.
-    fn inspect(&mut self, block: &Block) -> Option<Counterexample> {
-        if !self.explorer.model.inspects() {
-            return None;
+    fn inspect(&mut self, block: &Block) -> Result<(), End> {
+        if !self.explorer.model.inspects() && !self.limits.judges_hangs {
+            return Ok(());
         }
         for (index, (_, _, number)) in block.worlds.iter().enumerate() {
             let world = block.world(index);
             if !self.inspected.insert(self.explorer.table.locals_print(world)) {
                 continue;
             }
-            if let Err(breach) = self.explorer.model.inspect(&self.explorer.locals_of(world)) {
-                return Some(Counterexample { breach, actions: self.path(*number) });
+            self.count_call()?;
+            let (model, locals) = (&self.explorer.model, self.explorer.locals_of(world));
+            let recovers = |()| if self.limits.judges_hangs { model.recovers(&locals) } else { Ok(()) };
+            if let Err(breach) = model.inspect(&locals).and_then(recovers) {
+                return Err(End::Breach(Counterexample { breach, actions: self.path(*number) }));
             }
         }
-        None
+        Ok(())
     }
 
     /// Adds the successors of all worlds in a block, in the same order for any number of threads.
-    fn expand(&mut self, block: &Block, next: &mut Frontier) -> Option<Counterexample> {
+    fn expand(&mut self, block: &Block, next: &mut Frontier) -> Result<(), End> {
         let worlds_per_share =
             block.worlds.len().div_ceil(self.limits.threads.get()).max(WORLDS_PER_SHARE_MIN);
         let shares = if worlds_per_share < block.worlds.len() {
@@ -325,18 +392,23 @@ impl<M: Model> Searching<'_, M> {
                 let children = &share.children;
                 self.add(*number, &children.children[range], &children.numbers, next)
             } else {
-                self.expand_learning(block.world(index), *print, &mut own);
+                self.expand_learning(block.world(index), *print, &mut own)?;
                 self.level().transitions += own.transitions;
                 self.add(*number, &own.children, &own.numbers, next)
             };
-            if let Some(action) = breach {
+            let is_news = |(faults, _): &(u8, Action)| *faults == 0 || self.costlier_breach.is_none();
+            if let Some((faults, action)) = breach.filter(is_news) {
                 let mut actions = self.path(*number);
                 actions.push(action);
-                let breach = self.explorer.breach(block.world(index), action);
-                return Some(Counterexample { breach: breach.expect("an observer reported it"), actions });
+                let breach =
+                    self.explorer.breach(block.world(index), action).expect("an observer reported it");
+                if faults == 0 {
+                    return Err(End::Breach(Counterexample { breach, actions }));
+                }
+                self.costlier_breach = Some(Counterexample { breach, actions });
             }
         }
-        None
+        Ok(())
     }
 
     fn knowledge(&self) -> Knowledge<'_> {
@@ -345,7 +417,7 @@ impl<M: Model> Searching<'_, M> {
             table: &self.explorer.table,
             seen: &self.seen,
             faults_left: self.limits.faults - faults,
-            duplicates: self.limits.duplicates,
+            limits: self.limits,
         }
     }
 
@@ -364,27 +436,29 @@ impl<M: Model> Searching<'_, M> {
     }
 
     /// Expands one world, and runs the code of the parties where the table lacks something.
-    fn expand_learning(&mut self, world: &[u32], print: u64, out: &mut Children) {
+    fn expand_learning(&mut self, world: &[u32], print: u64, out: &mut Children) -> Result<(), End> {
         out.children.clear();
         out.numbers.clear();
         out.transitions = 0;
         let mut from = 0;
         while let Err(missing) = self.knowledge().expand(world, print, &mut from, out) {
             self.explorer.learn(world, missing);
+            self.count_call()?;
         }
+        Ok(())
     }
 
-    /// Adds the new ones among the successors of a world. Returns the action that breaks a rule, if one does.
+    /// Adds the new ones among the successors of a world. Returns the cheapest action that breaks a rule, with its faults.
     fn add(
         &mut self,
         parent: u32,
         children: &[Child],
         numbers: &[u32],
         next: &mut Frontier,
-    ) -> Option<Action> {
+    ) -> Option<(u8, Action)> {
         let faults = usize::from(self.level().faults);
         for child in children {
-            let Outcome::World(print) = child.outcome else { return Some(child.action) };
+            let Outcome::World(print) = child.outcome else { continue };
             let world = &numbers[child.place.clone()];
             if child.faults == 0 {
                 if self.seen.insert(print) {
@@ -397,7 +471,8 @@ impl<M: Model> Searching<'_, M> {
                 }
             }
         }
-        None
+        let breaches = children.iter().filter(|child| child.outcome == Outcome::Breach);
+        breaches.map(|child| (child.faults, child.action)).min()
     }
 
     /// Returns the actions that lead to a world.

@@ -90,6 +90,8 @@ pub(crate) enum Missing {
     Step { party: usize, local: u32, action: Action },
     /// The reaction of an observer in this state.
     Observation { observer: u8, state: u32, facts: u32 },
+    /// The answer whether a receiver in this state ignores a message for ever.
+    Deadness { local: u32, message: u32 },
     /// The fault model's answer about a choice in these states of the parties.
     Permission { key: u64, party: usize, choice: u16 },
 }
@@ -126,11 +128,18 @@ pub(crate) struct StepTable {
     pub(crate) reported: Vec<Report>,
     pub(crate) observations: FxHashMap<u64, u32>,
     pub(crate) permissions: FxHashMap<u64, bool>,
+    /// For the state of a receiver and a message: true if the message is dropped from worlds.
+    pub(crate) dead: FxHashMap<u64, bool>,
 }
 
 /// Joins two numbers into the key of a map.
 pub(crate) fn pair(first: u32, second: u32) -> u64 {
     u64::from(first) << 32 | u64::from(second)
+}
+
+/// Splits the key of a map into its two numbers.
+pub(crate) fn unpair(key: u64) -> (u32, u32) {
+    ((key >> 32) as u32, (key & 0xffff_ffff) as u32)
 }
 
 impl StepTable {
@@ -183,8 +192,7 @@ impl StepTable {
             }
         }
         for party in 0..self.parties {
-            let (first, count) = self.choice_places[world[party] as usize];
-            for choice in &self.choices[first as usize..][..count.into()] {
+            for choice in self.choices_of(world[party]) {
                 let is_possible = choice.faults <= faults_max
                     && (!choice.is_guarded || self.is_permitted(world, party, choice.number)?);
                 if is_possible {
@@ -200,7 +208,29 @@ impl StepTable {
         self.permissions.get(&key).copied().ok_or(Missing::Permission { key, party, choice })
     }
 
-    fn step(&self, party: usize, local: u32, action: Action) -> Result<&KnownStep, Missing> {
+    fn choices_of(&self, local: u32) -> &[Choice] {
+        let (first, count) = self.choice_places[local as usize];
+        &self.choices[first as usize..][..count.into()]
+    }
+
+    /// Returns the choice that an action is for a party in this state; `None` for the arrival of a message.
+    pub(crate) fn choice(&self, local: u32, action: Action) -> Option<&Choice> {
+        let is_meant =
+            |choice: &&Choice| action.message().is_none() && choice.number == action.choice_number();
+        self.choices_of(local).iter().find(is_meant)
+    }
+
+    pub(crate) fn reports(&self, step: &KnownStep) -> &[Report] {
+        &self.reported[step.reported.0 as usize..][..step.reported.1.into()]
+    }
+
+    pub(crate) fn sent_by(&self, step: &KnownStep) -> &[u32] {
+        &self.sent[step.sent.0 as usize..][..step.sent.1.into()]
+    }
+
+    pub(crate) fn step(&self, world: &[u32], action: Action) -> Result<&KnownStep, Missing> {
+        let party = self.party(action);
+        let local = world[party];
         self.steps.get(&pair(local, action.input())).ok_or(Missing::Step { party, local, action })
     }
 
@@ -214,8 +244,7 @@ impl StepTable {
 
     /// Returns what an action leads to in the world with this fingerprint, without building the next world.
     pub(crate) fn outcome(&self, world: &[u32], print: u64, action: Action) -> Result<Outcome, Missing> {
-        let party = self.party(action);
-        let step = self.step(party, world[party], action)?;
+        let step = self.step(world, action)?;
         if step.is_idle {
             return Ok(Outcome::Idle);
         }
@@ -223,7 +252,7 @@ impl StepTable {
         if let Some(message) = action.message().filter(|_| !action.keeps_copy()) {
             next = next.wrapping_sub(self.message_prints[message as usize]);
         }
-        for report in &self.reported[step.reported.0 as usize..][..step.reported.1.into()] {
+        for report in self.reports(step) {
             let before = world[self.parties + usize::from(report.observer)];
             let after = self.observation(report.observer, before, report.facts)?;
             if after == BROKEN {
@@ -237,17 +266,21 @@ impl StepTable {
 
     /// Writes the world after an action to `next`. Its [`outcome`](Self::outcome) must be known to be a world.
     pub(crate) fn build(&self, world: &[u32], action: Action, next: &mut Vec<u32>) {
-        let party = self.party(action);
-        let step = self.step(party, world[party], action).expect("the outcome is known");
-        next.clear();
-        next.extend_from_slice(&world[..self.head()]);
-        next[party] = step.local;
-        for report in &self.reported[step.reported.0 as usize..][..step.reported.1.into()] {
+        let step = self.step(world, action).expect("the outcome is known");
+        self.apply(world, action, step, next);
+        for report in self.reports(step) {
             let state = &mut next[self.parties + usize::from(report.observer)];
             *state = self.observation(report.observer, *state, report.facts).expect("the outcome is known");
         }
+    }
+
+    /// Writes the world after a step to `next`, with the observers as they were.
+    pub(crate) fn apply(&self, world: &[u32], action: Action, step: &KnownStep, next: &mut Vec<u32>) {
+        next.clear();
+        next.extend_from_slice(&world[..self.head()]);
+        next[self.party(action)] = step.local;
         let mut consumed = action.message().filter(|_| !action.keeps_copy());
-        let mut sent = self.sent[step.sent.0 as usize..][..step.sent.1.into()].iter().copied().peekable();
+        let mut sent = self.sent_by(step).iter().copied().peekable();
         for message in &world[self.head()..] {
             if consumed == Some(*message) {
                 consumed = None;

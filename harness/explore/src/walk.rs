@@ -2,11 +2,16 @@
 //!
 //! Walks reach deep worlds that a complete search never gets to, and find most mistakes within milliseconds. The seed
 //! decides everything, so a walk can be repeated.
+//!
+//! If all actions are equally likely, no server falls far behind, and many mistakes need one that does. So most walks give
+//! the servers priorities, after PCT (Burckhardt et al., *A Randomized Scheduler with Probabilistic Guarantees of Finding
+//! Bugs*, 2010): at a few random steps, the server that has just acted drops to the lowest one. Messages between it and the
+//! other servers then wait, and the timers of the highest one fire most often. Each walk also draws which faults it has.
 
 use crate::explorer::{Action, Counterexample, Explorer};
 use crate::interner::mix;
 use crate::model::Model;
-use crate::step_table::Outcome;
+use crate::trail::Trail;
 
 /// The shape of a random schedule.
 #[derive(Clone, Copy, Debug)]
@@ -15,8 +20,8 @@ pub struct WalkLimits {
     pub length: usize,
     /// The largest number of faults that choices count as. Losses and duplicates come on top.
     pub faults: u8,
-    /// One of so many actions is a fault, on average.
-    pub rarity: u64,
+    /// True if messages may arrive twice.
+    pub duplicates: bool,
 }
 
 /// The result of a random schedule.
@@ -38,6 +43,53 @@ impl Draw {
         let scaled = u128::from(mix(self.0)) * bound as u128;
         usize::try_from(scaled >> 64).expect("below the bound")
     }
+
+    /// Returns true once in so many times, on average; never if it is 0.
+    fn one_in(&mut self, times: usize) -> bool {
+        times > 0 && self.below(times) == 0
+    }
+
+    fn pick<T: Copy>(&mut self, values: &[T]) -> T {
+        values[self.below(values.len())]
+    }
+}
+
+/// The frequencies of events in one walk. Each is the mean number of steps between two such events; 0 stands for never.
+struct Style {
+    fault: usize,
+    loss: usize,
+    duplicate: usize,
+    change_of_priority: usize,
+    /// The weight of a crash among the faults; that of a timer is [`WEIGHT`].
+    crash_weight: usize,
+    /// True if clients begin operations as rarely as faults happen, so that some are left for the end.
+    has_slow_clients: bool,
+}
+
+/// The weight of an ordinary action in a random choice.
+const WEIGHT: usize = 8;
+
+impl Style {
+    fn new(draw: &mut Draw) -> Self {
+        Self {
+            fault: draw.pick(&[6, 12, 50]),
+            loss: draw.pick(&[0, 24, 8]),
+            duplicate: draw.pick(&[0, 16]),
+            change_of_priority: draw.pick(&[0, 12, 30, 60]),
+            crash_weight: draw.pick(&[0, 1, WEIGHT]),
+            has_slow_clients: draw.one_in(2),
+        }
+    }
+}
+
+/// A random schedule under way.
+struct Walking<'a, M: Model> {
+    trail: Trail<'a, M>,
+    draw: Draw,
+    style: Style,
+    /// The servers with the lowest and with the highest priority, after the first change.
+    priorities: Option<(usize, usize)>,
+    steps: usize,
 }
 
 impl<M: Model> Explorer<M> {
@@ -45,147 +97,91 @@ impl<M: Model> Explorer<M> {
     /// faults happen.
     pub fn walk(&mut self, seed: u64, limits: WalkLimits) -> Walk {
         let mut draw = Draw(mix(seed));
-        let (mut world, mut next) = (self.start.clone(), Vec::new());
-        let (mut schedule, mut actions) = (Vec::new(), Vec::new());
-        let mut faults_left = limits.faults;
-        let rarity = usize::try_from(limits.rarity).expect("a small number");
-        let mut done = 0;
-        for steps in 1..=limits.length {
-            let Some((mut action, faults)) =
-                self.choose(&world, faults_left, rarity, &mut draw, &mut actions)
-            else {
-                break;
-            };
-            done = steps;
-            if let Some(message) = action.message() {
-                if draw.below(2 * rarity) == 0 {
-                    // The message is lost, which needs no action: the schedule never mentions it.
-                    let index = world.iter().skip(self.table.head()).position(|one| *one == message);
-                    world.remove(self.table.head() + index.expect("the message is under way"));
-                    continue;
-                }
-                if draw.below(2 * rarity) == 0 {
-                    action = action.keeping_copy();
-                }
-            }
+        let style = Style::new(&mut draw);
+        let mut walking = Walking { trail: Trail::new(self), draw, style, priorities: None, steps: 0 };
+        let breach = walking.run(limits).err();
+        Walk { steps: walking.steps, breach }
+    }
+}
+
+impl<M: Model> Walking<'_, M> {
+    fn run(&mut self, limits: WalkLimits) -> Result<(), Counterexample> {
+        let (mut faults_left, mut actions) = (limits.faults, Vec::new());
+        let length = limits.length / self.draw.pick(&[1, 2, 4]);
+        while self.steps < length {
+            self.trail.possible(faults_left, &mut actions);
+            let Some((action, faults)) = self.choose(&actions) else { break };
+            self.steps += 1;
             faults_left -= faults;
-            match self.outcome(&world, 0, action) {
-                Outcome::Idle if action.keeps_copy() => continue,
-                Outcome::Breach => {
-                    let breach = self.breach(&world, action).expect("an observer reported it");
-                    schedule.push(action);
-                    return Walk { steps, breach: Some(Counterexample { breach, actions: schedule }) };
+            match action.message() {
+                Some(message) if self.draw.one_in(self.style.loss) => self.trail.lose(message),
+                Some(_) if limits.duplicates && self.draw.one_in(self.style.duplicate) => {
+                    self.trail.take(action.keeping_copy())?
                 }
-                Outcome::Idle | Outcome::World(_) => {}
+                _ => self.trail.take(action)?,
             }
-            schedule.push(action);
-            self.table.build(&world, action, &mut next);
-            std::mem::swap(&mut world, &mut next);
-            if let Err(breach) = self.judge_locals(&world) {
-                return Walk { steps, breach: Some(Counterexample { breach, actions: schedule }) };
+            let (party, servers) =
+                (self.trail.explorer.table.party(action), self.trail.explorer.model.servers());
+            if party < servers && servers > 1 && self.draw.one_in(self.style.change_of_priority) {
+                self.lose_waiting();
+                self.priorities = Some((party, (party + 1 + self.draw.below(servers - 1)) % servers));
             }
         }
-        let breach = self.judge_end(&world).err();
-        let breach = breach.map(|breach| Counterexample { breach, actions: schedule });
-        Walk { steps: done, breach }
+        self.trail.check_recovery()
     }
 
-    /// Chooses an action: a message that arrives, or at times one of the choices. Returns `None` if nothing can happen.
-    fn choose(
-        &mut self,
-        world: &[u32],
-        faults_left: u8,
-        rarity: usize,
-        draw: &mut Draw,
-        actions: &mut Vec<(Action, u8)>,
-    ) -> Option<(Action, u8)> {
-        self.actions(world, faults_left, false, actions);
-        // Choices without a fault, such as the next operation of a client, are as likely as messages.
-        let (free, faulty): (Vec<_>, Vec<_>) = actions.iter().partition(|(_, faults)| *faults == 0);
-        let has_fault = !faulty.is_empty() && (free.is_empty() || draw.below(rarity) == 0);
-        let candidates: &[(Action, u8)] = if has_fault { &faulty } else { &free };
-        (!candidates.is_empty()).then(|| candidates[draw.below(candidates.len())])
+    /// Returns true if a message waits, because it is between the server with the lowest priority and another one.
+    fn waits(&self, message: u32) -> bool {
+        let Some((lowest, _)) = self.priorities else { return false };
+        let (model, message) = (&self.trail.explorer.model, &self.trail.explorer.messages[message]);
+        let ends = [model.sender(message), model.receiver(message)];
+        ends.contains(&lowest) && ends.iter().all(|end| *end < model.servers())
     }
 
-    fn judge_locals(&self, world: &[u32]) -> Result<(), String> {
-        if self.model.inspects() { self.model.inspect(&self.locals_of(world)) } else { Ok(()) }
-    }
-
-    fn judge_end(&self, world: &[u32]) -> Result<(), String> {
-        let messages = world[self.table.head()..].iter().map(|message| &self.messages[*message]);
-        self.model.recovers(&self.locals_of(world), &messages.collect::<Vec<_>>())
-    }
-
-    /// Runs a schedule without the actions that are not possible. Returns the broken rule and the actions up to it.
-    fn rerun(&mut self, actions: &[Action], judges_end: bool) -> Option<Counterexample> {
-        let (mut world, mut next) = (self.start.clone(), Vec::new());
-        let (mut done, mut possible) = (Vec::new(), Vec::new());
-        for action in actions {
-            self.actions(&world, u8::MAX, false, &mut possible);
-            if !possible.iter().any(|(one, _)| *one == action.without_copy()) {
-                continue;
-            }
-            match self.outcome(&world, 0, *action) {
-                Outcome::Idle => continue,
-                Outcome::Breach => {
-                    let breach = self.breach(&world, *action).expect("an observer reported it");
-                    done.push(*action);
-                    return Some(Counterexample { breach, actions: done });
-                }
-                Outcome::World(_) => {}
-            }
-            done.push(*action);
-            self.table.build(&world, *action, &mut next);
-            std::mem::swap(&mut world, &mut next);
-            if let Err(breach) = self.judge_locals(&world) {
-                return Some(Counterexample { breach, actions: done });
+    /// Loses all, some or none of the messages that wait.
+    fn lose_waiting(&mut self) {
+        let loss = self.draw.pick(&[1, 2, 0]);
+        for index in (self.trail.explorer.table.head()..self.trail.world.len()).rev() {
+            let message = self.trail.world[index];
+            if self.waits(message) && self.draw.one_in(loss) {
+                self.trail.lose(message);
             }
         }
-        let breach = if judges_end { self.judge_end(&world).err() } else { None };
-        breach.map(|breach| Counterexample { breach, actions: done })
     }
 
-    /// Removes whatever a schedule does not need to break the same kind of rule.
-    pub fn shrink(&mut self, found: Counterexample) -> Counterexample {
-        let kind = |breach: &str| breach.split(':').next().unwrap_or_default().to_owned();
-        let wanted = kind(&found.breach);
-        let judges_end = self.rerun(&found.actions, false).is_none();
-        let mut best = found;
-        let mut size = (best.actions.len() / 2).max(1);
-        loop {
-            let mut has_shrunk = false;
-            let mut begin = 0;
-            while begin < best.actions.len() {
-                let mut fewer = best.actions.clone();
-                fewer.drain(begin..(begin + size).min(best.actions.len()));
-                match self.rerun(&fewer, judges_end).filter(|smaller| kind(&smaller.breach) == wanted) {
-                    Some(smaller) if smaller.actions.len() < best.actions.len() => {
-                        best = smaller;
-                        has_shrunk = true;
-                    }
-                    _ => begin += size,
+    /// Returns the weight of an action among the rare actions, or among the usual ones.
+    fn weight(&self, (action, faults): (Action, u8), among_rare: bool) -> usize {
+        if let Some(message) = action.message() {
+            return if among_rare || self.waits(message) { 0 } else { WEIGHT };
+        }
+        let table = &self.trail.explorer.table;
+        let party = table.party(action);
+        let is_crash = table.choice(self.trail.world[party], action).is_some_and(|choice| choice.is_guarded);
+        match self.priorities {
+            _ if among_rare != (faults > 0 || self.style.has_slow_clients) => 0,
+            _ if is_crash => self.style.crash_weight,
+            Some((lowest, _)) if party == lowest => 1,
+            Some((_, highest)) if party == highest => 2 * WEIGHT,
+            _ => WEIGHT,
+        }
+    }
+
+    /// Chooses an action: mostly a message that arrives, and at times a fault. Returns `None` if nothing can happen.
+    fn choose(&mut self, actions: &[(Action, u8)]) -> Option<(Action, u8)> {
+        let is_rare = self.draw.one_in(self.style.fault);
+        for among_rare in [is_rare, !is_rare] {
+            let (mut chosen, mut total) = (None, 0);
+            for action in actions {
+                let weight = self.weight(*action, among_rare);
+                total += weight;
+                if weight > 0 && self.draw.below(total) < weight {
+                    chosen = Some(*action);
                 }
             }
-            for index in 0..best.actions.len() {
-                let mut simpler = best.actions.clone();
-                simpler[index] = simpler[index].without_copy();
-                if simpler[index] == best.actions[index] {
-                    continue;
-                }
-                let smaller =
-                    self.rerun(&simpler, judges_end).filter(|smaller| kind(&smaller.breach) == wanted);
-                if let Some(smaller) = smaller.filter(|one| one.actions.len() <= best.actions.len()) {
-                    best = smaller;
-                    has_shrunk = true;
-                    break;
-                }
-            }
-            if !has_shrunk {
-                if size == 1 {
-                    return best;
-                }
-                size = (size / 2).max(1);
+            if chosen.is_some() {
+                return chosen;
             }
         }
+        None
     }
 }

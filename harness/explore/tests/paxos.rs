@@ -156,6 +156,18 @@ impl Model for Paxos {
         message.to
     }
 
+    fn sender(&self, message: &Letter) -> usize {
+        message.from
+    }
+
+    fn servers(&self) -> usize {
+        SERVERS
+    }
+
+    fn kind(&self, message: &Letter) -> String {
+        format!("{:?}", std::mem::discriminant(&message.content))
+    }
+
     fn choices(&self, _party: usize, _local: &Local) -> Vec<Choice> {
         Vec::new()
     }
@@ -186,37 +198,27 @@ impl Model for Paxos {
         Step { local, sent, facts }
     }
 
-    fn observe(
-        &self,
-        _observer: usize,
-        state: &History,
-        party: usize,
-        facts: &[Fact],
-    ) -> Result<History, String> {
-        let mut history = state.clone();
-        for fact in facts {
-            match fact {
-                Fact::Invoked => {
-                    let is_done = |(_, result): &&(BTreeMap<usize, usize>, Option<_>)| result.is_some();
-                    let done =
-                        |(client, own): (&usize, &Vec<_>)| (*client, own.iter().filter(is_done).count());
-                    let others = history.iter().filter(|(client, _)| **client != party).map(done);
-                    let before = others.filter(|(_, count)| *count > 0).collect();
-                    history.entry(party).or_default().push((before, None));
-                }
-                Fact::Returned(result) => {
-                    let own = history.get_mut(&party).and_then(|own| own.last_mut());
-                    own.expect("a result has an operation").1 = Some(*result);
-                }
+    fn observe(&self, history: &mut History, party: usize, fact: &Fact) -> Result<(), String> {
+        match fact {
+            Fact::Invoked => {
+                let is_done = |(_, result): &&(BTreeMap<usize, usize>, Option<_>)| result.is_some();
+                let done = |(client, own): (&usize, &Vec<_>)| (*client, own.iter().filter(is_done).count());
+                let others = history.iter().filter(|(client, _)| **client != party).map(done);
+                let before = others.filter(|(_, count)| *count > 0).collect();
+                history.entry(party).or_default().push((before, None));
+            }
+            Fact::Returned(result) => {
+                let own = history.get_mut(&party).and_then(|own| own.last_mut());
+                own.expect("a result has an operation").1 = Some(*result);
             }
         }
-        Ok(history)
+        Ok(())
     }
 }
 
 fn search(clients: usize, threads: usize) -> Search {
     let threads = NonZero::new(threads).expect("a thread");
-    let limits = Limits { faults: 0, duplicates: false, worlds: usize::MAX, threads };
+    let limits = Limits { faults: 0, drops_dead_messages: false, threads, ..Limits::default() };
     Explorer::new(Paxos { clients }).search(limits, &mut |_| true)
 }
 
@@ -224,17 +226,15 @@ fn search(clients: usize, threads: usize) -> Search {
 fn two_clients_have_as_many_worlds_as_in_stateright() {
     let result = search(2, 1);
     assert_eq!((&result.end, result.worlds()), (&End::Closed, 16_668));
-    assert_eq!(result, search(2, 4), "threads change nothing");
+    assert_eq!(result, search(2, 8), "threads change nothing");
 }
 
-/// Takes the number of clients from `EXPLORE_CLIENTS`, to compare processor time and memory by hand.
 #[test]
-fn as_many_clients_as_asked_for() {
-    let Some(clients) = std::env::var("EXPLORE_CLIENTS").ok().and_then(|text| text.parse().ok()) else {
-        return;
-    };
-    let threads = std::env::var("EXPLORE_THREADS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
-    let result = search(clients, threads);
-    let expected = [0, 0, 16_668, 1_194_428, 2_372_188];
-    assert_eq!((&result.end, result.worlds()), (&End::Closed, expected[clients]), "{result:?}");
+fn three_clients_have_as_many_worlds_as_in_stateright() {
+    assert_eq!(search(3, 1).worlds(), 1_194_428);
+}
+
+#[test]
+fn four_clients_have_as_many_worlds_as_in_stateright() {
+    assert_eq!(search(4, 1).worlds(), 2_372_188);
 }

@@ -1,6 +1,7 @@
 //! `squall explore`: tries every schedule of a small cluster.
 
 use std::num::NonZero;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -8,11 +9,15 @@ use serde::Serialize;
 use squall_checker::Verdict;
 use squall_cluster::event::Event;
 use squall_cluster::node::NodeId;
-use squall_explore::{End, FaultKinds, FaultLevel, Goal, Story};
+use squall_explore::{ClusterSettings, End, FaultKinds, FaultLevel, Goal, Limits, Story};
 
 use crate::clocks::{Stopwatch, Timestamp, process_cpu_time, saturated};
-use crate::experiment::{ExperimentConfig, UnknownName};
-use crate::explore::{Exploration, ExploreProgress, ExploreSettings, confirm, explore, parse_operations};
+use crate::experiment::{UnknownName, parse_mode};
+use crate::explore::{
+    Exploration, ExploreProgress, ExploreSettings, Origin, RecordedRun, RunMoment, SmallCluster, confirm,
+    earliest_failing, explore,
+};
+use crate::replay;
 use crate::results::store_run;
 use crate::trial::run_summary::{pluralize, replay_command};
 
@@ -38,9 +43,9 @@ pub(super) struct ExploreCommand {
     #[arg(long, value_name = "N")]
     nodes: Option<u32>,
     /// The operations of each client: read, write, append, cas or delete, with commas between operations and semicolons
-    /// between clients
-    #[arg(long, value_name = "OPERATIONS", default_value = "append; read")]
-    ops: String,
+    /// between clients [default: 'append; read'; with --from, the next operations of the run]
+    #[arg(long, value_name = "OPERATIONS")]
+    ops: Option<String>,
     /// A planted bug to switch on; repeat the flag for several; `squall list bugs` shows all bugs
     #[arg(long = "bug", value_name = "NAME")]
     bugs: Vec<String>,
@@ -53,13 +58,23 @@ pub(super) struct ExploreCommand {
     /// The number of log slots after which replicas take a snapshot [default: 1000]
     #[arg(long, value_name = "N")]
     compaction: Option<u64>,
+    /// Give each group of mode sharded one replica instead of three
+    #[arg(long)]
+    unreplicated: bool,
+    /// Begin in a stored run or plan, to see what else could have happened there
+    #[arg(long, value_name = "RUN", conflicts_with_all = ["mode", "nodes", "bugs", "reads", "compaction", "unreplicated"])]
+    from: Option<PathBuf>,
+    /// The moment in that run: a time such as 1.2s, or an event such as 'leader-elected of n2' [default: the earliest
+    /// moment around its faults from which random orders break a rule]
+    #[arg(long, value_name = "MOMENT", requires = "from", value_parser = moment)]
+    at: Option<RunMoment>,
     /// The largest number of faults in an order of events. Each further one takes some hundred times as long
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Faults")]
     faults: u8,
     /// Let no message arrive twice
     #[arg(long, help_heading = "Faults")]
     no_duplicates: bool,
-    /// Let servers also restart with an empty disk
+    /// Let servers also restart with an empty or damaged disk
     #[arg(long, help_heading = "Faults")]
     lose_disks: bool,
     /// Let clients also give up on operations, up to N - 1 times each
@@ -71,6 +86,12 @@ pub(super) struct ExploreCommand {
     /// Try only the random orders
     #[arg(long, help_heading = "Search")]
     random_only: bool,
+    /// Look for clients that wait for ever in all orders, and not only in the random ones. This takes much longer
+    #[arg(long, help_heading = "Search")]
+    hangs: bool,
+    /// Keep situations apart that differ only in what no later step reads. The verdict must be the same
+    #[arg(long, help_heading = "Search")]
+    no_reductions: bool,
     /// The time limit
     #[arg(long, value_name = "TIME", default_value = "25s", value_parser = duration, help_heading = "Search")]
     budget: Duration,
@@ -85,9 +106,6 @@ pub(super) struct ExploreCommand {
     output: OutputFlags,
 }
 
-/// The smallest number of clients in a simulated run. Those without operations do nothing.
-const CLIENTS_MIN: u32 = 2;
-
 /// The reason why an exploration ended early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Limit {
@@ -97,55 +115,54 @@ enum Limit {
 }
 
 impl ExploreCommand {
-    fn settings(&self) -> anyhow::Result<ExploreSettings> {
-        let script = parse_operations(&self.ops)?;
-        let steps = || script.iter().flat_map(|client| &client.steps);
-        let only_appends = steps().all(|step| ["append", "read"].iter().any(|name| step.step["f"] == **name));
-        let slots = steps().filter_map(|step| step.step["slot"].as_u64()).max().unwrap_or(0);
-        let small = ["paxos", "primary-backup"].contains(&&*self.mode).then_some(3);
-        let requested = ExperimentConfig {
-            mode: Some(self.mode.clone()),
-            workload: Some(if only_appends { "append" } else { "kv" }.into()),
-            nemesis: Some("none".into()),
-            nodes: self.nodes.or(small),
-            clients: Some(u32::try_from(script.len())?.max(CLIENTS_MIN)),
-            keys: Some(u32::try_from(slots + 1)?),
-            reads: self.reads.clone(),
+    /// Returns the moment at which the search begins. A search for the failure of a run also gets its kinds of faults.
+    fn origin(&self, settings: &mut ExploreSettings, stopwatch: &Stopwatch) -> anyhow::Result<Origin> {
+        if let Some(path) = &self.from {
+            let run = RecordedRun::new(replay::read(path)?.plan, self.ops.as_deref())?;
+            if let Some(moment) = &self.at {
+                return Ok(run.at(moment)?);
+            }
+            run.add_faults_to(&mut settings.cluster.faults);
+            return Ok(earliest_failing(run.around_faults()?, settings, &mut || {
+                stopwatch.wall() < self.budget / 2
+            }));
+        }
+        let cluster = SmallCluster {
+            mode: parse_mode(&self.mode)?,
+            nodes: self.nodes,
+            operations: self.ops.as_deref().unwrap_or("append; read").into(),
             bugs: self.bugs.clone(),
-            ..ExperimentConfig::default()
+            reads: self.reads.clone(),
+            compaction_slots: self.compaction,
+            unreplicated: self.unreplicated,
         };
-        let experiment = requested.experiment()?;
-        anyhow::ensure!(
-            self.reads.as_deref() != Some("lease"),
-            "leases depend on time, which this search leaves out; use `squall run --reads lease`"
-        );
-        let threads = NonZero::new(self.jobs.threads()).unwrap_or(NonZero::<usize>::MIN);
-        let usual = ExploreSettings::new(experiment, script);
-        Ok(ExploreSettings {
-            faults: FaultKinds {
-                crashes: true,
-                disk_losses: self.lose_disks,
-                connections: self.connections.max(1),
-            },
-            faults_max: self.faults,
+        Ok(cluster.start()?)
+    }
+
+    fn settings(&self) -> ExploreSettings {
+        let faults =
+            FaultKinds { crashes: true, disk_losses: self.lose_disks, connections: self.connections };
+        let limits = Limits {
+            faults: self.faults,
             duplicates: !self.no_duplicates,
-            walks: self.random,
-            tries_all: !self.random_only,
-            threads,
-            goal: self.goal.clone(),
-            compaction_slots: self.compaction.unwrap_or(usual.compaction_slots).max(1),
-            ..usual
-        })
+            threads: NonZero::new(self.jobs.threads()).unwrap_or(NonZero::<usize>::MIN),
+            drops_dead_messages: !self.no_reductions,
+            judges_hangs: self.hangs,
+            ..Limits::default()
+        };
+        let cluster = ClusterSettings { faults, goal: self.goal.clone(), merges_states: !self.no_reductions };
+        ExploreSettings { cluster, limits, walks: self.random, only_walks: self.random_only }
     }
 
     pub(super) fn execute(self) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        let settings = self.settings()?;
-        console.heading(&format!("Trying every order of events: {}", cluster(&settings)));
         let (stopwatch, cpu_began) = (Stopwatch::start(), process_cpu_time());
+        let mut settings = self.settings();
+        let origin = self.origin(&mut settings, &stopwatch)?;
+        console.heading(&format!("Trying every order of events: {}", cluster(&origin)));
         let mut progress = ProgressMeter::new(&console, "situations", 0);
         let mut limit = None;
-        let result = explore(&settings, &mut |now| {
+        let result = explore(&origin, &settings, &mut |now| {
             match now {
                 ExploreProgress::Walks(schedules) => {
                     progress.advance_to(0, || format!("{schedules} random orders"));
@@ -165,6 +182,9 @@ impl ExploreCommand {
             limit.is_none()
         });
         progress.finish();
+        // The search also ends by itself when it cannot number any more situations.
+        let limit =
+            limit.or(result.search.as_ref().filter(|search| search.end == End::Bound).map(|_| Limit::Memory));
         let is_goal = result.found.as_ref().is_some_and(|story| story.rule() == Goal::RULE);
         let verdict = match (is_goal, verdict(&result, limit)) {
             (true, _) => Verdict::Valid,
@@ -179,7 +199,7 @@ impl ExploreCommand {
             }
             Some(story) => {
                 print_story(&console, story);
-                self.store_found(&console, &settings, story)?
+                self.store_found(&console, &origin, story)?
             }
             None => {
                 print_result(&console, &settings, &result, limit);
@@ -188,7 +208,7 @@ impl ExploreCommand {
         };
         if self.output.json {
             let cpu_ms = saturated((process_cpu_time().saturating_sub(cpu_began)).as_millis());
-            console.json(&ExploreJson { replay, ..ExploreJson::new(&settings, &result, verdict, cpu_ms) })?;
+            console.json(&ExploreJson { replay, ..ExploreJson::new(&origin, &result, verdict, cpu_ms) })?;
         }
         Ok(verdict.into())
     }
@@ -197,11 +217,11 @@ impl ExploreCommand {
     fn store_found(
         &self,
         console: &Console,
-        settings: &ExploreSettings,
+        origin: &Origin,
         story: &Story,
     ) -> anyhow::Result<Option<String>> {
         let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
-        let Some(confirmed) = confirm(settings, story) else {
+        let Some(confirmed) = confirm(origin, story) else {
             console.say(
                 "  unconfirmed: no simulated run shows the same. This is a mistake of `squall explore`; please report it.",
             );
@@ -224,25 +244,27 @@ impl ExploreCommand {
 fn verdict(result: &Exploration, limit: Option<Limit>) -> Verdict {
     if result.found.is_some() {
         Verdict::Invalid
-    } else if !result.has_answered {
-        Verdict::Vacuous
     } else if limit.is_some() {
         Verdict::Unknown
+    } else if !result.has_answered {
+        Verdict::Vacuous
     } else {
         Verdict::Valid
     }
 }
 
 /// Describes the cluster and its clients in a line.
-fn cluster(settings: &ExploreSettings) -> String {
-    let config = settings.experiment.config();
-    let clients = settings.script.iter().enumerate().filter(|(_, script)| !script.steps.is_empty());
+fn cluster(origin: &Origin) -> String {
+    let config = origin.config();
+    let clients = origin.script().iter().enumerate().filter(|(_, script)| !script.steps.is_empty());
     let steps = clients.map(|(client, script)| {
-        let words: Vec<&str> = script.steps.iter().filter_map(|step| step.step["f"].as_str()).collect();
+        let words: Vec<&str> =
+            script.steps.iter().map(|step| step.step["f"].as_str().unwrap_or("an operation")).collect();
         format!("c{client}: {}", words.join(", "))
     });
     let bugs = config.bugs.iter().map(|bug| format!("bug {bug}"));
-    let parts: Vec<String> = steps.chain(bugs).collect();
+    let time = origin.time().map(|time| format!("from {:.3} s of the run", time.as_secs_f64()));
+    let parts: Vec<String> = time.into_iter().chain(steps).chain(bugs).collect();
     format!("{}, {}; {}", config.mode, pluralize(config.nodes.into(), "server"), parts.join("; "))
 }
 
@@ -268,9 +290,10 @@ fn print_result(console: &Console, settings: &ExploreSettings, result: &Explorat
     });
     let nothing = "nothing that was tried breaks this cluster".to_owned();
     match (verdict(result, limit), limit) {
-        (Verdict::Valid, None) if settings.goal.is_some() => {
+        (Verdict::Valid, None) if settings.cluster.goal.is_some() => {
             let faults = pluralize(closed.saturating_sub(1) as u64, "fault");
-            let text = format!("vacuous: no order of events with up to {faults} leads to the event");
+            let tried = if is_closed { format!("with up to {faults}") } else { "that was tried".into() };
+            let text = format!("vacuous: no order of events {tried} leads to the event");
             console.verdict(Verdict::Vacuous, &text);
         }
         (Verdict::Vacuous, _) => {
@@ -287,14 +310,40 @@ fn print_result(console: &Console, settings: &ExploreSettings, result: &Explorat
         (_, None) => console.verdict(Verdict::Valid, &format!("valid: {}", up_to.unwrap_or(nothing))),
     }
     print_counts(console, result, levels, closed);
-    console.say(
-        "  Faults are timers that fire early, messages that arrive twice, and servers that crash and restart.\n  \
-         Messages also arrive late, in any order, or never, which does not count as a fault.",
-    );
-    let next = settings.faults_max + 1;
-    console.say(format!(
-        "  More operations, servers or faults can still show bugs: try --ops, --nodes or --faults {next}."
-    ));
+    if !levels.is_empty() {
+        console.say(
+            "  The bars show the new situations after each further step. Where they run out, all were seen.\n  \
+             Faults are timers that fire, messages that arrive twice, and servers that crash and restart.\n  \
+             Messages also arrive late, in any order, or never, which does not count as a fault.",
+        );
+    }
+    if let Some(fields) = &result.most_different_fields {
+        console.say(format!("  Situations differ most in these fields of servers and clients: {fields}."));
+    }
+    if limit.is_some() {
+        console.say("  To see all situations, raise the limit or use fewer operations, servers or faults.");
+    } else if is_closed {
+        let odds = odds_of_a_miss(levels.iter().map(|level| level.worlds as u64).sum());
+        console.say(format!(
+            "  Situations are recognised by a checksum; the chance that one was missed is below 1 in {}.",
+            grouped(odds)
+        ));
+        console.say(format!("  More operations, servers or faults can still show bugs: try --ops, --nodes or --faults {closed}."));
+    }
+}
+
+/// Returns a power of ten, at most a billion, such that two of so many worlds share a fingerprint less than once in as many
+/// searches.
+fn odds_of_a_miss(worlds: u64) -> u64 {
+    10_u64.pow(((1_u128 << 65) / u128::from(worlds.max(1)).pow(2)).max(1).ilog10().min(9))
+}
+
+/// Draws numbers as a row of at most 24 bars.
+fn bars(numbers: &[usize]) -> String {
+    const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+    let highest = numbers.iter().copied().fold(1, usize::max);
+    let heights = numbers.chunks(numbers.len().div_ceil(24).max(1)).flat_map(|chunk| chunk.iter().max());
+    heights.map(|height| BARS[height * (BARS.len() - 1) / highest]).collect()
 }
 
 fn print_counts(console: &Console, result: &Exploration, levels: &[FaultLevel], closed: usize) {
@@ -305,6 +354,7 @@ fn print_counts(console: &Console, result: &Exploration, levels: &[FaultLevel], 
             "  at random".into(),
             format!("{schedules} orders of events, {steps} steps"),
             "nothing wrong".into(),
+            String::new(),
         ]);
     }
     for (index, level) in levels.iter().enumerate() {
@@ -316,6 +366,7 @@ fn print_counts(console: &Console, result: &Exploration, levels: &[FaultLevel], 
             format!("  {faults}"),
             format!("{} {more}different situations", grouped(level.worlds as u64)),
             end.into(),
+            bars(&level.widths),
         ]);
     }
     console.say(table(&[], &mut rows.into_iter()).trim_end());
@@ -346,11 +397,25 @@ fn goal(text: &str) -> Result<Goal, String> {
     Ok(Goal { event: event.to_owned(), node: node.transpose()?.map(NodeId) })
 }
 
+/// Parses a moment of a run: a time or an event.
+fn moment(text: &str) -> Result<RunMoment, String> {
+    if text.starts_with(|letter: char| letter.is_ascii_digit()) {
+        duration(text).map(RunMoment::Time)
+    } else {
+        goal(text).map(RunMoment::Event)
+    }
+}
+
 /// Prints the steps that break a rule.
 fn print_story(console: &Console, story: &Story) {
-    let (rule, text) = (story.rule(), story.explanation());
-    let steps = pluralize(story.steps.len() as u64, "step");
-    console.verdict(Verdict::Invalid, &format!("invalid: a rule is broken after {steps}: {text} ({rule})"));
+    let when = match story.steps.len() {
+        0 => "from the start".into(),
+        steps => format!("after {}", pluralize(steps as u64, "step")),
+    };
+    console.verdict(
+        Verdict::Invalid,
+        &format!("invalid: a rule is broken {when}: {} ({})", story.explanation(), story.rule()),
+    );
     print_steps(console, story);
 }
 
@@ -382,15 +447,15 @@ struct LevelJson {
     faults: u8,
     worlds: usize,
     transitions: u64,
-    depth: u32,
+    depth: usize,
 }
 
 impl<'a> ExploreJson<'a> {
-    fn new(settings: &'a ExploreSettings, result: &'a Exploration, verdict: Verdict, cpu_ms: u64) -> Self {
-        let (config, search) = (settings.experiment.config(), result.search.as_ref());
+    fn new(origin: &'a Origin, result: &'a Exploration, verdict: Verdict, cpu_ms: u64) -> Self {
+        let (config, search) = (origin.config(), result.search.as_ref());
         let level = |level: &FaultLevel| {
-            let FaultLevel { faults, worlds, transitions, depth } = *level;
-            LevelJson { faults, worlds, transitions, depth }
+            let FaultLevel { faults, worlds, transitions, .. } = *level;
+            LevelJson { faults, worlds, transitions, depth: level.widths.len() }
         };
         Self {
             schema: 1,

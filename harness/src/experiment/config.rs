@@ -145,7 +145,7 @@ impl ExperimentConfig {
         Ok(Experiment {
             subject,
             settings: PlanSettings { config, nemesis, steps_per_client, swarm: true },
-            options: RunOptions { simulator, trace: false, until_breach: self.until_breach },
+            options: RunOptions { simulator, until_breach: self.until_breach, ..RunOptions::default() },
             faults,
             may_leave_model: self.plan.is_some(),
         })

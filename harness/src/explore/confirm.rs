@@ -1,20 +1,25 @@
 //! Turns a schedule that breaks a rule into a plan, and runs the plan in the simulators to confirm it.
 
+use std::collections::BTreeMap;
+
+use squall_checker::Verdict;
 use squall_cluster::node::NodeId;
-use squall_explore::{Cause, SentMessage, Story};
+use squall_explore::{Cause, DiskAfterCrash, SentMessage, Story};
+use squall_workloads::ScriptedStep;
 
 use crate::experiment::{ClusterPlan, Experiment};
-use crate::nemesis::{DiskFault, DiskLoss, Fault, Limits, PlannedFault, ProcessFault, Target};
+use crate::nemesis::{DiskFault, DiskLoss, Fault, PlannedFault, ProcessFault, Target};
 use crate::sim::{PlannedAction, PlannedEvent, PlannedSchedule};
 use crate::trial::{Outcome, Simulator};
 
-use super::ExploreSettings;
-use super::timing::{Timing, time_steps};
+use super::origin::{Origin, client_events, set_schedule};
+use super::timing::{impossible_timers, time_steps};
 
-/// The number of random keys that are tried. A key decides which server leads when the schedule begins.
-const KEYS: u64 = 30;
-/// The length of the chaos phase after the schedule, in milliseconds.
-const REST_MS: u64 = 500;
+/// The number of plans that are tried for a story. A schedule leaves two things to chance, and each plan draws them anew: the
+/// record that is damaged, and the timers after the last step, on which a hang can depend.
+const ATTEMPTS: u32 = 60;
+/// The time by which each of these plans ends its schedule later than the one before, in milliseconds.
+const ATTEMPT_MS: u64 = 7;
 
 /// A schedule that breaks the same rule in a simulated run.
 #[derive(Clone, Debug)]
@@ -30,50 +35,46 @@ pub struct Confirmed {
 /// Returns true if a run breaks the rule.
 fn shows(outcome: &Outcome, rule: &str) -> bool {
     outcome.violations.iter().any(|violation| match rule {
-        "not linearizable" => ["linearizable", "exactly-once"].contains(&&*violation.check),
+        "not linearizable" => outcome.checks.iter().any(|check| check.verdict == Verdict::Invalid),
         "panic" => violation.check == "panic",
-        "hang" => ["recovery", "availability", "start"].contains(&&*violation.check),
-        _ => violation.check == "monitor" && violation.kind == rule,
+        _ => violation.kind == rule,
     })
 }
 
-/// Runs the schedule of a story in both simulators. Returns `None` if no run breaks the same rule.
-pub fn confirm(settings: &ExploreSettings, story: &Story) -> Option<Confirmed> {
-    let timing = time_steps(story);
-    let mut plan = plan(settings, story, &timing);
-    for key in 0..KEYS {
-        plan.key = key;
-        let Ok(experiment) = Experiment::from_plan(&plan) else { return None };
-        let run = |simulator| experiment.clone().with_simulator(simulator).run_traced(&plan);
-        if !shows(&run(Simulator::EventLoop), story.rule()) {
-            continue;
-        }
-        let outcome = run(Simulator::Turmoil);
-        if shows(&outcome, story.rule()) {
-            return Some(Confirmed { plan, outcome, impossible_timers: timing.impossible });
-        }
-    }
-    None
+/// Runs the schedule of a story in both simulators. Returns `None` unless both runs break the same rule.
+pub fn confirm(origin: &Origin, story: &Story) -> Option<Confirmed> {
+    let (experiment, plan, first) = repeat(origin, story)?;
+    let outcome = experiment.with_simulator(Simulator::Turmoil).run_traced(&plan);
+    (outcome.digest == first.digest).then(|| Confirmed {
+        plan,
+        outcome,
+        impossible_timers: impossible_timers(story),
+    })
 }
 
-/// Returns the plan of a story whose steps have these times.
-fn plan(settings: &ExploreSettings, story: &Story, timing: &Timing) -> ClusterPlan {
-    let times = || timing.steps_ms.iter().map(|ms| u64::try_from(*ms).expect("after the start"));
-    let until_ms = times().next_back().unwrap_or(0) + 3;
-    let mut plan = settings.experiment.plan(0);
-    plan.config = settings.experiment.config().clone();
-    plan.config.compaction_slots = settings.compaction_slots;
-    plan.config.duration_ms = until_ms + REST_MS;
-    plan.config.timeout_ms = plan.config.timeout_ms.max(2 * until_ms);
-    (plan.config.latency_min_ms, plan.config.latency_max_ms) = (1, 1);
-    (plan.config.sync_min_ms, plan.config.sync_max_ms) = (1, 1);
-    plan.minima = None;
-    plan.limits = Limits { may_leave: true, ..plan.limits };
-    plan.script.clone_from(&settings.script);
+/// Returns a plan that follows a story and breaks its rule in the event loop, with its experiment and its outcome.
+pub(super) fn repeat(origin: &Origin, story: &Story) -> Option<(Experiment, ClusterPlan, Outcome)> {
+    let has_damage = story.steps.iter().any(|step| step.cause == Cause::Crash(DiskAfterCrash::Damaged));
+    (0..if story.is_hang() || has_damage { ATTEMPTS } else { 1 }).find_map(|attempt| {
+        let plan = plan(origin, story, attempt);
+        let experiment = Experiment::from_plan(&plan).ok()?.with_simulator(Simulator::EventLoop);
+        let outcome = experiment.run(&plan);
+        shows(&outcome, story.rule()).then_some((experiment, plan, outcome))
+    })
+}
+
+/// Returns the plan of the run up to the origin, which goes on with the steps of a story.
+fn plan(origin: &Origin, story: &Story, attempt: u32) -> ClusterPlan {
+    let mut plan = origin.plan.clone();
+    // A restart, a sync of the disk and a message fit between two steps.
+    let (settled, step_ms) = (plan.scheduled_ms(), plan.config.sync_max_ms + 4);
+    let times: Vec<u64> = time_steps(story, step_ms).into_iter().map(|ms| settled.end + ms).collect();
+    let until_ms = times.last().unwrap_or(&settled.end) + step_ms + u64::from(attempt) * ATTEMPT_MS;
     let mut events = Vec::new();
-    // The time of the last answer to each client, and the number of operations that it has begun.
-    let mut clients = vec![(0, 0); plan.script.len()];
-    for (at_ms, step) in times().zip(&story.steps) {
+    let mut further: Vec<_> = origin.script.iter().map(|client| client.steps.iter()).collect();
+    // The time of the last answer to each client, from which the pause before its next operation counts.
+    let mut answered: BTreeMap<usize, u64> = client_events(&origin.plan, &origin.outcome, false).collect();
+    for (at_ms, step) in times.into_iter().zip(&story.steps) {
         let client = step.node.0.checked_sub(NodeId::FIRST_CLIENT).map(|client| client as usize);
         match &step.cause {
             Cause::Arrival { message: SentMessage { kind, from, to, nth }, .. } => {
@@ -86,31 +87,28 @@ fn plan(settings: &ExploreSettings, story: &Story, timing: &Timing) -> ClusterPl
             }
             Cause::Invocation(_) => {
                 let client = client.expect("only clients begin operations");
-                let (free_since, begun) = &mut clients[client];
-                let pause_ms = u32::try_from(at_ms - *free_since).expect("schedules are short");
-                plan.script[client].steps[*begun].pause_ms = pause_ms;
-                *begun += 1;
+                let pause_ms =
+                    u32::try_from(at_ms - answered.get(&client).unwrap_or(&0)).expect("schedules are short");
+                let next = further[client].next().expect("the story follows the script");
+                plan.script[client].steps.push(ScriptedStep { pause_ms, ..next.clone() });
             }
-            Cause::Crash { loses_disk } => {
+            Cause::Crash(disk) => {
                 let target = Target::Server(step.node.0 - 1);
-                let fault = if *loses_disk {
-                    Fault::Disk(DiskFault::Wipe { target })
-                } else {
-                    Fault::Process(ProcessFault::Crash { target, loss: DiskLoss::Unsynced })
+                let fault = match disk {
+                    DiskAfterCrash::Intact => {
+                        Fault::Process(ProcessFault::Crash { target, loss: DiskLoss::Unsynced })
+                    }
+                    DiskAfterCrash::Damaged => Fault::Disk(DiskFault::BitFlip { target }),
+                    DiskAfterCrash::Empty => Fault::Disk(DiskFault::Wipe { target }),
                 };
-                let id = u32::try_from(plan.faults.len()).expect("few faults") + 1;
+                let id = (attempt + 1..)
+                    .find(|id| plan.faults.iter().all(|fault| fault.id != *id))
+                    .expect("few faults");
                 plan.faults.push(PlannedFault { id, at_ms, for_ms: 1, on: None, fault });
             }
         }
-        if let Some(client) = client {
-            // Whatever a client does last before its next operation is the answer to the previous one.
-            clients[client].0 = at_ms;
-        }
+        answered.extend(client.filter(|_| step.ends_operation).map(|client| (client, at_ms)));
     }
-    for (script, (_, begun)) in plan.script.iter_mut().zip(clients) {
-        // Operations that the schedule does not reach come after it.
-        script.steps.truncate(begun);
-    }
-    plan.schedule = Some(PlannedSchedule { until_ms, events });
+    set_schedule(&mut plan, PlannedSchedule { from_ms: settled.start, until_ms, events });
     plan
 }

@@ -9,10 +9,8 @@ use squall_cluster::bugs::{Bug, Mode};
 use squall_explore::Story;
 
 use crate::clocks::{thread_cpu_time, thread_cpu_us_since};
-use crate::experiment::{ExperimentConfig, ExperimentError};
-use crate::sim::PanicRecorder;
 
-use super::{ExploreSettings, WALK, WALK_STEPS_MAX, clearest, confirm, parse_operations};
+use super::{ExploreSettings, Exploring, Origin, OriginError, SmallCluster};
 
 /// A cluster that takes part in every hunt.
 struct Setup {
@@ -34,14 +32,13 @@ const USUAL: Setup = Setup {
     compaction_slots: 1_000,
 };
 /// The clusters that take turns.
-const SETUPS: [Setup; 4] = [
+const SETUPS: [Setup; 5] = [
     USUAL,
     Setup { loses_disks: true, connections: 3, compaction_slots: 2, ..USUAL },
     Setup { operations: "write, cas, read; read, write, read", reads: Some("read-index"), ..USUAL },
     Setup { operations: "append, append, read; append, read", replicas: 5, connections: 2, ..USUAL },
+    Setup { operations: "append, append; append, append; append, read; append, read", ..USUAL },
 ];
-/// The number of schedules that each cluster tries in its first turn. It doubles with every turn.
-const FIRST_TURN: u64 = 20;
 
 /// The result of a search by random schedules.
 #[derive(Clone, Debug)]
@@ -50,53 +47,24 @@ pub struct RandomSearch {
     pub cpu_us: u64,
     /// The number of steps in all schedules.
     pub steps: u64,
-    /// The schedule that breaks a rule, and the cluster that it belongs to.
-    pub found: Option<(ExploreSettings, Story)>,
+    /// The shrunk schedule that breaks a rule, and the moment at which it begins.
+    pub found: Option<(Origin, Story)>,
 }
 
-/// The result of a hunt for a planted bug by random schedules.
-#[derive(Clone, Debug)]
-pub struct ExploreHunt {
-    /// The planted bug.
-    pub bug: Bug,
-    /// The mode of the cluster.
-    pub mode: Mode,
-    /// The processor time of the search, in microseconds.
-    pub cpu_us: u64,
-    /// The number of steps in all schedules.
-    pub steps: u64,
-    /// The shrunk schedule that shows the bug, if one was found.
-    pub found: Option<Story>,
-    /// True if a simulated run breaks the same rule.
-    pub is_confirmed: bool,
-    /// True if that needs clocks beyond their bounds.
-    pub needs_wrong_clocks: bool,
-}
-
-/// Returns the settings of a cluster that takes part in the hunts of a mode.
-fn settings(setup: &Setup, mode: Mode, bug: Option<Bug>) -> Result<ExploreSettings, ExperimentError> {
-    let script = parse_operations(setup.operations).expect("fixed operations");
-    let is_kv = setup.operations.contains("cas");
-    let requested = ExperimentConfig {
-        mode: Some(mode.name().into()),
-        workload: Some(if is_kv { "kv" } else { "append" }.into()),
-        nemesis: Some("none".into()),
-        nodes: match mode {
-            Mode::Single | Mode::Sharded => None,
-            Mode::Paxos => Some(setup.replicas),
-            Mode::PrimaryBackup => Some(3),
-        },
-        clients: Some(2),
-        keys: Some(1),
-        reads: setup.reads.filter(|_| mode == Mode::Paxos).map(str::to_owned),
-        bugs: bug.iter().map(|bug| bug.name().to_owned()).collect(),
-        ..ExperimentConfig::default()
-    };
-    let mut settings = ExploreSettings::new(requested.experiment()?, script);
-    settings.faults.disk_losses = setup.loses_disks;
-    settings.faults.connections = setup.connections;
-    settings.compaction_slots = setup.compaction_slots;
-    Ok(settings)
+impl Setup {
+    fn start(&self, mode: Mode, bug: Option<Bug>) -> Result<(Origin, ExploreSettings), OriginError> {
+        let cluster = SmallCluster {
+            nodes: (mode == Mode::Paxos).then_some(self.replicas),
+            reads: self.reads.filter(|_| mode == Mode::Paxos).map(str::to_owned),
+            bugs: bug.iter().map(|bug| bug.name().to_owned()).collect(),
+            compaction_slots: Some(self.compaction_slots),
+            ..SmallCluster::new(mode, self.operations)
+        };
+        let mut settings = ExploreSettings::default();
+        settings.cluster.faults.disk_losses = self.loses_disks;
+        settings.cluster.faults.connections = self.connections;
+        Ok((cluster.start()?, settings))
+    }
 }
 
 /// Searches for a planted bug, or for a mistake in a cluster without bugs, until `budget` of processor time or `steps_max`
@@ -110,50 +78,30 @@ pub fn hunt(
     mode: Mode,
     budget: Duration,
     steps_max: u64,
-) -> Result<RandomSearch, ExperimentError> {
-    let all = SETUPS.iter().map(|setup| settings(setup, mode, bug)).collect::<Result<Vec<_>, _>>()?;
-    let _recorder = PanicRecorder::start();
+) -> Result<RandomSearch, OriginError> {
     let began = thread_cpu_time();
-    let (mut steps, mut seed) = (0, 0);
-    let mut explorers: Vec<_> =
-        all.iter().map(|settings| settings.cluster().explorer(settings.faults)).collect();
-    for turn in 0.. {
-        for (explorer, settings) in explorers.iter_mut().zip(&all) {
-            for _ in 0..FIRST_TURN << turn {
-                seed += 1;
-                let walk = explorer.walk(seed, WALK);
-                steps += walk.steps as u64;
-                if let Some(found) = walk.breach {
-                    let cpu_us = thread_cpu_us_since(began);
-                    let story = clearest(&mut **explorer, found, seed);
-                    return Ok(RandomSearch { cpu_us, steps, found: Some((settings.clone(), story)) });
-                }
-                let cpu = thread_cpu_time().saturating_sub(began);
-                if cpu >= budget || steps >= steps_max {
-                    return Ok(RandomSearch { cpu_us: thread_cpu_us_since(began), steps, found: None });
-                }
-                explorer.forget_beyond(WALK_STEPS_MAX);
-            }
+    let result = |steps, found| RandomSearch { cpu_us: thread_cpu_us_since(began), steps, found };
+    let mut clusters = Vec::new();
+    for setup in &SETUPS {
+        let (origin, settings) = setup.start(mode, bug)?;
+        match Exploring::new(&origin, &settings) {
+            Ok(exploring) => clusters.push((origin, exploring)),
+            Err(story) => return Ok(result(0, Some((origin, story)))),
         }
     }
-    unreachable!("the budget ends the hunt")
-}
-
-/// Hunts for a planted bug, and repeats the schedule that shows it in a simulated run.
-///
-/// # Errors
-///
-/// Returns an error if the mode cannot show the bug.
-pub fn hunt_bug(bug: Bug, mode: Mode, budget: Duration) -> Result<ExploreHunt, ExperimentError> {
-    let RandomSearch { cpu_us, steps, found } = hunt(Some(bug), mode, budget, u64::MAX)?;
-    let confirmed = found.as_ref().and_then(|(settings, story)| confirm(settings, story));
-    Ok(ExploreHunt {
-        bug,
-        mode,
-        cpu_us,
-        steps,
-        found: found.map(|(_, story)| story),
-        is_confirmed: confirmed.is_some(),
-        needs_wrong_clocks: confirmed.is_some_and(|confirmed| !confirmed.impossible_timers.is_empty()),
-    })
+    let mut turn = 0;
+    loop {
+        let found = clusters[turn].1.walk();
+        let mut result =
+            result(clusters.iter().map(|(_, exploring)| exploring.result.walks.steps).sum(), None);
+        let (origin, exploring) = &mut clusters[turn];
+        result.found = found.map(|found| (origin.clone(), exploring.clearest(origin, found, &mut || true)));
+        if result.found.is_some()
+            || Duration::from_micros(result.cpu_us) >= budget
+            || result.steps >= steps_max
+        {
+            return Ok(result);
+        }
+        turn = (turn + 1) % clusters.len();
+    }
 }

@@ -5,66 +5,51 @@
 
 mod confirm;
 mod hunts;
+mod moments;
 mod operations;
+mod origin;
 mod timing;
 
 use std::collections::BTreeSet;
-use std::num::NonZero;
 
-use serde_json::Value;
-use squall_cluster::bugs::{Bug, Bugs};
-use squall_cluster::paxos;
 use squall_explore::{
-    ClusterExplorer, ClusterSettings, Counterexample, End, Fact, FaultKinds, Goal, Limits, Progress, Search,
-    Story, WalkLimits,
+    ClusterExplorer, ClusterSettings, Counterexample, End, Fact, Limits, Progress, Search, Story, WalkLimits,
 };
-use squall_workloads::ClientScript;
 
-use crate::experiment::Experiment;
-use crate::nemesis::SHARD_GROUPS;
 use crate::sim::PanicRecorder;
 
 pub use confirm::{Confirmed, confirm};
-pub use hunts::{ExploreHunt, RandomSearch, hunt, hunt_bug};
+pub use hunts::{RandomSearch, hunt};
+pub use moments::{RecordedRun, RunMoment};
+pub use operations::InvalidOperations;
+pub use origin::{Origin, OriginError, SmallCluster};
 pub use squall_cluster::explored::Explored;
 pub use squall_cluster::node;
 pub use squall_explore::{Object, OperationOf, OwnExploration, Protocol, ReplyOf};
 
-pub use operations::{InvalidOperations, parse_operations};
-
 /// The number of steps that are remembered during random schedules.
-const WALK_STEPS_MAX: usize = 100_000;
+const WALK_STEPS_MAX: usize = 20_000;
 /// The shape of random schedules.
-const WALK: WalkLimits = WalkLimits { length: 200, faults: 20, rarity: 12 };
+const WALK: WalkLimits = WalkLimits { length: 300, faults: 120, duplicates: true };
 
 /// The number of random schedules that are tried for a clearer one after the first that breaks a rule.
 const FURTHER_WALKS: u64 = 300;
 /// The number of schedules among them that are shrunk.
-const FURTHER_FINDS: u32 = 20;
+const FURTHER_FINDS: usize = 20;
+/// The number of further steps that a story may have in exchange for one timer less outside its range.
+const STEPS_PER_WRONG_CLOCK: usize = 3;
 
-/// The cluster, the operations and the bounds of an exploration.
-#[derive(Clone, Debug)]
+/// The faults and the bounds of an exploration.
+#[derive(Clone, Debug, Default)]
 pub struct ExploreSettings {
-    /// The cluster, as for a simulated run.
-    pub experiment: Experiment,
-    /// The steps of each client.
-    pub script: Vec<ClientScript<Value>>,
-    /// The number of slots after which a replica takes a snapshot.
-    pub compaction_slots: u64,
-    /// An event to search for, instead of broken rules alone.
-    pub goal: Option<Goal>,
-    /// The faults that schedules may contain.
-    pub faults: FaultKinds,
-    /// The largest number of faults in a schedule.
-    pub faults_max: u8,
-    /// True if messages may arrive twice.
-    pub duplicates: bool,
+    /// The kinds of faults, and the goal.
+    pub cluster: ClusterSettings,
+    /// The bounds of the search through all schedules.
+    pub limits: Limits,
     /// The number of random schedules.
     pub walks: u64,
-    /// True if all schedules are tried after the random ones.
-    pub tries_all: bool,
-    /// The number of threads.
-    pub threads: NonZero<usize>,
+    /// True if only the random schedules are tried.
+    pub only_walks: bool,
 }
 
 /// The progress of an exploration.
@@ -86,7 +71,7 @@ pub struct Walks {
 }
 
 /// The result of an exploration.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Exploration {
     /// The random schedules.
     pub walks: Walks,
@@ -100,136 +85,140 @@ pub struct Exploration {
     pub reached: BTreeSet<&'static str>,
     /// The number of steps that ran the code of a server or client.
     pub steps_computed: usize,
-}
-
-impl ExploreSettings {
-    /// Creates the usual exploration of a cluster whose clients execute these steps. Further clients do nothing.
-    pub fn new(experiment: Experiment, mut script: Vec<ClientScript<Value>>) -> Self {
-        let clients = experiment.config().clients as usize;
-        assert!(script.len() <= clients, "each script has a client");
-        script.resize_with(clients, || ClientScript { steps: Vec::new() });
-        let compaction_slots = experiment.config().compaction_slots;
-        let (faults, threads) = (FaultKinds::default(), NonZero::<usize>::MIN);
-        Self {
-            experiment,
-            script,
-            compaction_slots,
-            goal: None,
-            faults,
-            faults_max: 1,
-            duplicates: true,
-            walks: 2_000,
-            tries_all: true,
-            threads,
-        }
-    }
-
-    fn cluster(&self) -> ClusterSettings {
-        let config = self.experiment.config();
-        let bugs: Vec<Bug> = config.bugs.iter().filter_map(|name| Bug::parse(name)).collect();
-        let checked = |count: u64| usize::try_from(count).expect("checked with the configuration");
-        let limits = paxos::Limits {
-            compaction_slots: self.compaction_slots,
-            batch_entries_max: checked(config.batch_entries),
-            in_flight_max: checked(config.in_flight),
-            ..paxos::Limits::default()
-        };
-        ClusterSettings {
-            mode: self.experiment.mode(),
-            nodes: config.nodes,
-            groups: SHARD_GROUPS,
-            bugs: Bugs::new(&bugs),
-            limits,
-            reads: config.reads,
-            scripts: operations::requests(config, &self.script),
-            goal: self.goal.clone(),
-            merges_states: true,
-        }
-    }
+    /// The fields of nodes with the most different values, if the search reached a bound.
+    pub most_different_fields: Option<String>,
 }
 
 /// Explores a cluster. `goes_on` is asked again and again, and ends the exploration by returning false.
-pub fn explore(settings: &ExploreSettings, goes_on: &mut dyn FnMut(ExploreProgress) -> bool) -> Exploration {
-    // Software with a bug may panic, which is a result and no message for the terminal.
-    let _recorder = PanicRecorder::start();
-    let mut explorer = settings.cluster().explorer(settings.faults);
-    let mut result = Exploration {
-        walks: Walks::default(),
-        search: None,
-        found: None,
-        has_answered: false,
-        reached: BTreeSet::new(),
-        steps_computed: 0,
+pub fn explore(
+    origin: &Origin,
+    settings: &ExploreSettings,
+    goes_on: &mut dyn FnMut(ExploreProgress) -> bool,
+) -> Exploration {
+    let mut exploring = match Exploring::new(origin, settings) {
+        Ok(exploring) => exploring,
+        Err(story) => return Exploration { found: Some(story), ..Exploration::default() },
     };
-    let (mut found, mut may_go_on): (Option<Counterexample>, bool) = (None, true);
-    for seed in 0..settings.walks {
-        let walk = explorer.walk(seed, WALK);
-        result.walks.schedules += 1;
-        result.walks.steps += walk.steps as u64;
-        found = walk.breach;
-        may_go_on = seed % 64 != 0 || goes_on(ExploreProgress::Walks(seed));
-        if found.is_some() || !may_go_on {
-            break;
+    let mut may_go_on = true;
+    while may_go_on && exploring.result.walks.schedules < settings.walks {
+        if let Some(found) = exploring.walk() {
+            let progress = ExploreProgress::Walks(exploring.result.walks.schedules);
+            exploring.result.found = Some(exploring.clearest(origin, found, &mut || goes_on(progress)));
         }
-        if explorer.steps_computed() > WALK_STEPS_MAX {
-            note_facts(&*explorer, &mut result);
-            explorer.forget_beyond(WALK_STEPS_MAX);
-        }
+        may_go_on = exploring.result.found.is_none()
+            && goes_on(ExploreProgress::Walks(exploring.result.walks.schedules));
     }
-    if let Some(found) = found.take() {
-        result.found = Some(clearest(&mut *explorer, found, result.walks.schedules));
-    } else if settings.tries_all && may_go_on {
-        let limits = Limits {
-            faults: settings.faults_max,
-            duplicates: settings.duplicates,
-            worlds: usize::MAX,
-            threads: settings.threads,
-        };
-        let search = explorer.search(limits, &mut |progress| goes_on(ExploreProgress::Search(progress)));
-        if let End::Breach(breach) = &search.end {
-            found = Some(breach.clone());
+    exploring.forget();
+    if may_go_on && !settings.only_walks {
+        let _recorder = PanicRecorder::start();
+        let Exploring { explorer, result, .. } = &mut exploring;
+        let search =
+            explorer.search(settings.limits, &mut |progress| goes_on(ExploreProgress::Search(progress)));
+        match &search.end {
+            End::Closed => {}
+            End::Breach(breach) => result.found = Some(explorer.story(breach)),
+            End::Bound => result.most_different_fields = Some(explorer.most_different_fields()),
         }
         result.search = Some(search);
+        exploring.forget();
     }
-    note_facts(&*explorer, &mut result);
-    if let Some(found) = found {
-        result.found = Some(explorer.story(&found));
-    }
-    result
+    exploring.result
 }
 
-/// Shrinks a schedule, and looks for a clearer one among further random ones: with fewer steps, and possible with ordinary
-/// clocks.
-fn clearest(explorer: &mut dyn ClusterExplorer, found: Counterexample, first_seed: u64) -> Story {
-    let shrunk = explorer.shrink(found);
-    let mut best = explorer.story(&shrunk);
-    let cost = |story: &Story| (timing::time_steps(story).impossible.len(), story.steps.len());
-    let mut finds = 0;
-    for seed in first_seed..first_seed + FURTHER_WALKS {
-        let Some(found) = explorer.walk(seed, WALK).breach else { continue };
-        let shrunk = explorer.shrink(found);
-        let story = explorer.story(&shrunk);
-        if cost(&story) < cost(&best) {
-            best = story;
-        }
-        finds += 1;
-        if finds == FURTHER_FINDS {
-            break;
-        }
-    }
-    best
+/// Returns the first of some moments from which a few random schedules break a rule, or else the last one. The earlier the
+/// moment, the less of the run is needed to understand the failure.
+///
+/// # Panics
+///
+/// If there is no moment.
+pub fn earliest_failing(
+    mut origins: Vec<Origin>,
+    settings: &ExploreSettings,
+    goes_on: &mut dyn FnMut() -> bool,
+) -> Origin {
+    let last = origins.pop().expect("a run has a moment");
+    let fails = |origin: &Origin| {
+        let Ok(mut exploring) = Exploring::new(origin, settings) else { return true };
+        (0..settings.walks.min(FURTHER_WALKS)).take_while(|_| goes_on()).any(|_| exploring.walk().is_some())
+    };
+    origins.into_iter().find(fails).unwrap_or(last)
 }
 
-/// Adds what the steps of an explorer have reached to the result.
-fn note_facts(explorer: &dyn ClusterExplorer, result: &mut Exploration) {
-    result.steps_computed += explorer.steps_computed();
-    for fact in explorer.facts() {
-        match fact {
-            Fact::Answered(_) => result.has_answered = true,
-            Fact::Event(event) => {
-                result.reached.insert(event.kind());
+/// An exploration under way.
+struct Exploring {
+    explorer: Box<dyn ClusterExplorer>,
+    walk: WalkLimits,
+    result: Exploration,
+}
+
+impl Exploring {
+    /// Begins an exploration. The error is a story without steps, if the cluster breaks a rule while it starts.
+    fn new(origin: &Origin, settings: &ExploreSettings) -> Result<Self, Story> {
+        let Some(start) = &origin.start else {
+            let violation = origin.outcome.violations.last().expect("only a broken rule prevents a start");
+            let breach = format!("{}: {}", violation.kind, violation.message);
+            return Err(Story { breach, steps: Vec::new(), armed_before: Vec::new() });
+        };
+        let walk = WalkLimits { duplicates: settings.limits.duplicates, ..WALK };
+        Ok(Self { explorer: start.explorer(&settings.cluster), walk, result: Exploration::default() })
+    }
+
+    /// Runs the next random schedule, and returns it if it breaks a rule.
+    fn walk(&mut self) -> Option<Counterexample> {
+        if self.explorer.steps_computed() > WALK_STEPS_MAX {
+            self.forget();
+        }
+        // Software with a bug may panic, which is a result and no message for the terminal.
+        let _recorder = PanicRecorder::start();
+        let walk = self.explorer.walk(self.result.walks.schedules, self.walk);
+        self.result.walks.schedules += 1;
+        self.result.walks.steps += walk.steps as u64;
+        walk.breach
+    }
+
+    /// Shrinks a schedule, and looks for a clearer one among further random ones: with fewer steps, and possible with ordinary
+    /// clocks.
+    fn clearest(
+        &mut self,
+        origin: &Origin,
+        found: Counterexample,
+        goes_on: &mut dyn FnMut() -> bool,
+    ) -> Story {
+        let mut stories = vec![self.shrunk(found)];
+        for _ in 0..FURTHER_WALKS {
+            if stories.len() > FURTHER_FINDS || !goes_on() {
+                break;
             }
-            Fact::Invoked(_) | Fact::LostDisk | Fact::Panicked(_) => {}
+            stories.extend(self.walk().map(|found| self.shrunk(found)));
         }
+        let cost = |story: &Story| {
+            story.steps.len() + STEPS_PER_WRONG_CLOCK * timing::impossible_timers(story).len()
+        };
+        stories.sort_by_cached_key(cost);
+        // Some hangs also need rare luck after their last step. Those that need none are better examples.
+        let clear =
+            stories.iter().position(|story| !story.is_hang() || confirm::repeat(origin, story).is_some());
+        stories.swap_remove(clear.unwrap_or(0))
+    }
+
+    fn shrunk(&mut self, found: Counterexample) -> Story {
+        let _recorder = PanicRecorder::start();
+        let shrunk = self.explorer.shrink(found);
+        self.explorer.story(&shrunk)
+    }
+
+    /// Adds what the known steps have reached to the result, and frees their memory.
+    fn forget(&mut self) {
+        self.result.steps_computed += self.explorer.steps_computed();
+        for fact in self.explorer.facts() {
+            match fact {
+                Fact::Answered(_) => self.result.has_answered = true,
+                Fact::Event(event) => {
+                    self.result.reached.insert(event.kind());
+                }
+                Fact::Invoked(_) | Fact::LostRecords | Fact::Panicked(_) => {}
+            }
+        }
+        self.explorer.forget();
     }
 }

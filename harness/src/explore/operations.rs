@@ -3,12 +3,8 @@
 //! They become steps of a workload, so that the same script can run in a simulation.
 
 use serde_json::{Value, json};
-use squall_cluster::key_value::Operation;
-use squall_workloads::key_value::{Function, KeyValueStep, LastSeen};
-use squall_workloads::{ClientScript, IssueContext, ScriptedStep, Workload, kv};
-
-use crate::node::{ClientContext, RequestMapping};
-use crate::trial::RunConfig;
+use squall_workloads::key_value::{Function, KeyValueStep};
+use squall_workloads::{ClientScript, ScriptedStep};
 
 /// The functions that clients can call, by name.
 const FUNCTIONS: [(&str, Function); 5] = [
@@ -46,7 +42,7 @@ pub enum InvalidOperations {
 /// # Errors
 ///
 /// The first part of the text that is no operation.
-pub fn parse_operations(text: &str) -> Result<Vec<ClientScript<Value>>, InvalidOperations> {
+pub(super) fn parse_operations(text: &str) -> Result<Vec<ClientScript<Value>>, InvalidOperations> {
     let clients: Vec<Vec<&str>> = text
         .split(';')
         .map(|client| client.split(',').map(str::trim).filter(|word| !word.is_empty()).collect())
@@ -74,23 +70,6 @@ pub fn parse_operations(text: &str) -> Result<Vec<ClientScript<Value>>, InvalidO
         scripts.push(ClientScript { steps });
     }
     Ok(scripts)
-}
-
-/// Returns the requests that the steps of each client stand for. A compare-and-set expects an absent value.
-pub(super) fn requests(config: &RunConfig, script: &[ClientScript<Value>]) -> Vec<Vec<Operation>> {
-    let workload = kv(config.keys);
-    let request = |client: u32, step: &ScriptedStep<Value>| {
-        let ScriptedStep { id, pause_ms, step } = step;
-        let step: KeyValueStep = serde_json::from_value(step.clone()).expect("made by `parse_operations`");
-        let seen = LastSeen::default();
-        let issuer = IssueContext { client, now_ms: 0, seen: &seen };
-        let operation = workload.operation(&ScriptedStep { id: *id, pause_ms: *pause_ms, step }, &issuer);
-        workload.request(ClientContext { client, servers: config.nodes }, &operation)
-    };
-    let client = |(client, script): (u32, &ClientScript<Value>)| {
-        script.steps.iter().map(|step| request(client, step)).collect()
-    };
-    (0..).zip(script).map(client).collect()
 }
 
 #[cfg(test)]

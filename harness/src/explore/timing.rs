@@ -10,20 +10,6 @@ use std::ops::RangeInclusive;
 use squall_cluster::node::{Micros, NodeId};
 use squall_explore::{Cause, Story};
 
-/// The time from one step to the next, in milliseconds: a message and a sync of the disk fit in.
-pub(super) const STEP_MS: i64 = 5;
-/// The time of the first step, in milliseconds from the start of the chaos phase. Earlier messages arrive before it.
-pub(super) const FIRST_MS: i64 = 20;
-
-/// The times of a schedule's steps.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Timing {
-    /// The time of each step, in milliseconds from the start of the chaos phase.
-    pub(super) steps_ms: Vec<i64>,
-    /// The timers that fire too early or too late for ordinary clocks, such as `election of n3`.
-    pub(super) impossible: Vec<String>,
-}
-
 /// The condition that one moment comes at least so many milliseconds after another. Moment 0 is the start of the schedule,
 /// and moment `n` its `n`-th step.
 #[derive(Clone, Copy, Debug)]
@@ -77,7 +63,7 @@ fn timer_conditions(story: &Story) -> Vec<(String, Vec<NotBefore>)> {
             let begins = NotBefore { moment, after: own.0, ms: ms(*own.1.start()) };
             conditions.push((name(&(step.node, timer.clone())), vec![begins, lasts(&own, moment)]));
         }
-        if let Cause::Crash { .. } = step.cause {
+        if let Cause::Crash(_) = step.cause {
             let (ended, rest) = armed.into_iter().partition(|((node, _), _)| *node == step.node);
             armed = rest;
             let ended: BTreeMap<(NodeId, String), Armed> = ended;
@@ -98,18 +84,20 @@ fn timer_conditions(story: &Story) -> Vec<(String, Vec<NotBefore>)> {
             !node.is_client() && (*node != step.node || !step.idle_timers.contains(timer))
         });
     }
-    let last = story.steps.len();
-    conditions.extend(armed.iter().map(|(timer, own)| (name(timer), vec![lasts(own, last)])));
+    // After the last step of its server a timer may fire, because the messages that it causes can be lost.
+    for (timer, own) in &armed {
+        let last = story.steps.iter().rposition(|step| step.node == timer.0);
+        conditions.extend(last.map(|index| (name(timer), vec![lasts(own, index + 1)])));
+    }
     conditions
 }
 
-/// Returns the earliest times at which the steps of a story are possible. Timers for which there are none are named, and
-/// their ranges are ignored.
-pub(super) fn time_steps(story: &Story) -> Timing {
+/// Returns the earliest times of a story's moments if each step takes `step_ms`. Timers for which there are none are named,
+/// and their ranges are ignored.
+fn solve(story: &Story, step_ms: i64) -> (Vec<i64>, Vec<String>) {
     let moments = story.steps.len() + 1;
     let mut conditions: Vec<NotBefore> =
-        (1..moments).map(|moment| NotBefore { moment, after: moment - 1, ms: STEP_MS }).collect();
-    conditions.extend((moments > 1).then_some(NotBefore { moment: 1, after: 0, ms: FIRST_MS }));
+        (1..moments).map(|moment| NotBefore { moment, after: moment - 1, ms: step_ms }).collect();
     let mut times = earliest(moments, &conditions).expect("steps can follow each other");
     let mut impossible = Vec::new();
     for (timer, own) in timer_conditions(story) {
@@ -125,7 +113,18 @@ pub(super) fn time_steps(story: &Story) -> Timing {
             }
         }
     }
-    Timing { steps_ms: times.split_off(1), impossible }
+    (times, impossible)
+}
+
+/// Returns the time of each step in milliseconds, with at least `step_ms` between two of them.
+pub(super) fn time_steps(story: &Story, step_ms: u64) -> Vec<u64> {
+    solve(story, step_ms.cast_signed()).0.into_iter().skip(1).map(i64::cast_unsigned).collect()
+}
+
+/// Returns the timers that fire too early or too late for ordinary clocks, however fast the network and the disks are. An
+/// example is `election of n3`.
+pub(super) fn impossible_timers(story: &Story) -> Vec<String> {
+    solve(story, 0).1
 }
 
 #[cfg(test)]
@@ -136,7 +135,7 @@ mod tests {
 
     fn step(node: u32, cause: Cause) -> StoryStep {
         let (timers, idle_timers) = (Vec::new(), Vec::new());
-        StoryStep { node: NodeId(node), cause, timers, idle_timers, sent: Vec::new(), notes: Vec::new() }
+        StoryStep { node: NodeId(node), cause, timers, idle_timers, ends_operation: false, notes: Vec::new() }
     }
 
     fn election(node: u32) -> (NodeId, String, RangeInclusive<Micros>) {
@@ -147,7 +146,7 @@ mod tests {
     fn a_timer_fires_within_its_range() {
         let steps = vec![step(1, Cause::Invocation("read".into())), step(2, Cause::Timer("election".into()))];
         let story = Story { breach: String::new(), steps, armed_before: vec![election(2), election(3)] };
-        assert_eq!(time_steps(&story), Timing { steps_ms: vec![20, 150], impossible: vec![] });
+        assert_eq!((time_steps(&story, 5), impossible_timers(&story)), (vec![5, 150], vec![]));
     }
 
     #[test]
@@ -155,8 +154,8 @@ mod tests {
         let fires = |node| step(node, Cause::Timer("election".into()));
         let mut again = fires(2);
         again.timers = vec![("election".into(), Some(election(2).2))];
-        let steps = vec![again.clone(), again, fires(2)];
+        let steps = vec![again.clone(), again, fires(2), fires(3)];
         let story = Story { breach: String::new(), steps, armed_before: vec![election(2), election(3)] };
-        assert_eq!(time_steps(&story).impossible, ["election of n3"]);
+        assert_eq!(impossible_timers(&story), ["election of n3"]);
     }
 }

@@ -111,7 +111,7 @@ impl<N: DrivenNode, W: Workload<Spec = N::Spec> + Clone> SystemUnderTest<W> for 
         in_simulated_thread(plan.key, &plan.config.bugs, || {
             let clients = plan.script.len() as u64;
             let world = self.world(&plan.without_script(), clients, options);
-            let cluster = Rc::new(RunningCluster::new(world, options.simulator));
+            let cluster = Rc::new(RunningCluster::new(Rc::new(world.into()), options.simulator));
             let connector = Rc::new(DrivenClients { cluster: Rc::clone(&cluster), clients });
             run(cluster, connector, Rc::new(workload.clone()), plan, options)
         })

@@ -162,7 +162,16 @@ impl Nemesis {
 
     /// Ends all active faults, drops those that have not begun, and starts every server that is down.
     pub fn heal_all(&mut self, surface: &mut dyn Surface) -> Vec<NemesisEvent> {
+        self.healed = true;
+        self.heal_before(u64::MAX, surface)
+    }
+
+    /// Does the same for the faults that are planned before `now_ms`. Later ones still begin at their times.
+    pub fn heal_before(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<NemesisEvent> {
         for position in 0..self.faults.len() {
+            if self.faults[position].planned.at_ms >= now_ms {
+                continue;
+            }
             if let FaultState::Active(_) = self.faults[position].state {
                 self.end(position, surface);
             }
@@ -184,7 +193,6 @@ impl Nemesis {
                 surface.start(server);
             }
         }
-        self.healed = true;
         assert!(self.holders.values().all(BTreeSet::is_empty), "no fault keeps a server down after healing");
         std::mem::take(&mut self.events)
     }

@@ -1,17 +1,20 @@
 //! The built-in cluster in one of its modes. Every run of a plan creates its servers and their simulated world.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 
 use squall_cluster::bugs::{Bugs, Mode};
 use squall_cluster::client::{ClientConfig, ClientNode, Routing};
 use squall_cluster::configuration::{Groups, Layout};
 use squall_cluster::invariants::Monitors;
+use squall_cluster::message::Message;
 use squall_cluster::node::{Micros, NodeId};
 use squall_cluster::paxos;
 use squall_cluster::primary_backup::{self, PrimaryBackupConfig, PrimaryBackupHost, ViewRecord};
 use squall_cluster::replica::{self, Replica, ReplicaConfig};
 use squall_cluster::sharded;
 use squall_cluster::single::{self, Single, SingleConfig};
+use squall_cluster::situation::{RunningNode, RunningServers, Situation};
 use squall_workloads::Decide;
 
 use crate::nemesis::{PRIMARY_BACKUP_NODES_MIN, SHARD_GROUPS, SHARDED_NODES_MIN};
@@ -28,6 +31,9 @@ pub struct BuiltInCluster {
     mode: Mode,
     nodes: u32,
 }
+
+/// A function that copies a running cluster.
+type CopyCluster = Box<dyn Fn() -> Option<Situation>>;
 
 /// Returns the layout of a sharded cluster: the hosts of each replica of each group.
 fn layout(hosts: &[NodeId], run: &RunConfig) -> Layout {
@@ -85,7 +91,8 @@ impl BuiltInCluster {
         plan: &Plan<()>,
         clients: &ClientSettings,
         options: RunOptions,
-    ) -> RunningCluster<ClientNode> {
+        mode: fn(Vec<RunningNode<N>>) -> RunningServers,
+    ) -> (RunningCluster<ClientNode>, CopyCluster) {
         let config = &plan.config;
         let ids = self.ids();
         let server = |id: &NodeId| {
@@ -114,7 +121,11 @@ impl BuiltInCluster {
             administrator,
             N::monitors(&ids, &plan.config),
         );
-        RunningCluster::new(world, options.simulator)
+        let world = Rc::new(RefCell::new(world));
+        (
+            RunningCluster::new(Rc::clone(&world), options.simulator),
+            Box::new(move || world.borrow().situation(mode)),
+        )
     }
 
     /// Starts the servers and clients of a run. This function is not generic, so that the simulation of each mode is
@@ -124,14 +135,39 @@ impl BuiltInCluster {
         plan: &Plan<()>,
         clients: &ClientSettings,
         options: RunOptions,
-    ) -> RunningCluster<ClientNode> {
+    ) -> (RunningCluster<ClientNode>, CopyCluster) {
         assert_eq!(plan.config.nodes, self.nodes, "the plan has as many servers as the cluster");
         match self.mode {
-            Mode::Single => self.create::<Single>(plan, clients, options),
-            Mode::Paxos => self.create::<Replica>(plan, clients, options),
-            Mode::PrimaryBackup => self.create::<PrimaryBackupHost>(plan, clients, options),
-            Mode::Sharded => self.create::<sharded::host::Host>(plan, clients, options),
+            Mode::Single => self.create::<Single>(plan, clients, options, RunningServers::Single),
+            Mode::Paxos => self.create::<Replica>(plan, clients, options, RunningServers::Paxos),
+            Mode::PrimaryBackup => {
+                self.create::<PrimaryBackupHost>(plan, clients, options, RunningServers::PrimaryBackup)
+            }
+            Mode::Sharded => {
+                self.create::<sharded::host::Host>(plan, clients, options, RunningServers::Sharded)
+            }
         }
+    }
+
+    /// Runs a plan. If the run ends with its schedule, also returns the cluster at that moment.
+    pub(super) fn run_and_copy<W: RequestMapping>(
+        &self,
+        workload: &W,
+        plan: &Plan<W::Step>,
+        options: RunOptions,
+    ) -> (Outcome, Option<Situation>) {
+        let settings = self.client_settings(&plan.config, plan.script.len(), plan.begins_with_schedule());
+        let (cluster, copy) = self.start(&plan.without_script(), &settings, options);
+        let (cluster, workload) = (Rc::new(cluster), Rc::new(workload.clone()));
+        let history = options.until_end_of_schedule.then(Rc::default);
+        let clients = ClusterClients {
+            workload: Rc::clone(&workload),
+            cluster: Rc::clone(&cluster),
+            settings,
+            history: history.clone(),
+        };
+        let outcome = run(cluster, Rc::new(clients), workload, plan, options);
+        (outcome, history.and_then(|history| Some(Situation { history: history.take(), ..copy()? })))
     }
 
     /// Returns the settings of the clients in a run of this plan.
@@ -177,12 +213,7 @@ impl<W: RequestMapping> SystemUnderTest<W> for BuiltInCluster {
     }
 
     fn run(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions) -> Outcome {
-        let settings = self.client_settings(&plan.config, plan.script.len(), plan.schedule.is_some());
-        let cluster = Rc::new(self.start(&plan.without_script(), &settings, options));
-        let workload = Rc::new(workload.clone());
-        let clients =
-            ClusterClients { workload: Rc::clone(&workload), cluster: Rc::clone(&cluster), settings };
-        run(cluster, Rc::new(clients), workload, plan, options)
+        self.run_and_copy(workload, plan, options).0
     }
 
     fn is_built_in(&self) -> bool {
@@ -196,7 +227,7 @@ fn with_address(config: ClientConfig) -> (NodeId, ClientConfig) {
 }
 
 /// A type of server that the built-in cluster can run. Knows how to configure it from the settings of a run.
-trait ServerSetup: Server<Client = ClientNode, Monitors = Monitors> {
+trait ServerSetup: Server<Message = Message, Client = ClientNode, Monitors = Monitors> + Clone {
     fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, run: &RunConfig) -> Self::Config;
     /// Returns the records on the disk before the first start, which identify the server.
     fn initial_records(config: &Self::Config) -> Vec<Self::Record>;

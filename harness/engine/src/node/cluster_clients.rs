@@ -1,10 +1,12 @@
 //! The clients of a built-in cluster. They translate the operations of their workload to requests.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 
 use squall_checker::ProcessId;
 use squall_cluster::client::{ClientAnswer, ClientConfig, ClientNode, Routing, client_identity};
 use squall_cluster::node::{Micros, NodeId};
+use squall_cluster::situation::ClientEvent;
 use squall_workloads::{Client, OpError};
 
 use crate::system::NodeName;
@@ -41,11 +43,16 @@ impl ClientSettings {
     }
 }
 
+/// The requests and answers of all clients, in their order.
+type RequestHistory = Rc<RefCell<Vec<(NodeId, ClientEvent)>>>;
+
 /// Connects clients to the cluster and translates the operations of their workload.
 pub(crate) struct ClusterClients<W> {
     pub(crate) workload: Rc<W>,
     pub(crate) cluster: Rc<RunningCluster<ClientNode>>,
     pub(crate) settings: ClientSettings,
+    /// `None` unless the cluster is copied at the end of the run.
+    pub(crate) history: Option<RequestHistory>,
 }
 
 impl<W: RequestMapping> ConnectClient for ClusterClients<W> {
@@ -75,13 +82,20 @@ pub(crate) struct ClusterClient<W> {
 
 impl<W: RequestMapping> Client<W::Spec> for ClusterClient<W> {
     async fn invoke(&mut self, op: OpOf<W>) -> Result<RetOf<W>, OpError> {
-        let ClusterClients { workload, cluster, .. } = &*self.clients;
+        let ClusterClients { workload, cluster, history, .. } = &*self.clients;
         let number = |count: usize| u32::try_from(count).expect("few clients and servers");
         let context = ClientContext { client: number(self.client), servers: number(cluster.servers()) };
         let mut request = workload.request(context, &op);
+        let record = |event: &dyn Fn() -> ClientEvent| {
+            if let Some(history) = history {
+                history.borrow_mut().push((NodeId(NodeId::FIRST_CLIENT + context.client), event()));
+            }
+        };
         loop {
-            let answer = cluster.invoke(self.client, request.clone());
-            let reply = match answer.await {
+            record(&|| ClientEvent::Invoked(request.clone()));
+            let answer = cluster.invoke(self.client, request.clone()).await;
+            record(&|| ClientEvent::Answered(answer.clone().unwrap_or(ClientAnswer::Indeterminate)));
+            let reply = match answer {
                 Ok(ClientAnswer::Reply(reply)) => reply,
                 Ok(ClientAnswer::Failed) => return Err(OpError::Definite("timed out".into())),
                 Ok(ClientAnswer::Indeterminate) => return Err(OpError::Indeterminate("timed out".into())),

@@ -52,9 +52,8 @@ struct HostSocket {
 }
 
 impl<C: ClientOfServers> RunningCluster<C> {
-    pub(crate) fn new<N: Server<Client = C>>(world: World<N>, simulator: Simulator) -> Self {
-        let servers = u32::try_from(world.servers()).expect("few servers");
-        let world = Rc::new(RefCell::new(world));
+    pub(crate) fn new<N: Server<Client = C>>(world: Rc<RefCell<World<N>>>, simulator: Simulator) -> Self {
+        let servers = u32::try_from(world.borrow().servers()).expect("few servers");
         let transport = match simulator {
             Simulator::Turmoil => {
                 let wakers = (0..servers).map(|_| Rc::default()).collect();

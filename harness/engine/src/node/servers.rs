@@ -1,6 +1,6 @@
 //! The servers, clients, messages and events of the built-in cluster, as the simulated world uses them.
 
-use squall_cluster::client::{ClientAnswer, ClientNode};
+use squall_cluster::client::{ClientAnswer, ClientNode, ClientTimer};
 use squall_cluster::configuration::{Administration, Change};
 use squall_cluster::encoding::encode_onto;
 use squall_cluster::event::{Event, ShardEvent, ViewEvent};
@@ -69,6 +69,10 @@ servers!(Single, Replica, PrimaryBackupHost, Host);
 impl ClientOfServers for ClientNode {
     fn administer(change: Change) -> <Self as Node>::Invocation {
         Operation::Administer(Administration::Change(change))
+    }
+
+    fn gives_up(timer: ClientTimer) -> bool {
+        timer == ClientTimer::GiveUp
     }
 
     fn has_changed(answer: &ClientAnswer) -> bool {

@@ -9,15 +9,16 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::Value;
 use squall_cluster::bugs::Mode;
-use squall_cluster::key_value::OPENING_BALANCE;
+use squall_cluster::key_value::{OPENING_BALANCE, Operation};
 use squall_cluster::sharded::controller::SHARDS;
-use squall_workloads::{self as workloads, Workload};
+use squall_cluster::situation::Situation;
+use squall_workloads::{self as workloads, IssueContext, Workload};
 
 use crate::nemesis::SHARD_GROUPS;
-use crate::trial::{Outcome, Plan, PlanSettings, RunOptions, SystemUnderTest};
+use crate::trial::{Outcome, Plan, PlanSettings, RunOptions, Simulator, SystemUnderTest};
 
 use super::built_in_cluster::BuiltInCluster;
-use super::request_mapping::RequestMapping;
+use super::request_mapping::{ClientContext, RequestMapping};
 
 /// A plan for the built-in cluster. Its steps are JSON values, so that plans of all workloads have one type.
 pub type ClusterPlan = Plan<Value>;
@@ -25,8 +26,9 @@ pub type ClusterPlan = Plan<Value>;
 /// A function that creates a workload with this number of keys in use at a time.
 pub type WorkloadConstructor = fn(u32) -> Arc<dyn ClusterWorkload>;
 
-/// All workloads of the built-in cluster, with their names and descriptions.
-pub const WORKLOADS: &[(WorkloadConstructor, &str, &str)] = &[
+/// All workloads of the built-in cluster, with their names and descriptions. It is a static, so that their code is compiled in
+/// this crate.
+pub static WORKLOADS: &[(WorkloadConstructor, &str, &str)] = &[
     (
         |keys| Arc::new(workloads::register(keys)),
         "register",
@@ -114,6 +116,12 @@ pub trait ClusterWorkload: Debug + Send + Sync {
 
     /// Runs a plan on the cluster. The plan must have passed [`check`](Self::check).
     fn run(&self, cluster: &BuiltInCluster, plan: &ClusterPlan, options: RunOptions) -> Outcome;
+
+    /// Runs a checked plan to the end of its schedule. Also returns the cluster at that moment, unless a server has work left.
+    fn situation(&self, cluster: &BuiltInCluster, plan: &ClusterPlan) -> (Outcome, Option<Situation>);
+
+    /// Returns the first request of each step of each client, as it is sent during the schedule of a checked plan.
+    fn requests(&self, plan: &ClusterPlan) -> Vec<Vec<Operation>>;
 }
 
 impl<W: RequestMapping> ClusterWorkload for W {
@@ -133,6 +141,30 @@ impl<W: RequestMapping> ClusterWorkload for W {
     fn run(&self, cluster: &BuiltInCluster, plan: &ClusterPlan, options: RunOptions) -> Outcome {
         let plan = with_steps_of(self, plan).expect("plans are checked before they are run");
         cluster.run(self, &plan, options)
+    }
+
+    fn situation(&self, cluster: &BuiltInCluster, plan: &ClusterPlan) -> (Outcome, Option<Situation>) {
+        let plan = with_steps_of(self, plan).expect("plans are checked before they are run");
+        let options = RunOptions {
+            simulator: Simulator::EventLoop,
+            until_end_of_schedule: true,
+            ..RunOptions::default()
+        };
+        cluster.run_and_copy(self, &plan, options)
+    }
+
+    fn requests(&self, plan: &ClusterPlan) -> Vec<Vec<Operation>> {
+        let plan = with_steps_of(self, plan).expect("the plan was checked");
+        let mut requests = vec![Vec::new(); plan.script.len()];
+        for (client, script) in (0..).zip(&plan.script) {
+            let issuer =
+                IssueContext { client, now_ms: plan.scheduled_ms().start, seen: &W::Memory::default() };
+            let context = ClientContext { client, servers: plan.config.nodes };
+            for step in &script.steps {
+                requests[client as usize].push(self.request(context, &self.operation(step, &issuer)));
+            }
+        }
+        requests
     }
 }
 

@@ -10,6 +10,7 @@ use squall_cluster::explored::name_of;
 use squall_cluster::node::{
     Effects, Input, Micros, Node, NodeId, Output, Stored, SyncRequest, TimerChange, Write,
 };
+use squall_cluster::situation::RunningNode;
 use squall_workloads::Decide;
 
 use crate::nemesis::{DiskEffect, DiskLoss, Endpoint, FaultId, Moment};
@@ -301,6 +302,25 @@ impl<N: HostableNode> HostedNode<N> {
     /// Returns true if all writes are durable for which the node has requested a sync.
     pub(crate) fn is_durable(&self) -> bool {
         self.durable_writes >= self.requested_writes
+    }
+
+    /// Returns a copy of the node whose timers count from `now`; `None` while it is down or has work left.
+    pub(crate) fn copy(&self, now: Micros) -> Option<RunningNode<N>>
+    where
+        N: Clone,
+    {
+        let is_idle = self.is_durable() && self.inbox.is_empty() && self.held.is_empty();
+        Some(RunningNode {
+            config: self.config.clone(),
+            node: self.node.clone().filter(|_| is_idle)?,
+            disk: self.disk.clone().open().into_iter().map(|stored| decode(&self.codec, stored)).collect(),
+            timers: self
+                .timers
+                .armed()
+                .map(|(timer, due)| (timer, Micros(due.0.saturating_sub(now.0))))
+                .collect(),
+            incarnation: self.incarnation,
+        })
     }
 
     /// Returns true if the node is neither paused nor halted by a trigger.

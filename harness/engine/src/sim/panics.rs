@@ -104,10 +104,8 @@ impl PanicRecorder {
                 }
             }));
         });
-        PANICS.with_borrow_mut(|panics| {
-            assert!(panics.is_none(), "one simulation at a time per thread");
-            *panics = Some(Vec::new());
-        });
+        assert!(PANICS.take().is_none(), "one simulation at a time per thread");
+        PANICS.set(Some(Vec::new()));
         Self(())
     }
 

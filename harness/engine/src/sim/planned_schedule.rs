@@ -1,12 +1,13 @@
-//! The order of messages and timers that a plan prescribes for the beginning of the chaos phase.
+//! The order of messages and timers that a plan prescribes for a part of the chaos phase.
 //!
 //! ```text
 //! at 24ms: request 1 from c0 to n1        the first request on this link arrives
 //! at 28ms: timer election of n3
 //! ```
 //!
-//! Until the end of the schedule, a message that is not listed is lost, and a timer that is not listed waits. After that,
-//! everything happens as in any other run.
+//! When the schedule begins, all earlier faults end, and the messages under way count as sent at that moment. Until its
+//! end, a message that is not listed is lost, and a timer that is not listed waits. After that, everything happens as in any
+//! other run, except that clients no longer give up: a client that the schedule leaves stuck shows as a hang.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -21,6 +22,10 @@ use squall_cluster::node::{Micros, NodeId};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlannedSchedule {
+    /// The beginning of the schedule, in milliseconds from the start of the chaos phase. If it is 0, that phase waits until
+    /// all servers agree, and all clients ask the first server first.
+    #[serde(default)]
+    pub from_ms: u64,
     /// The end of the schedule, in milliseconds from the start of the chaos phase.
     pub until_ms: u64,
     /// The messages that arrive and the timers that fire until then.
@@ -136,6 +141,14 @@ impl PlannedSchedule {
                 self.until_ms
             ));
         }
+        if self.from_ms > self.until_ms {
+            return Err(format!(
+                "the schedule ends before it begins; set from_ms to at most {}",
+                self.until_ms
+            ));
+        }
+        // The administrator of a sharded cluster is one more client.
+        let clients = clients + u32::from(mode == Mode::Sharded);
         let exists = |node: &NodeId| match node.0.checked_sub(NodeId::FIRST_CLIENT) {
             None => (1..=servers).contains(&node.0),
             Some(client) => client < clients,
@@ -143,6 +156,7 @@ impl PlannedSchedule {
         let kinds = Message::kinds(mode);
         for event in &self.events {
             let problem = match &event.action {
+                _ if event.at_ms < self.from_ms => "is before the beginning of the schedule",
                 _ if event.at_ms > self.until_ms => "is after the end of the schedule",
                 PlannedAction::Message { from, to, .. } if !exists(from) || !exists(to) => {
                     "names a server or client that does not exist"
@@ -164,7 +178,7 @@ impl PlannedSchedule {
 /// A prescribed order that has begun.
 #[derive(Clone, Debug)]
 pub(crate) struct ActiveSchedule {
-    began: Micros,
+    pub(crate) began: Micros,
     schedule: PlannedSchedule,
     /// The number of messages so far, by kind, sender and receiver.
     sent: BTreeMap<(&'static str, NodeId, NodeId), u64>,
@@ -176,7 +190,7 @@ impl ActiveSchedule {
     }
 
     fn time(&self, ms: u64) -> Micros {
-        Micros(self.began.0 + Micros::from_millis(ms).0)
+        Micros(self.began.0 + Micros::from_millis(ms.saturating_sub(self.schedule.from_ms)).0)
     }
 
     /// Returns the end of the schedule, unless it is over.
@@ -223,7 +237,7 @@ mod tests {
 
     fn schedule(events: &[&str]) -> PlannedSchedule {
         let events = events.iter().map(|text| text.parse().expect("an event")).collect();
-        PlannedSchedule { until_ms: 100, events }
+        PlannedSchedule { from_ms: 0, until_ms: 100, events }
     }
 
     #[test]

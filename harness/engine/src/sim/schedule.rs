@@ -153,6 +153,20 @@ impl<M> Schedule<M> {
         action
     }
 
+    /// Selects a host and removes the datagrams that wait to leave it. Returns them in their order.
+    pub(crate) fn take_datagrams(&mut self, host: usize) -> Vec<Datagram<M>> {
+        self.select_host(host);
+        self.next_due[host] = NEVER;
+        let mut datagrams = Vec::new();
+        for scheduled in std::mem::take(&mut self.hosts[host]).into_sorted_vec().into_iter().rev() {
+            match scheduled.action {
+                WorldAction::Send { datagram, .. } => datagrams.push(datagram),
+                action => self.push_at(scheduled.position, action),
+            }
+        }
+        datagrams
+    }
+
     /// Returns true if an action of this host is due.
     pub(crate) fn is_due(&self, host: usize, now: Micros) -> bool {
         self.next_due[host] <= now

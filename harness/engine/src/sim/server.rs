@@ -88,6 +88,11 @@ pub(crate) trait ClientOfServers: HostableNode {
 
     /// Returns true if the answer says that a change of the configuration took effect.
     fn has_changed(answer: &Self::Answer) -> bool;
+
+    /// Returns true if the client gives up on its operation when this timer fires.
+    fn gives_up(_timer: Self::Timer) -> bool {
+        false
+    }
 }
 
 /// Checks of the events of all servers.

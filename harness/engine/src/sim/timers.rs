@@ -41,6 +41,11 @@ impl<T: Copy + Eq> Timers<T> {
         Self { states: Vec::new(), armings: 0 }
     }
 
+    /// Iterates over the armed timers, each with the time at which it fires.
+    pub(crate) fn armed(&self) -> impl Iterator<Item = (T, Micros)> {
+        self.states.iter().filter_map(|state| Some((state.timer, state.armed?.position.due)))
+    }
+
     /// Removes all timers of the node, so that none fires.
     pub(crate) fn clear(&mut self) {
         self.states.clear();

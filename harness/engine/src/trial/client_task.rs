@@ -5,6 +5,7 @@
 //! as a new process with a new connection. Clients of a user's own system then also change to another server.
 
 use std::cell::RefCell;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -66,6 +67,8 @@ pub(crate) struct ClientTask<C, W: Workload> {
     pub(crate) home: usize,
     /// The time after which an operation or a connection attempt fails.
     pub(crate) timeout: Duration,
+    /// The part of the chaos phase that a schedule covers, in milliseconds.
+    pub(crate) scheduled_ms: Range<u64>,
 }
 
 /// A client's current connection to the system, and the process under which the history shows it.
@@ -180,10 +183,14 @@ where
             if self.shared.phase.current() != RunPhase::Chaos || self.operations.borrow().recorder.is_full() {
                 return;
             }
-            let now_ms = {
+            let mut now_ms = {
                 let progress = self.shared.progress.borrow();
                 (progress.now.0 - progress.chaos_began.0) / 1_000
             };
+            if self.scheduled_ms.contains(&now_ms) {
+                // A step stands for the same operation in every schedule, whatever its time and the answers before it.
+                (now_ms, memory) = (self.scheduled_ms.start, W::Memory::default());
+            }
             let issuer = IssueContext { client: self.client, now_ms, seen: &memory };
             let op = self.workload.operation(&step, &issuer);
             self.issue(op, session, Some(&mut memory)).await;

@@ -51,6 +51,8 @@ pub struct RunOptions {
     /// True if the run ends as soon as an invariant of the system is broken. The run is faster, but it does not
     /// show the consequences for clients.
     pub until_breach: bool,
+    /// True if the run ends with the schedule of its plan.
+    pub until_end_of_schedule: bool,
 }
 
 impl RunOptions {

@@ -35,8 +35,7 @@ pub struct Plan<T> {
     pub limits: Limits,
     /// The faults of the run, with their times.
     pub faults: Vec<PlannedFault>,
-    /// The order of messages and timers at the beginning of the chaos phase, if the plan prescribes one. All clients then
-    /// ask the first server first.
+    /// The order of messages and timers in a part of the chaos phase, if the plan prescribes one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<PlannedSchedule>,
     /// Single messages that are lost, in addition to those that faults lose.
@@ -151,6 +150,16 @@ impl<T> Plan<T> {
         };
         let script = self.script.iter().enumerate().map(|(client, script)| converted(client, script));
         Ok(self.with_script(script.collect::<Result<_, E>>()?))
+    }
+
+    /// Returns the part of the chaos phase that the schedule covers, in milliseconds. It is empty without a schedule.
+    pub fn scheduled_ms(&self) -> std::ops::Range<u64> {
+        self.schedule.as_ref().map_or(0..0, |schedule| schedule.from_ms..schedule.until_ms)
+    }
+
+    /// Returns true if the chaos phase begins with a schedule.
+    pub fn begins_with_schedule(&self) -> bool {
+        self.schedule.as_ref().is_some_and(|schedule| schedule.from_ms == 0)
     }
 
     /// Returns a copy of the plan without the operations of the clients.

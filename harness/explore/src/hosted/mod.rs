@@ -12,11 +12,13 @@ mod system;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use squall_cluster::explored::Explored;
 use squall_cluster::node::{Micros, Node, NodeId};
+use squall_cluster::situation::{Envelope, RunningNode};
 
 use crate::model::{Choice, Input, Model, Start, Step};
 
-pub use party::{Envelope, Fact, Local, PartyTimer};
+pub use party::{Disk, DiskAfterCrash, Fact, Local, PartyTimer};
 use party::{Event, PartyInput};
 pub use story::{ArmedTimer, Cause, SentMessage, Story, StoryStep};
 pub use system::{FactOf, MessageOf, RecordOf, System, TimerOf, TimerPurpose};
@@ -26,7 +28,7 @@ pub use system::{FactOf, MessageOf, RecordOf, System, TimerOf, TimerPurpose};
 pub struct FaultKinds {
     /// Servers crash and restart.
     pub crashes: bool,
-    /// Servers crash and restart without their disks.
+    /// Servers crash and restart with an empty or damaged disk.
     pub disk_losses: bool,
     /// The number of connections that a client may use. It gives up on an operation between two of them.
     pub connections: u32,
@@ -41,7 +43,8 @@ impl Default for FaultKinds {
 /// The numbers of the choices that are no timers.
 const CRASH: u16 = 1_000;
 const LOSE_DISK: u16 = 1_001;
-const INVOKE: u16 = 1_002;
+const DAMAGE_DISK: u16 = 1_002;
+const INVOKE: u16 = 1_003;
 
 /// A system whose servers and clients can be explored.
 #[derive(Debug)]
@@ -51,6 +54,8 @@ pub struct Hosted<T: System> {
     /// True if states that differ only in what no later step reads count as equal.
     merges_states: bool,
     start: World<T>,
+    /// The messages that were sent before the first world and never arrive. They count when later ones are numbered.
+    lost: Vec<Envelope<MessageOf<T>>>,
 }
 
 /// The states of all parties and observers, and the messages under way.
@@ -74,23 +79,62 @@ impl<T: System> Clone for World<T> {
 impl<T: System> Hosted<T> {
     /// Starts the servers and lets time pass without faults until the system is ready for clients. Schedules begin
     /// there. If the system breaks a rule before that or never becomes ready, they begin with the first start.
-    /// `merges_states` says whether states that differ only in what no later step reads count as equal.
-    pub fn new(system: T, faults: FaultKinds, merges_states: bool) -> Self {
-        let observers = system.observers();
-        let empty = World { locals: Vec::new(), messages: Vec::new(), observers, armed: BTreeMap::new() };
-        let mut hosted = Self { system, faults, merges_states, start: empty };
-        let booted = hosted.boot_all(hosted.start.clone());
+    pub fn new(system: T, faults: FaultKinds, disks: Vec<Vec<RecordOf<T>>>) -> Self {
+        let mut hosted = Self::without_parties(system, faults, true);
+        let booted = hosted.boot_all(disks);
         hosted.start = hosted.prepare(booted.clone()).unwrap_or(booted);
         hosted
+    }
+
+    fn without_parties(system: T, faults: FaultKinds, merges_states: bool) -> Self {
+        let observers = system.observers();
+        let start = World { locals: Vec::new(), messages: Vec::new(), observers, armed: BTreeMap::new() };
+        Self { system, faults, merges_states, start, lost: Vec::new() }
+    }
+
+    /// Lets schedules begin with servers and clients that are running. A client with an armed timer waits for an answer.
+    pub(crate) fn resume(
+        system: T,
+        faults: FaultKinds,
+        merges_states: bool,
+        servers: Vec<RunningNode<T::Server>>,
+        clients: Vec<RunningNode<T::Client>>,
+    ) -> Self {
+        let mut hosted = Self::without_parties(system, faults, merges_states);
+        let World { locals, armed, .. } = &mut hosted.start;
+        for (server, RunningNode { config, mut node, disk, timers, incarnation }) in
+            servers.into_iter().enumerate()
+        {
+            let is_damaged = disk.iter().any(|stored| stored.is_damaged());
+            let mut records =
+                disk.into_iter().filter(|stored| stored.intact).filter_map(|stored| stored.record).collect();
+            if merges_states && !is_damaged {
+                node.forget_unread(&config);
+                records = T::Server::canonical_disk(&config, records);
+            }
+            armed.extend(
+                timers.iter().map(|(timer, left)| ((server, PartyTimer::Server(*timer)), *left..=*left)),
+            );
+            let timers = timers.into_iter().map(|(timer, _)| timer).collect();
+            locals.push(Local::Server { node, disk: Disk { records, is_damaged }, timers, incarnation });
+        }
+        for RunningNode { node, timers, .. } in clients {
+            let is_waiting = !timers.is_empty();
+            let timers = timers.into_iter().map(|(timer, _)| timer).collect();
+            locals.push(Local::Client { node, timers, begun: 0, connection: 0, is_waiting });
+        }
+        hosted
+    }
+
+    /// Sets the messages that were sent before the first world. They are under way, or lost.
+    pub(crate) fn with_messages(mut self, messages: Vec<Envelope<MessageOf<T>>>, are_lost: bool) -> Self {
+        *if are_lost { &mut self.lost } else { &mut self.start.messages } = messages;
+        self
     }
 
     /// Returns the system.
     pub fn system(&self) -> &T {
         &self.system
-    }
-
-    fn servers(&self) -> usize {
-        self.system.servers().len()
     }
 
     /// Returns the address of a party.
@@ -109,9 +153,10 @@ impl<T: System> Hosted<T> {
         }
     }
 
-    fn boot_all(&self, mut world: World<T>) -> World<T> {
-        for server in 0..self.servers() {
-            let event = self.boot(server, self.system.first_disk(server), 1);
+    fn boot_all(&self, disks: Vec<Vec<RecordOf<T>>>) -> World<T> {
+        let mut world = self.start.clone();
+        for (server, records) in disks.into_iter().enumerate() {
+            let event = self.boot(server, Disk::new(records), 1);
             // A rule that is broken by the first start is found again when the server restarts.
             let _ = self.observe_all(&mut world.observers, server, event.facts);
             world.locals.push(event.local);
@@ -132,11 +177,7 @@ impl<T: System> Hosted<T> {
         party: usize,
         facts: Vec<FactOf<T>>,
     ) -> Result<(), String> {
-        for fact in facts {
-            let observer = Model::observer(self, &fact);
-            observers[observer] = Model::observe(self, observer, &observers[observer], party, &[fact])?;
-        }
-        Ok(())
+        facts.iter().try_for_each(|fact| self.observe(&mut observers[self.observer(fact)], party, fact))
     }
 
     /// Returns the servers among the states of all parties. A server that has panicked is absent.
@@ -168,8 +209,9 @@ impl<T: System> Hosted<T> {
     ) -> PartyInput<'a, T> {
         match input {
             Input::Message(envelope) => PartyInput::Message(envelope),
-            Input::Choice(CRASH) => PartyInput::Crash { loses_disk: false },
-            Input::Choice(LOSE_DISK) => PartyInput::Crash { loses_disk: true },
+            Input::Choice(CRASH) => PartyInput::Crash(DiskAfterCrash::Intact),
+            Input::Choice(DAMAGE_DISK) => PartyInput::Crash(DiskAfterCrash::Damaged),
+            Input::Choice(LOSE_DISK) => PartyInput::Crash(DiskAfterCrash::Empty),
             Input::Choice(INVOKE) => PartyInput::Invoke,
             Input::Choice(choice) => {
                 PartyInput::Timer(self.timer(local, choice).expect("only armed timers are choices"))
@@ -177,11 +219,19 @@ impl<T: System> Hosted<T> {
         }
     }
 
-    fn server_choices(&self, timers: &BTreeSet<<T::Server as Node>::Timer>) -> Vec<Choice> {
+    fn server_choices(
+        &self,
+        timers: &BTreeSet<<T::Server as Node>::Timer>,
+        disk: &Disk<RecordOf<T>>,
+    ) -> Vec<Choice> {
         let timer = |(number, _)| Choice { number, faults: 1, is_guarded: false };
         let crash = Choice { number: CRASH, faults: 1, is_guarded: true };
         let crashes = self.faults.crashes.then_some(crash);
-        let losses = self.faults.disk_losses.then_some(Choice { number: LOSE_DISK, ..crash });
+        let has_losses = self.faults.disk_losses && !disk.records.is_empty();
+        let losses = [LOSE_DISK, DAMAGE_DISK]
+            .into_iter()
+            .filter(|_| has_losses)
+            .map(|number| Choice { number, ..crash });
         (0..).zip(timers).map(timer).chain(crashes).chain(losses).collect()
     }
 }
@@ -201,17 +251,30 @@ impl<T: System> Model for Hosted<T> {
         self.index(message.to)
     }
 
+    fn sender(&self, message: &Self::Message) -> usize {
+        self.index(message.from)
+    }
+
+    fn servers(&self) -> usize {
+        self.system.servers().len()
+    }
+
+    fn kind(&self, message: &Self::Message) -> String {
+        self.system.message_kind(&message.message)
+    }
+
     fn choices(&self, party: usize, local: &Self::Local) -> Vec<Choice> {
         match local {
-            Local::Server { timers, .. } => self.server_choices(timers),
-            Local::Client { timers, begun, connection, is_waiting, is_over, .. } => {
-                let may_connect = connection + 1 < self.faults.connections;
+            Local::Server { timers, disk, .. } => self.server_choices(timers, disk),
+            Local::Client { timers, begun, connection, is_waiting, .. } => {
+                // A client without a script belongs to the system, and never gives up.
+                let script = self.system.scripts().get(party - self.servers());
+                let may_connect = script.is_some() && connection + 1 < self.faults.connections;
                 let timer = |(number, timer): (u16, &<T::Client as Node>::Timer)| {
                     let is_possible = may_connect || self.system.purpose(timer) == TimerPurpose::Retry;
                     is_possible.then_some(Choice { number, faults: 1, is_guarded: false })
                 };
-                let script = &self.system.scripts()[party - self.servers()];
-                let has_next = !is_waiting && usize::from(*begun) < script.len() && (!is_over || may_connect);
+                let has_next = !is_waiting && usize::from(*begun) < script.map_or(0, Vec::len);
                 let invoke = has_next.then_some(Choice { number: INVOKE, faults: 0, is_guarded: false });
                 (0..).zip(timers).filter_map(timer).chain(invoke).collect()
             }
@@ -232,25 +295,15 @@ impl<T: System> Model for Hosted<T> {
         }
     }
 
-    fn observe(
-        &self,
-        _observer: usize,
-        state: &Self::Observer,
-        party: usize,
-        facts: &[Self::Fact],
-    ) -> Result<Self::Observer, String> {
-        let panic = facts.iter().find_map(|fact| match fact {
-            Fact::Panicked(message) => Some(message),
-            _ => None,
-        });
-        match panic {
-            Some(message) => Err(format!("panic: {} stopped with: {message}", self.address(party))),
-            None => self.system.observe(state, self.address(party), facts),
+    fn observe(&self, state: &mut Self::Observer, party: usize, fact: &Self::Fact) -> Result<(), String> {
+        match fact {
+            Fact::Panicked(message) => Err(format!("panic: {} stopped with: {message}", self.address(party))),
+            _ => self.system.observe(state, self.address(party), fact),
         }
     }
 
     fn permits(&self, locals: &[&Self::Local], party: usize, choice: u16) -> bool {
-        self.system.may_stop(&self.nodes(locals.iter().copied()), party, choice == LOSE_DISK)
+        self.system.may_stop(&self.nodes(locals.iter().copied()), party, choice != CRASH)
     }
 
     fn inspects(&self) -> bool {
@@ -261,7 +314,7 @@ impl<T: System> Model for Hosted<T> {
         self.system.inspect(&self.nodes(locals.iter().copied()))
     }
 
-    fn recovers(&self, locals: &[&Self::Local], messages: &[&Self::Message]) -> Result<(), String> {
-        self.answers_all(locals, messages)
+    fn recovers(&self, locals: &[&Self::Local]) -> Result<(), String> {
+        self.answers_all(locals)
     }
 }

@@ -6,11 +6,27 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use squall_cluster::explored::Explored;
 use squall_cluster::node::{
-    ComparableNode, Effects, Input, Micros, Node, NodeId, Output, Stored, TimerChange, Write,
+    ComparableNode, Effects, Input, Micros, Node, Output, Stored, TimerChange, Write,
 };
+use squall_cluster::situation::Envelope;
 
 use super::system::{FactOf, MessageOf, RecordOf, TimerOf};
 use super::{Hosted, System};
+use crate::model::Model;
+
+/// The records on a disk.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Disk<R> {
+    pub(super) records: Vec<R>,
+    /// True if there is a further record, which cannot be read.
+    pub(super) is_damaged: bool,
+}
+
+impl<R> Disk<R> {
+    pub(super) fn new(records: Vec<R>) -> Self {
+        Self { records, is_damaged: false }
+    }
+}
 
 /// The state of a server or client, with everything that its host keeps for it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -20,7 +36,7 @@ pub enum Local<S: ComparableNode, C: ComparableNode> {
         /// The state of its software.
         node: S,
         /// The records on its disk.
-        disk: Vec<S::Record>,
+        disk: Disk<S::Record>,
         /// The timers that will fire.
         timers: BTreeSet<S::Timer>,
         /// The number of its starts, if the software depends on it.
@@ -38,22 +54,20 @@ pub enum Local<S: ComparableNode, C: ComparableNode> {
         connection: u32,
         /// True if it waits for an answer.
         is_waiting: bool,
-        /// True if its next operation needs a new connection.
-        is_over: bool,
     },
     /// A party whose software has panicked.
     Panicked,
 }
 
-/// A message with its addresses.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Envelope<M> {
-    /// The sender.
-    pub from: NodeId,
-    /// The receiver.
-    pub to: NodeId,
-    /// The content.
-    pub message: M,
+/// The state of a disk after a crash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskAfterCrash {
+    /// The disk has all its records.
+    Intact,
+    /// A record on the disk cannot be read.
+    Damaged,
+    /// The disk is empty.
+    Empty,
 }
 
 /// An observation about a step.
@@ -65,8 +79,8 @@ pub enum Fact<E, I, A> {
     Invoked(I),
     /// A client gets an answer.
     Answered(A),
-    /// A server is about to start without its disk.
-    LostDisk,
+    /// A server is about to start with an empty or damaged disk.
+    LostRecords,
     /// The software of a party has panicked.
     Panicked(String),
 }
@@ -85,7 +99,7 @@ pub(super) enum PartyInput<'a, T: System + ?Sized> {
     Message(&'a Envelope<MessageOf<T>>),
     Timer(TimerOf<T>),
     Invoke,
-    Crash { loses_disk: bool },
+    Crash(DiskAfterCrash),
 }
 
 /// A timer that a step armed, with its range, or cancelled.
@@ -101,9 +115,10 @@ pub(super) struct Event<T: System + ?Sized> {
 
 impl<T: System> Hosted<T> {
     /// Starts a server from its disk.
-    pub(super) fn boot(&self, server: usize, disk: Vec<RecordOf<T>>, incarnation: u64) -> Event<T> {
+    pub(super) fn boot(&self, server: usize, disk: Disk<RecordOf<T>>, incarnation: u64) -> Event<T> {
         let config = &self.system.servers()[server];
-        let stored: Vec<_> = disk.iter().cloned().map(Stored::new).collect();
+        let damaged = disk.is_damaged.then_some(Stored { record: None, intact: false });
+        let stored: Vec<_> = disk.records.iter().cloned().map(Stored::new).chain(damaged).collect();
         let mut effects = Effects::new();
         let boot = || T::Server::boot(config, incarnation, &stored, &mut effects);
         match catch_unwind(AssertUnwindSafe(boot)) {
@@ -116,7 +131,7 @@ impl<T: System> Hosted<T> {
     pub(super) fn connect(&self, client: usize, connection: u32, begun: u8) -> Local<T::Server, T::Client> {
         let config = self.system.client(client, connection);
         let node = T::Client::boot(&config, 1, &[], &mut Effects::new());
-        Local::Client { node, timers: BTreeSet::new(), begun, connection, is_waiting: false, is_over: false }
+        Local::Client { node, timers: BTreeSet::new(), begun, connection, is_waiting: false }
     }
 
     /// Lets a party handle one input at a time `now` of its clock.
@@ -130,8 +145,8 @@ impl<T: System> Hosted<T> {
         match local {
             Local::Server { mut node, disk, mut timers, incarnation } => {
                 let input = match input {
-                    PartyInput::Crash { loses_disk } => {
-                        return self.restart(party, disk, incarnation, loses_disk);
+                    PartyInput::Crash(after) => {
+                        return self.restart(party, disk, incarnation, after);
                     }
                     PartyInput::Message(envelope) => {
                         Input::Message { from: envelope.from, message: envelope.message.clone() }
@@ -155,14 +170,22 @@ impl<T: System> Hosted<T> {
         }
     }
 
-    fn restart(&self, server: usize, disk: Vec<RecordOf<T>>, incarnation: u64, loses_disk: bool) -> Event<T> {
+    fn restart(
+        &self,
+        server: usize,
+        disk: Disk<RecordOf<T>>,
+        incarnation: u64,
+        after: DiskAfterCrash,
+    ) -> Event<T> {
         let ignores = T::Server::ignores_incarnation(&self.system.servers()[server]);
         let incarnation = if ignores && self.merges_states { incarnation } else { incarnation + 1 };
-        if !loses_disk {
-            return self.boot(server, disk, incarnation);
-        }
-        let mut event = self.boot(server, Vec::new(), incarnation);
-        event.facts.insert(0, Fact::LostDisk);
+        let disk = match after {
+            DiskAfterCrash::Intact => return self.boot(server, disk, incarnation),
+            DiskAfterCrash::Damaged => Disk { is_damaged: true, ..disk },
+            DiskAfterCrash::Empty => Disk::new(Vec::new()),
+        };
+        let mut event = self.boot(server, disk, incarnation);
+        event.facts.insert(0, Fact::LostRecords);
         event
     }
 
@@ -170,7 +193,7 @@ impl<T: System> Hosted<T> {
         &self,
         server: usize,
         mut node: T::Server,
-        mut disk: Vec<RecordOf<T>>,
+        mut disk: Disk<RecordOf<T>>,
         mut timers: BTreeSet<<T::Server as Node>::Timer>,
         incarnation: u64,
         effects: Effects<T::Server>,
@@ -179,12 +202,12 @@ impl<T: System> Hosted<T> {
         if !effects.writes.is_empty() {
             for write in effects.writes {
                 match write {
-                    Write::Append(record) => disk.push(record),
-                    Write::Replace(records) => disk = records,
+                    Write::Append(record) => disk.records.push(record),
+                    Write::Replace(records) => disk = Disk::new(records),
                 }
             }
-            if self.merges_states {
-                disk = T::Server::canonical_disk(config, disk);
+            if self.merges_states && !disk.is_damaged {
+                disk.records = T::Server::canonical_disk(config, disk.records);
             }
         }
         if self.merges_states {
@@ -221,27 +244,24 @@ impl<T: System> Hosted<T> {
                 timers.remove(&timer);
                 Input::Timer(timer)
             }
-            (Local::Client { begun, connection, is_over, .. }, PartyInput::Invoke) => {
-                let operation = self.operation(client, usize::from(*begun));
-                let begun = *begun + 1;
-                if *is_over {
-                    local = self.connect(client, *connection + 1, begun);
-                } else if let Local::Client { begun: count, .. } = &mut local {
-                    *count = begun;
-                }
+            (Local::Client { begun, .. }, PartyInput::Invoke) => {
+                let operation = self.system.scripts()[client][usize::from(*begun)].clone();
+                *begun += 1;
                 facts.push(Fact::Invoked(operation.clone()));
                 Input::Invoke(operation)
             }
             _ => unreachable!("a client is no server"),
         };
-        let Local::Client { node, timers, connection, is_waiting, is_over, .. } = &mut local else {
+        let Local::Client { node, timers, connection, is_waiting, begun } = &mut local else {
             unreachable!("the party is a client")
         };
         *is_waiting |= !facts.is_empty();
         let (config, mut effects) = (self.system.client(client, *connection), Effects::new());
-        node.on(&config, now, input, &mut effects);
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| node.on(&config, now, input, &mut effects))) {
+            return panicked(&*panic);
+        }
         let armings = change_timers(effects.timers, timers, PartyTimer::Client);
-        let mut sent = Vec::new();
+        let (mut sent, mut is_over) = (Vec::new(), false);
         for output in effects.outputs {
             match output {
                 Output::Send { to, message } => {
@@ -249,21 +269,16 @@ impl<T: System> Hosted<T> {
                 }
                 Output::Answer(answer) => {
                     *is_waiting = false;
-                    *is_over = self.system.ends_connection(&answer);
+                    is_over = self.system.ends_connection(&answer);
                     facts.push(Fact::Answered(answer));
                 }
                 Output::Event(_) => {}
             }
         }
-        Event { local, sent, facts, armings }
-    }
-
-    /// Returns an operation of a client. The client behind the last one prepares the system.
-    fn operation(&self, client: usize, index: usize) -> <T::Client as Node>::Invocation {
-        match self.system.scripts().get(client) {
-            Some(script) => script[index].clone(),
-            None => self.system.preparations()[index].clone(),
+        if is_over {
+            local = self.connect(client, *connection + 1, *begun);
         }
+        Event { local, sent, facts, armings }
     }
 }
 

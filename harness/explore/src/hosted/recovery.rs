@@ -7,11 +7,13 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use squall_cluster::node::Micros;
+use squall_cluster::situation::Envelope;
 
-use super::party::{Arming, Envelope, Event, Local, PartyInput, PartyTimer};
+use super::party::{Arming, Event, Local, PartyInput, PartyTimer};
 use super::system::{FactOf, MessageOf, System, TimerOf, TimerPurpose};
 use super::{Hosted, World};
 use crate::interner::mix;
+use crate::model::Model;
 
 /// The time in which a message arrives.
 const LATENCY: u64 = 1_000;
@@ -145,54 +147,29 @@ impl<T: System> Hosted<T> {
     pub(super) fn prepare(&self, mut world: World<T>) -> Option<World<T>> {
         let clients = world.locals.split_off(self.servers());
         let mut timeline = Timeline::new(self, world.locals, world.messages, Spans::InOrder);
-        // The client that prepares the system has the address behind those of the others.
-        let preparations = self.system.preparations().len();
-        let helper = self.servers() + clients.len();
-        if preparations > 0 {
-            timeline.locals.extend(clients.iter().cloned());
-            timeline.locals.push(self.connect(clients.len(), 0, 0));
-        }
-        loop {
-            let begun = match timeline.locals.get(helper) {
-                Some(Local::Client { begun, is_waiting: false, .. }) => usize::from(*begun),
-                Some(_) => usize::MAX,
-                None => 0,
-            };
-            let nodes = self.nodes(&timeline.locals);
-            if begun < preparations {
-                let facts = timeline.step(helper, PartyInput::Invoke);
-                debug_assert!(!facts.is_empty(), "an invocation is a fact");
-            } else if begun == preparations && timeline.under_way == 0 && self.system.is_ready(&nodes) {
-                break;
-            }
+        while timeline.under_way > 0 || !self.system.is_ready(&self.nodes(&timeline.locals)) {
             let (party, facts) = timeline.next(PREPARATION)?;
-            if party != helper {
-                self.observe_all(&mut world.observers, party, facts).ok()?;
-            }
+            self.observe_all(&mut world.observers, party, facts).ok()?;
         }
-        let armed = timeline.armed.into_iter().filter(|((party, _), _)| *party < self.servers());
-        world.armed = armed.map(|(timer, (_, range))| (timer, range)).collect();
+        world.armed = timeline.armed.into_iter().map(|(timer, (_, range))| (timer, range)).collect();
         world.locals = timeline.locals;
-        world.locals.truncate(self.servers());
         world.locals.extend(clients);
         Some(World { messages: Vec::new(), ..world })
     }
 
     /// Checks that every client that waits gets its answer without further faults.
-    pub(super) fn answers_all(
-        &self,
-        locals: &[&Local<T::Server, T::Client>],
-        messages: &[&Envelope<MessageOf<T>>],
-    ) -> Result<(), String> {
+    pub(super) fn answers_all(&self, locals: &[&Local<T::Server, T::Client>]) -> Result<(), String> {
         let waits = |local: &Local<_, _>| matches!(local, Local::Client { is_waiting: true, .. });
         if !locals.iter().copied().any(waits) {
             return Ok(());
         }
         let locals = locals.iter().map(|local| (*local).clone()).collect();
-        let messages = messages.iter().map(|message| (*message).clone());
-        let mut timeline = Timeline::new(self, locals, messages, Spans::Mixed);
+        let mut timeline = Timeline::new(self, locals, [], Spans::Mixed);
         while let Some(client) = timeline.locals.iter().position(waits) {
             if timeline.next(PATIENCE).is_none() {
+                if self.system.is_beyond_repair(&self.nodes(&timeline.locals)) {
+                    break;
+                }
                 let client = self.address(client);
                 return Err(format!(
                     "hang: {client} got no answer within three seconds after the last fault"

@@ -1,14 +1,16 @@
 //! A schedule in words and in plain data, without the types of the system: for people, and for plans of simulated runs.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Display, Formatter};
 use std::ops::RangeInclusive;
 
 use squall_cluster::explored::name_of;
 use squall_cluster::node::{Micros, NodeId};
+use squall_cluster::situation::Envelope;
 
-use super::party::{Event, Fact, PartyInput, PartyTimer};
+use super::party::{DiskAfterCrash, Event, Fact, PartyInput, PartyTimer};
 use super::{Hosted, Local, System};
-use crate::explorer::{Counterexample, Explorer};
+use crate::explorer::{Counterexample, Explorer, rule};
 
 /// A message by its place among those of its kind on a link.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -19,7 +21,7 @@ pub struct SentMessage {
     pub from: NodeId,
     /// The receiver.
     pub to: NodeId,
-    /// The number of such messages on this link so far, with this one. Messages before the schedule have number 0.
+    /// The number of such messages on this link so far, with this one.
     pub nth: u64,
 }
 
@@ -38,10 +40,7 @@ pub enum Cause {
     /// A client begins an operation, which is given in words.
     Invocation(String),
     /// A server crashes and restarts.
-    Crash {
-        /// True if its disk is empty afterwards.
-        loses_disk: bool,
-    },
+    Crash(DiskAfterCrash),
 }
 
 /// A timer that a step armed with a range of durations, or cancelled.
@@ -58,8 +57,8 @@ pub struct StoryStep {
     pub timers: Vec<ArmedTimer>,
     /// The timers of the node that could fire now without any effect but messages.
     pub idle_timers: Vec<String>,
-    /// The messages that the step sent.
-    pub sent: Vec<SentMessage>,
+    /// True if the operation of a client ends with this step.
+    pub ends_operation: bool,
     /// The effects of the step, in words.
     pub notes: Vec<String>,
 }
@@ -78,7 +77,12 @@ pub struct Story {
 impl Story {
     /// Returns the name of the broken rule.
     pub fn rule(&self) -> &str {
-        self.breach.split(':').next().unwrap_or_default()
+        rule(&self.breach)
+    }
+
+    /// Returns true if the broken rule is that every client gets an answer.
+    pub fn is_hang(&self) -> bool {
+        self.rule() == "hang"
     }
 
     /// Returns what broke the rule, in words.
@@ -99,8 +103,13 @@ impl Display for StoryStep {
             }
             Cause::Timer(timer) => write!(f, "{node}: the timer `{timer}` fires")?,
             Cause::Invocation(operation) => write!(f, "{node} begins: {operation}")?,
-            Cause::Crash { loses_disk: false } => write!(f, "{node} crashes and restarts")?,
-            Cause::Crash { loses_disk: true } => write!(f, "{node} crashes and restarts with an empty disk")?,
+            Cause::Crash(DiskAfterCrash::Damaged) => {
+                write!(f, "{node} crashes and restarts with a damaged record")?
+            }
+            Cause::Crash(DiskAfterCrash::Intact) => write!(f, "{node} crashes and restarts")?,
+            Cause::Crash(DiskAfterCrash::Empty) => {
+                write!(f, "{node} crashes and restarts with an empty disk")?
+            }
         }
         self.notes.iter().try_for_each(|note| write!(f, "; {note}"))
     }
@@ -136,9 +145,16 @@ impl<T: System> Explorer<Hosted<T>> {
     pub fn story(&self, schedule: &Counterexample) -> Story {
         let hosted = &self.model;
         let mut locals = hosted.start.locals.clone();
-        let mut under_way: Vec<_> =
-            hosted.start.messages.iter().map(|message| (message.clone(), 0)).collect();
-        let mut counts = std::collections::BTreeMap::<(String, NodeId, NodeId), u64>::new();
+        let mut counts = BTreeMap::<(String, NodeId, NodeId), u64>::new();
+        let mut number = |envelope: &Envelope<_>| {
+            let count = counts
+                .entry((hosted.system.message_kind(&envelope.message), envelope.from, envelope.to))
+                .or_default();
+            *count += 1;
+            (envelope.clone(), *count)
+        };
+        let sent = hosted.lost.iter().chain(&hosted.start.messages);
+        let mut under_way = sent.map(&mut number).collect::<Vec<_>>().split_off(hosted.lost.len());
         let armed_before = hosted
             .start
             .armed
@@ -163,7 +179,7 @@ impl<T: System> Explorer<Hosted<T>> {
                     Cause::Arrival { message, is_repeated: action.keeps_copy() }
                 }
                 PartyInput::Timer(timer) => Cause::Timer(timer_name(timer)),
-                PartyInput::Crash { loses_disk } => Cause::Crash { loses_disk: *loses_disk },
+                PartyInput::Crash(disk) => Cause::Crash(*disk),
                 PartyInput::Invoke => Cause::Invocation(String::new()),
             };
             let Event { local, sent, facts, armings } =
@@ -179,18 +195,11 @@ impl<T: System> Explorer<Hosted<T>> {
                     _ => notes.extend(hosted.system.describe(node, fact)),
                 }
             }
-            let sent = sent.into_iter().map(|envelope| {
-                let kind = hosted.system.message_kind(&envelope.message);
-                let (from, to) = (envelope.from, envelope.to);
-                let count = counts.entry((kind.clone(), from, to)).or_default();
-                *count += 1;
-                under_way.push((envelope, *count));
-                SentMessage { kind, from, to, nth: *count }
-            });
-            let sent = sent.collect();
+            under_way.extend(sent.iter().map(&mut number));
+            let ends_operation = facts.iter().any(|fact| matches!(fact, Fact::Answered(_)));
             let timers = armings.into_iter().map(|(timer, range)| (timer_name(&timer), range)).collect();
             let idle_timers = hosted.idle_timers(party, &locals[party]);
-            story.steps.push(StoryStep { node, cause, timers, idle_timers, sent, notes });
+            story.steps.push(StoryStep { node, cause, timers, idle_timers, ends_operation, notes });
         }
         story
     }

@@ -43,8 +43,6 @@ pub trait System: Debug {
 
     /// Returns the settings of all servers, whose addresses count from 1.
     fn servers(&self) -> &[<Self::Server as Node>::Config];
-    /// Returns the records on a server's disk before its first start.
-    fn first_disk(&self, server: usize) -> Vec<RecordOf<Self>>;
     /// Returns the settings of a client. It gets a new connection after it has given up on an operation.
     fn client(&self, client: usize, connection: u32) -> <Self::Client as Node>::Config;
     /// Returns the operations of each client, in order.
@@ -58,17 +56,12 @@ pub trait System: Debug {
     fn observers(&self) -> Vec<Self::Observer>;
     /// Returns the observer that judges a fact.
     fn observer(&self, fact: &FactOf<Self>) -> usize;
-    /// Returns the state of an observer after the facts of one step.
+    /// Lets an observer see a fact about a server or client.
     ///
     /// # Errors
     ///
     /// The broken rule. The text before the first colon is its name.
-    fn observe(
-        &self,
-        state: &Self::Observer,
-        node: NodeId,
-        facts: &[FactOf<Self>],
-    ) -> Result<Self::Observer, String>;
+    fn observe(&self, state: &mut Self::Observer, node: NodeId, fact: &FactOf<Self>) -> Result<(), String>;
 
     /// Returns the name of a message's kind.
     fn message_kind(&self, message: &MessageOf<Self>) -> String {
@@ -84,14 +77,10 @@ pub trait System: Debug {
             Fact::Answered(answer) => Some(format!("{node} gets {answer:?}")),
             Fact::Panicked(message) => Some(format!("{node} stops: {message}")),
             Fact::Event(event) => Some(format!("{event:?}")),
-            Fact::Invoked(_) | Fact::LostDisk => None,
+            Fact::Invoked(_) | Fact::LostRecords => None,
         }
     }
 
-    /// Returns operations that a further client executes before the first schedule begins.
-    fn preparations(&self) -> Vec<<Self::Client as Node>::Invocation> {
-        Vec::new()
-    }
     /// Returns true if the servers are ready for clients.
     fn is_ready(&self, _servers: &[Option<&Self::Server>]) -> bool {
         true
@@ -99,6 +88,10 @@ pub trait System: Debug {
     /// Returns true if the system promises to survive that a server stops now, and perhaps loses its disk.
     fn may_stop(&self, _servers: &[Option<&Self::Server>], _server: usize, _loses_disk: bool) -> bool {
         true
+    }
+    /// Returns true if the system has met more faults than it promises to recover from. Its answers must still be right.
+    fn is_beyond_repair(&self, _servers: &[Option<&Self::Server>]) -> bool {
+        false
     }
     /// Returns true if [`inspect`](Self::inspect) has anything to check.
     fn inspects(&self) -> bool {

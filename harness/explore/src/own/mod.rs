@@ -4,12 +4,10 @@
 //! answers of the clients must be those of a single object.
 
 mod caller;
-mod differences;
 
 use std::cell::Cell;
 use std::fmt::{self, Debug, Formatter};
 use std::hash::Hash;
-use std::num::NonZero;
 
 use squall_cluster::explored::Explored;
 use squall_cluster::node::{Node, NodeId};
@@ -17,7 +15,7 @@ use squall_cluster::node::{Node, NodeId};
 use self::caller::{Caller, CallerConfig, Retry};
 use crate::allowed::{Allowed, Object};
 use crate::explorer::{Counterexample, Explorer};
-use crate::hosted::{Fact, FactOf, FaultKinds, Hosted, RecordOf, System, TimerPurpose};
+use crate::hosted::{Fact, FactOf, FaultKinds, Hosted, System, TimerPurpose};
 use crate::search::{End, Limits, Search};
 use crate::walk::WalkLimits;
 
@@ -147,21 +145,22 @@ impl<P: Protocol> OwnExploration<P> {
     pub fn check(self) -> Result<Search, String> {
         let Self { system, faults, kinds, worlds_max } = self;
         assert!(!system.scripts.is_empty(), "an exploration needs a client; add one with `client`");
-        let mut explorer = Explorer::new(Hosted::new(system, kinds, true));
+        let disks = (1..).zip(&system.servers).map(|(id, _)| P::first_disk(NodeId(id))).collect();
+        let mut explorer = Explorer::new(Hosted::new(system, kinds, disks));
         for seed in 0..100 {
-            let walk = explorer.walk(seed, WalkLimits { length: 100, faults, rarity: 8 });
+            let walk = explorer.walk(seed, WalkLimits { length: 200, faults, duplicates: true });
             if let Some(breach) = walk.breach {
                 let breach = explorer.shrink(breach);
                 return Err(explain(&explorer, &breach));
             }
         }
-        let limits = Limits { faults, duplicates: true, worlds: worlds_max, threads: NonZero::<usize>::MIN };
+        let limits = Limits { faults, worlds: worlds_max, ..Limits::default() };
         let search = explorer.search(limits, &mut |_| true);
         match &search.end {
             End::Closed => {}
             End::Breach(breach) => return Err(explain(&explorer, breach)),
             End::Bound => {
-                let fields = differences::most_different(&explorer);
+                let fields = explorer.most_different_fields();
                 return Err(format!(
                     "{worlds_max} different situations were tried, and more are left. Use fewer operations or faults. If a \
                      field counts something that no step reads, reset it in `Explored::forget_unread`. The fields with the \
@@ -216,10 +215,6 @@ impl<P: Protocol> System for OwnSystem<P> {
         &self.servers
     }
 
-    fn first_disk(&self, server: usize) -> Vec<RecordOf<Self>> {
-        P::first_disk(NodeId(u32::try_from(server).expect("few servers") + 1))
-    }
-
     fn client(&self, client: usize, _connection: u32) -> <Self::Client as Node>::Config {
         let servers = u32::try_from(self.servers.len()).expect("few servers");
         CallerConfig { servers, home: client % self.servers.len(), request: P::request, answer: P::answer }
@@ -247,23 +242,20 @@ impl<P: Protocol> System for OwnSystem<P> {
 
     fn observe(
         &self,
-        state: &Allowed<P::Object>,
+        history: &mut Allowed<P::Object>,
         node: NodeId,
-        facts: &[FactOf<Self>],
-    ) -> Result<Allowed<P::Object>, String> {
-        let mut history = state.clone();
-        for fact in facts {
-            match fact {
-                Fact::Invoked(operation) => history.invoke(node.0, operation.clone()),
-                Fact::Answered(reply) if !history.reply(node.0, reply) => {
-                    return Err(format!(
-                        "not linearizable: no order of the operations explains the answer {reply:?} to {node}"
-                    ));
-                }
-                Fact::Answered(_) | Fact::Event(_) | Fact::LostDisk | Fact::Panicked(_) => {}
+        fact: &FactOf<Self>,
+    ) -> Result<(), String> {
+        match fact {
+            Fact::Invoked(operation) => history.invoke(node.0, operation.clone()),
+            Fact::Answered(reply) if !history.reply(node.0, reply) => {
+                return Err(format!(
+                    "not linearizable: no order of the operations explains the answer {reply:?} to {node}"
+                ));
             }
+            Fact::Answered(_) | Fact::Event(_) | Fact::LostRecords | Fact::Panicked(_) => {}
         }
-        Ok(history)
+        Ok(())
     }
 
     fn is_ready(&self, servers: &[Option<&P::Server>]) -> bool {

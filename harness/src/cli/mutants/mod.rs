@@ -72,7 +72,7 @@ pub(super) struct MutantsCommand {
     /// Compare the search of `squall soak --guided` with one plan per seed: the runs until each bug is found
     #[arg(long)]
     guided: bool,
-    /// Measure `squall explore` instead: the processor time until random schedules of small clusters show each bug
+    /// Also measure `squall explore`: the processor time until random schedules of small clusters show each bug
     #[arg(long)]
     explore: bool,
     #[command(flatten)]
@@ -130,7 +130,7 @@ impl MutantsCommand {
         let settings = self.settings()?;
         let baseline = self.read_baseline()?;
         if self.explore {
-            return explored::explore_bugs(&console, &settings);
+            return explored::explore_bugs(&console, settings, self.quick);
         }
         if self.guided {
             return guided::compare(&console, &settings, self.output.json);

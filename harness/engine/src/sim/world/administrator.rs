@@ -73,6 +73,13 @@ impl<N: Server> World<N> {
         self.start_next_change();
     }
 
+    /// Forgets the changes that faults have requested and that have not begun.
+    pub(super) fn drop_waiting_changes(&mut self) {
+        if let Some(administrator) = &mut self.administrator {
+            administrator.waiting.clear();
+        }
+    }
+
     pub(super) fn is_administrator(&self, client: usize) -> bool {
         self.administrator.as_ref().is_some_and(|administrator| administrator.index == client)
     }

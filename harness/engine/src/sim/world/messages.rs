@@ -6,7 +6,6 @@ use squall_cluster::node::{Input, Micros, NodeId};
 
 use crate::nemesis::Endpoint;
 use crate::sim::frame::{self, Datagram, Frame, Packet};
-use crate::sim::network::Delivery;
 use crate::sim::schedule::WorldAction;
 use crate::sim::server::{Payload, Server};
 use crate::sim::trace::TraceEntry;
@@ -85,11 +84,8 @@ impl<N: Server> World<N> {
         self.encode(&frame);
         let faulty = !self.is_sheltered(source, target);
         let now_ms = self.now.0 / 1_000;
-        let planned = self.planned.as_mut();
-        let planned =
-            planned.and_then(|planned| planned.arrivals(self.now, kind.name, (frame.from, frame.to)));
-        let delivery = match planned {
-            Some(arrivals) => Delivery::planned(&arrivals),
+        let delivery = match self.planned_delivery(&frame) {
+            Some(delivery) => delivery,
             None => self.network.decide(&self.config.decide, (source, target), kind, now_ms, faulty),
         };
         let counts = self.messages.counts_mut(kind);

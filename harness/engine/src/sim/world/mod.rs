@@ -9,6 +9,7 @@ use siphasher::sip128::SipHasher13;
 use squall_checker::Violation;
 use squall_cluster::configuration::Groups;
 use squall_cluster::node::{Input, Micros, Node, NodeId, Output};
+use squall_cluster::situation::Envelope;
 use squall_workloads::Decide;
 use tokio::sync::oneshot;
 
@@ -24,11 +25,12 @@ use super::message_counts::MessageCounter;
 use super::network::{Latency, Network};
 use super::planned_schedule::ActiveSchedule;
 use super::schedule::{CompactEndpoint, Schedule, WorldAction};
-use super::server::Server;
+use super::server::{ClientOfServers, Server};
 use super::trace::TraceEntry;
 
 mod administrator;
 mod messages;
+mod prescribed_order;
 mod recording;
 mod simulated_world;
 mod surface;
@@ -99,6 +101,8 @@ pub(crate) struct World<N: Server> {
     triggers: ArmedTriggers,
     /// The order of messages and timers that the plan prescribes, once it has begun.
     planned: Option<Box<ActiveSchedule>>,
+    /// The messages that this order does not let arrive.
+    unlisted: Vec<Envelope<N::Message>>,
     coverage: CoverageRecorder,
     digest: SipHasher13,
     /// Events that are not in the digest yet. Hashing several at once takes half the time.
@@ -172,6 +176,7 @@ impl<N: Server> World<N> {
             sheltered: Vec::new(),
             triggers: ArmedTriggers::default(),
             planned: None,
+            unlisted: Vec::new(),
             coverage: CoverageRecorder::default(),
             digest: SipHasher13::new_with_keys(config.decide.key, 0),
             digest_buffer: Vec::new(),
@@ -244,28 +249,12 @@ impl<N: Server> World<N> {
             }
             Endpoint::Client(index) => {
                 let Some(timer) = self.clients[index].fire_timer(number, &mut self.schedule) else { return };
+                if self.planned.is_some() && N::Client::gives_up(timer) {
+                    return;
+                }
                 let outputs = self.clients[index].handle(Input::Timer(timer), &mut step_context!(self));
                 self.handle_client_outputs(index, outputs);
             }
-        }
-    }
-
-    /// Fires the timer at this index in the plan's schedule, if it is armed.
-    fn fire_planned_timer(&mut self, index: u32) {
-        let planned = self.planned.as_ref().expect("only a schedule plans timers");
-        let Some((_, node, name)) = planned.timers().into_iter().nth(index as usize) else { return };
-        match self.endpoint(node) {
-            Some(Endpoint::Server(index)) => {
-                let Some(timer) = self.servers[index].fire_timer_named(&name) else { return };
-                let outputs = self.servers[index].handle(Input::Timer(timer), &mut step_context!(self));
-                self.handle_server_outputs(index, outputs);
-            }
-            Some(Endpoint::Client(index)) => {
-                let Some(timer) = self.clients[index].fire_timer_named(&name) else { return };
-                let outputs = self.clients[index].handle(Input::Timer(timer), &mut step_context!(self));
-                self.handle_client_outputs(index, outputs);
-            }
-            None => {}
         }
     }
 

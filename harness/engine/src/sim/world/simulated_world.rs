@@ -15,7 +15,7 @@ use crate::sim::frame::Datagram;
 use crate::sim::hosted_node::HostedNode;
 use crate::sim::lost_message::LostMessage;
 use crate::sim::message_counts::MessageCounts;
-use crate::sim::planned_schedule::{ActiveSchedule, PlannedSchedule};
+use crate::sim::planned_schedule::PlannedSchedule;
 use crate::sim::recorded_world::RecordedWorld;
 use crate::sim::schedule::WorldAction;
 use crate::sim::server::Server;
@@ -146,13 +146,7 @@ impl<N: Server> RecordedWorld for World<N> {
     }
 
     fn begin_schedule(&mut self, schedule: &PlannedSchedule) {
-        let planned = ActiveSchedule::new(self.now, schedule.clone());
-        for (index, (time, node, _)) in (0..).zip(planned.timers()) {
-            let Some(endpoint) = self.endpoint(node) else { continue };
-            self.schedule.select_host(self.host_of(endpoint));
-            self.schedule.push(time, WorldAction::FirePlannedTimer(index));
-        }
-        self.planned = Some(Box::new(planned));
+        self.follow(schedule);
     }
 
     fn set_active_families(&mut self, families: Vec<Family>) {

@@ -31,6 +31,14 @@ impl Run {
         self.inject(|nemesis, surface| nemesis.heal_all(surface))
     }
 
+    /// Begins the schedule of the plan, which ends all earlier faults.
+    pub(super) fn begin_schedule(&mut self) -> Result<(), Vec<Violation>> {
+        let (Some(world), Some(schedule)) = (&self.world, &self.plan.schedule) else { return Ok(()) };
+        world.borrow_mut().begin_schedule(schedule);
+        let from_ms = schedule.from_ms;
+        self.inject(|nemesis, surface| nemesis.heal_before(from_ms, surface))
+    }
+
     /// Lets the nemesis act, and records what it did. The error is the panic of a server that it restarts.
     fn inject(
         &mut self,

@@ -24,6 +24,7 @@ use crate::sim::{Coverage, Panic, RecordedWorld, Simulation, TurmoilFaults};
 
 use super::client_executor::{ClientExecutor, ClientFuture, StepWaker};
 use super::client_task::{ClientTask, SharedState};
+use super::config::limits;
 use super::hosted_system::{ConnectClient, HostedSystem};
 use super::operations::{Operations, WorkloadOperations};
 use super::options::{RunOptions, Simulator};
@@ -56,6 +57,8 @@ where
     let shared = SharedState::default();
     let crash_signals: Vec<Rc<Notify>> = plan.script.iter().map(|_| Rc::default()).collect();
     let nodes = system.nodes();
+    // A schedule decides by itself when a client gives up.
+    let timeout_ms = if plan.schedule.is_some() { limits::DURATION_MS_MAX } else { plan.config.timeout_ms };
     let clients = (0..).zip(&plan.script).map(|(client, script)| -> ClientFuture {
         let task = ClientTask {
             connector: Rc::clone(&connector),
@@ -67,7 +70,8 @@ where
             clients: u32::try_from(plan.script.len()).expect("bounded"),
             home: client as usize % nodes.len(),
             servers: nodes.clone(),
-            timeout: Duration::from_millis(plan.config.timeout_ms) + TIMEOUT_MARGIN,
+            timeout: Duration::from_millis(timeout_ms) + TIMEOUT_MARGIN,
+            scheduled_ms: plan.scheduled_ms(),
         };
         Box::pin(task.run(script.clone()))
     });
@@ -195,7 +199,7 @@ impl Run {
             "start",
             "the system did not answer",
         )?;
-        if self.plan.schedule.is_some() {
+        if self.plan.begins_with_schedule() {
             // A prescribed order begins with equal replicas, so that it means the same in every run.
             self.settle(START_MAX)?;
         }
@@ -245,12 +249,20 @@ impl Run {
     fn run_chaos(&mut self) -> Result<(), Vec<Violation>> {
         let began = self.now();
         self.clients.shared.progress.borrow_mut().chaos_began = began;
-        if let (Some(world), Some(schedule)) = (&self.world, &self.plan.schedule) {
-            world.borrow_mut().begin_schedule(schedule);
-        }
-        while self.now().0 - began.0 < Micros::from_millis(self.plan.config.duration_ms).0 {
+        let scheduled = self.plan.scheduled_ms();
+        for ms in 0..self.plan.config.duration_ms {
+            if ms == scheduled.start {
+                self.begin_schedule()?;
+            }
+            if ms == scheduled.end && self.options.until_end_of_schedule {
+                return Err(Vec::new());
+            }
             self.tick_nemesis(began)?;
             self.step()?;
+            if scheduled.contains(&ms) {
+                // A schedule holds messages back, as a fault does.
+                (self.waiting_since, self.service_due_since) = (self.now(), self.now());
+            }
             self.check_availability(began)?;
             self.check_recovery()?;
         }

@@ -1,0 +1,83 @@
+//! Lets the simulated world follow the schedule of a plan, and copies the cluster as the schedule leaves it.
+
+use std::rc::Rc;
+
+use squall_cluster::client::ClientNode;
+use squall_cluster::invariants::Monitors;
+use squall_cluster::message::Message;
+use squall_cluster::node::{Input, Micros};
+use squall_cluster::situation::{Envelope, RunningNode, RunningServers, Situation};
+
+use crate::nemesis::Endpoint;
+use crate::sim::frame::{Frame, Packet};
+use crate::sim::network::Delivery;
+use crate::sim::planned_schedule::{ActiveSchedule, PlannedSchedule};
+use crate::sim::schedule::WorldAction;
+use crate::sim::server::{Payload, Server};
+
+use super::{World, step_context};
+
+impl<N: Server> World<N> {
+    /// Follows a schedule from the next millisecond on. It also decides about the messages that are under way.
+    pub(super) fn follow(&mut self, schedule: &PlannedSchedule) {
+        let planned = ActiveSchedule::new(Micros(self.now.0 + 1_000), schedule.clone());
+        for (index, (time, node, _)) in (0..).zip(planned.timers()) {
+            let Some(endpoint) = self.endpoint(node) else { continue };
+            self.schedule.select_host(self.host_of(endpoint));
+            self.schedule.push(time, WorldAction::FirePlannedTimer(index));
+        }
+        self.planned = Some(Box::new(planned));
+        self.drop_waiting_changes();
+        for host in 0..=self.client_host() {
+            for datagram in self.schedule.take_datagrams(host) {
+                if let Packet::Intact { frame, .. } = Rc::unwrap_or_clone(datagram) {
+                    self.send(frame);
+                }
+            }
+        }
+    }
+
+    /// Returns the delivery that the schedule prescribes for a message; `None` outside a schedule.
+    pub(super) fn planned_delivery(&mut self, frame: &Frame<N::Message>) -> Option<Delivery> {
+        let Frame { from, to, message, .. } = frame;
+        let arrivals = self.planned.as_mut()?.arrivals(self.now, message.kind(), (*from, *to))?;
+        if arrivals.is_empty() {
+            self.unlisted.push(Envelope { from: *from, to: *to, message: message.clone() });
+        }
+        Some(Delivery::planned(&arrivals))
+    }
+
+    /// Fires the timer at this index in the plan's schedule, if it is armed.
+    pub(super) fn fire_planned_timer(&mut self, index: u32) {
+        let planned = self.planned.as_ref().expect("only a schedule plans timers");
+        let Some((_, node, name)) = planned.timers().into_iter().nth(index as usize) else { return };
+        match self.endpoint(node) {
+            Some(Endpoint::Server(index)) => {
+                let Some(timer) = self.servers[index].fire_timer_named(&name) else { return };
+                let outputs = self.servers[index].handle(Input::Timer(timer), &mut step_context!(self));
+                self.handle_server_outputs(index, outputs);
+            }
+            Some(Endpoint::Client(index)) => {
+                let Some(timer) = self.clients[index].fire_timer_named(&name) else { return };
+                let outputs = self.clients[index].handle(Input::Timer(timer), &mut step_context!(self));
+                self.handle_client_outputs(index, outputs);
+            }
+            None => {}
+        }
+    }
+}
+
+impl<N: Server<Message = Message, Client = ClientNode, Monitors = Monitors> + Clone> World<N> {
+    /// Copies the cluster, without the history of its clients. Returns `None` if no schedule has begun, or a server still has
+    /// work left.
+    pub(crate) fn situation(&self, mode: fn(Vec<RunningNode<N>>) -> RunningServers) -> Option<Situation> {
+        let began = self.planned.as_ref()?.began;
+        Some(Situation {
+            servers: mode(self.servers.iter().map(|server| server.copy(began)).collect::<Option<_>>()?),
+            clients: self.clients.iter().map(|client| client.copy(began)).collect::<Option<_>>()?,
+            messages: self.unlisted.clone(),
+            monitors: self.monitors.clone(),
+            history: Vec::new(),
+        })
+    }
+}

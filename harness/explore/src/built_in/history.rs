@@ -1,0 +1,99 @@
+//! Judges the history of the built-in cluster's clients, with the part of a run before the search.
+//!
+//! A long run has many operations without an answer, and all their orders would be too many. Linearizability can be judged
+//! for each key by itself, so keys are judged together only if an operation joins them. Keys that the search does not touch
+//! are left out.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_cluster::client::ClientAnswer;
+use squall_cluster::key_value::{Key, Operation, Reply, Store};
+use squall_cluster::node::NodeId;
+use squall_cluster::situation::ClientEvent;
+
+use crate::allowed::{Allowed, Object};
+
+/// The largest number of operations on the same keys that may lack an answer at one time before the search.
+const OPEN_OPERATIONS_MAX: usize = 7;
+
+impl Object for Store {
+    type Operation = Operation;
+    type Reply = Reply;
+
+    fn apply(&mut self, operation: &Operation) -> Reply {
+        Self::apply(self, operation)
+    }
+}
+
+/// The futures that the history allows, for each group of keys.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct History(Vec<(BTreeSet<Key>, Allowed<Store>)>);
+
+impl History {
+    /// Judges the events so far, for a search in which the clients go on with these scripts. The error says why no search can
+    /// begin here.
+    pub(super) fn new(events: &[(NodeId, ClientEvent)], scripts: &[Vec<Operation>]) -> Result<Self, String> {
+        fn invoked(event: &ClientEvent) -> Option<&Operation> {
+            if let ClientEvent::Invoked(operation) = event { Some(operation) } else { None }
+        }
+        let last: BTreeMap<_, _> = events.iter().map(|(client, event)| (client, event)).collect();
+        let to_come = last.into_values().filter_map(invoked).chain(scripts.iter().flatten());
+        let touched: Vec<&Key> = to_come.flat_map(Operation::keys).collect();
+        let mut groups: Vec<BTreeSet<Key>> = Vec::new();
+        for operation in events.iter().filter_map(|(_, event)| invoked(event)).chain(scripts.iter().flatten())
+        {
+            let keys = operation.keys();
+            let joined = groups.extract_if(.., |group| keys.iter().any(|key| group.contains(*key)));
+            let group = joined.flatten().chain(keys.iter().copied().cloned()).collect();
+            groups.push(group);
+        }
+        groups.retain(|group| touched.iter().any(|key| group.contains(*key)));
+        let mut history =
+            Self(groups.into_iter().map(|keys| (keys, Allowed::new(Store::default()))).collect());
+        for (client, event) in events {
+            match event {
+                ClientEvent::Invoked(operation) => history.invoke(*client, operation),
+                ClientEvent::Answered(answer) => history.answer(*client, answer)?,
+            }
+            if history.0.iter().any(|(_, allowed)| allowed.open_operations() > OPEN_OPERATIONS_MAX) {
+                return Err(format!(
+                    "more than {OPEN_OPERATIONS_MAX} operations on the same keys are open at once"
+                ));
+            }
+        }
+        Ok(history)
+    }
+
+    pub(super) fn invoke(&mut self, client: NodeId, operation: &Operation) {
+        let keys = operation.keys();
+        if let Some((_, allowed)) =
+            self.0.iter_mut().find(|(group, _)| keys.iter().any(|key| group.contains(*key)))
+        {
+            allowed.invoke(client.0, operation.clone());
+        }
+    }
+
+    pub(super) fn answer(&mut self, client: NodeId, answer: &ClientAnswer) -> Result<(), String> {
+        let Some((_, allowed)) =
+            self.0.iter_mut().find(|(_, allowed)| allowed.operation_of(client.0).is_some())
+        else {
+            return Ok(());
+        };
+        let is_explained = match answer {
+            ClientAnswer::Reply(reply) => allowed.reply(client.0, reply),
+            ClientAnswer::Indeterminate
+                if allowed.operation_of(client.0).is_some_and(Operation::is_mutation) =>
+            {
+                allowed.abandon(client.0);
+                true
+            }
+            // A read without an answer says nothing, and has no effect.
+            ClientAnswer::Indeterminate | ClientAnswer::Failed => allowed.fail(client.0),
+        };
+        if is_explained {
+            Ok(())
+        } else {
+            Err(format!("not linearizable: no order of the operations explains the answer to {client}"))
+        }
+    }
+}
