@@ -210,7 +210,7 @@ fn moving_shards_and_transactions_are_correct_in_random_orders() {
         assert_tells_apart(
             |bug| at(&plan, bug, &event("shard-frozen"), None),
             &with_walks(200),
-            &[Bug::StaleInstall, Bug::SessionsNotTransferred],
+            &[Bug::DroppedBeforeAcknowledged, Bug::SessionsNotTransferred],
         );
         assert_tells_apart(
             |bug| at(&plan, bug, &event("transaction-prepared"), None),

@@ -3,7 +3,7 @@
 //! A simulation tries one schedule per seed. This crate tries all of them: messages arrive in any order, late, twice or
 //! never; timers fire when they like; servers crash and restart. A small system has few *different* local states, so
 //! each is stored once and has a number, and each step of a node is computed once and remembered. A world is then a
-//! short list of numbers, and a million new ones are visited in a second.
+//! short list of numbers, and more than half a million new ones are visited in a second.
 //!
 //! ```text
 //! Model ──► Explorer: states as numbers, steps as a table     model.rs, interner.rs, step_table.rs, explorer.rs

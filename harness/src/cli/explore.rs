@@ -68,7 +68,7 @@ pub(super) struct ExploreCommand {
     /// moment around its faults from which random orders break a rule]
     #[arg(long, value_name = "MOMENT", requires = "from", value_parser = moment)]
     at: Option<RunMoment>,
-    /// The largest number of faults in an order of events. Each further one takes some hundred times as long
+    /// The largest number of faults when all orders are tried. Each further one takes some hundred times as long
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Faults")]
     faults: u8,
     /// Let no message arrive twice
@@ -318,7 +318,7 @@ fn print_result(console: &Console, settings: &ExploreSettings, result: &Explorat
         );
     }
     if let Some(fields) = &result.most_different_fields {
-        console.say(format!("  Situations differ most in these fields of servers and clients: {fields}."));
+        console.say(format!("  The fields of servers and clients with the most different values: {fields}."));
     }
     if limit.is_some() {
         console.say("  To see all situations, raise the limit or use fewer operations, servers or faults.");
