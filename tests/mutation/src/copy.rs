@@ -104,7 +104,7 @@ fn workspace(manifest: &str) -> String {
     });
     let members: String = lines.collect();
     members
-        + "[profile.dev]\nopt-level = 1\nlto = \"off\"\ndebug = false\ndebug-assertions = false\noverflow-checks = true\n"
+        + "[profile.dev]\nopt-level = 1\ndebug = false\ndebug-assertions = false\noverflow-checks = true\n"
 }
 
 /// Returns the checker's manifest without lints, which mutants violate.
