@@ -263,3 +263,11 @@ fn a_failing_run_is_found_again_in_a_few_steps_which_replay_and_shrink() {
     let (exit, text) = command("shrink latest");
     assert!(exit == Some(1) && results.path().join("latest/report.html").exists(), "{text}");
 }
+
+#[test]
+fn too_many_concurrent_operations_are_refused() {
+    let operations = ["append"; 9].join(";");
+    let (exit, text) = command(&["--ops", &operations]);
+    assert!(exit == Some(2) && text.contains("use fewer clients"), "{text}");
+    assert!(SmallCluster::new(Mode::Single, &operations).start().is_err());
+}

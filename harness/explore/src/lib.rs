@@ -33,7 +33,7 @@ mod trail;
 mod walk;
 
 pub use allowed::{Allowed, Object};
-pub use built_in::{ClusterExplorer, ClusterFact, ClusterSettings, ClusterStart, Goal};
+pub use built_in::{ClusterExplorer, ClusterFact, ClusterSettings, ClusterStart, Goal, OPEN_OPERATIONS_MAX};
 pub use explorer::{Action, Counterexample, Explorer};
 pub use hosted::{
     ArmedTimer, Cause, Disk, DiskAfterCrash, Fact, FactOf, FaultKinds, Hosted, Local, MessageOf, PartyTimer,

@@ -9,7 +9,9 @@ use serde::Serialize;
 use squall_checker::Verdict;
 use squall_cluster::event::Event;
 use squall_cluster::node::NodeId;
-use squall_explore::{ClusterSettings, End, FaultKinds, FaultLevel, Goal, Limits, Story};
+use squall_explore::{
+    ClusterSettings, End, FaultKinds, FaultLevel, Goal, Limits, OPEN_OPERATIONS_MAX, Story,
+};
 
 use crate::clocks::{Stopwatch, Timestamp, process_cpu_time, saturated};
 use crate::experiment::{UnknownName, parse_mode};
@@ -117,6 +119,13 @@ enum Limit {
 impl ExploreCommand {
     /// Returns the moment at which the search begins. A search for the failure of a run also gets its kinds of faults.
     fn origin(&self, settings: &mut ExploreSettings, stopwatch: &Stopwatch) -> anyhow::Result<Origin> {
+        let clients = self.ops.iter().flat_map(|operations| operations.split(';'));
+        let open: usize =
+            clients.map(|client| client.split(',').count().min(self.connections as usize)).sum();
+        anyhow::ensure!(
+            open <= OPEN_OPERATIONS_MAX,
+            "{open} operations could be open at once, and {OPEN_OPERATIONS_MAX} can be judged; use fewer clients or --connections"
+        );
         if let Some(path) = &self.from {
             let run = RecordedRun::new(replay::read(path)?.plan, self.ops.as_deref())?;
             if let Some(moment) = &self.at {
@@ -350,9 +359,10 @@ fn print_counts(console: &Console, result: &Exploration, levels: &[FaultLevel], 
     let mut rows = Vec::new();
     if result.walks.schedules > 0 {
         let (schedules, steps) = (grouped(result.walks.schedules), grouped(result.walks.steps));
+        let orders = if result.walks.schedules == 1 { "order" } else { "orders" };
         rows.push(vec![
             "  at random".into(),
-            format!("{schedules} orders of events, {steps} steps"),
+            format!("{schedules} {orders} of events, {steps} steps"),
             "nothing wrong".into(),
             String::new(),
         ]);

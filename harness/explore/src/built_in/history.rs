@@ -13,8 +13,8 @@ use squall_cluster::situation::ClientEvent;
 
 use crate::allowed::{Allowed, Object};
 
-/// The largest number of operations on the same keys that may lack an answer at one time before the search.
-const OPEN_OPERATIONS_MAX: usize = 7;
+/// The largest number of operations on the same keys that may lack an answer at one time. All their orders are tried.
+pub const OPEN_OPERATIONS_MAX: usize = 8;
 
 impl Object for Store {
     type Operation = Operation;
@@ -55,13 +55,25 @@ impl History {
                 ClientEvent::Invoked(operation) => history.invoke(*client, operation),
                 ClientEvent::Answered(answer) => history.answer(*client, answer)?,
             }
-            if history.0.iter().any(|(_, allowed)| allowed.open_operations() > OPEN_OPERATIONS_MAX) {
+            history.check_size(&[])?;
+        }
+        history.check_size(scripts)?;
+        Ok(history)
+    }
+
+    /// Checks that few operations are open, also if each of these scripts adds one.
+    fn check_size(&self, scripts: &[Vec<Operation>]) -> Result<(), String> {
+        for (keys, allowed) in &self.0 {
+            let touches = |script: &&Vec<Operation>| {
+                script.iter().flat_map(Operation::keys).any(|key| keys.contains(key))
+            };
+            if allowed.open_operations() + scripts.iter().filter(touches).count() > OPEN_OPERATIONS_MAX {
                 return Err(format!(
-                    "more than {OPEN_OPERATIONS_MAX} operations on the same keys are open at once"
+                    "more than {OPEN_OPERATIONS_MAX} operations on the same keys can be open at once"
                 ));
             }
         }
-        Ok(history)
+        Ok(())
     }
 
     pub(super) fn invoke(&mut self, client: NodeId, operation: &Operation) {

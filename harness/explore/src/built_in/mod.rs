@@ -15,6 +15,7 @@ use squall_cluster::server_view::ServerView;
 use squall_cluster::situation::{RunningNode, RunningServers, Situation};
 
 use self::history::History;
+pub use self::history::OPEN_OPERATIONS_MAX;
 use crate::explorer::{Counterexample, Explorer};
 use crate::hosted::{Fact, FactOf, FaultKinds, Hosted, Story, System, TimerPurpose};
 use crate::search::{Limits, Progress, Search};
