@@ -19,28 +19,28 @@ use crate::model::Model;
 use crate::step_table::{Action, Missing, StepTable, pair, unpair};
 
 impl StepTable {
-    /// Drops the dead messages among those that `is_suspect` selects. Returns the sum of their fingerprints.
-    pub(crate) fn drop_dead(
+    /// Appends the messages that are dead after an action to `dead`, and returns the sum of their fingerprints. After the last
+    /// fault it looks at all messages. From then on, only new ones and those to the party that steps can die.
+    pub(crate) fn find_dead(
         &self,
-        world: &mut Vec<u32>,
-        is_suspect: impl Fn(u32, usize) -> bool,
+        world: &[u32],
+        action: Action,
+        is_last_fault: bool,
+        dead: &mut Vec<u32>,
     ) -> Result<u64, Missing> {
-        let (mut kept, mut dropped) = (self.head(), 0_u64);
-        for index in self.head()..world.len() {
-            let message = world[index];
-            let receiver = usize::from(self.receivers[message as usize]);
-            let local = world[receiver];
-            if is_suspect(message, receiver)
-                && *self.dead.get(&pair(local, message)).ok_or(Missing::Deadness { local, message })?
-            {
-                dropped = dropped.wrapping_add(self.message_prints[message as usize]);
-            } else {
-                world[kept] = message;
-                kept += 1;
+        let (party, step) = (self.party(action), self.step(world, action)?);
+        let receiver = |message: u32| usize::from(self.receivers[message as usize]);
+        let mut consumed = action.message().filter(|_| !action.keeps_copy());
+        let old = world[self.head()..].iter().filter(|message| is_last_fault || receiver(**message) == party);
+        let old = old.filter(|message| consumed.take_if(|consumed| consumed == *message).is_none());
+        old.chain(self.sent_by(step)).try_fold(0_u64, |sum, &message| {
+            let local = if receiver(message) == party { step.local } else { world[receiver(message)] };
+            if !*self.dead.get(&pair(local, message)).ok_or(Missing::Deadness { local, message })? {
+                return Ok(sum);
             }
-        }
-        world.truncate(kept);
-        Ok(dropped)
+            dead.push(message);
+            Ok(sum.wrapping_add(self.message_prints[message as usize]))
+        })
     }
 
     /// Returns for each state of a party the states to which a known step without a fault leads.

@@ -13,7 +13,7 @@ use crate::explorer::{Action, Counterexample, Explorer};
 use crate::frontier::{Frontier, NO_PARENT, Position};
 use crate::model::Model;
 use crate::seen::Seen;
-use crate::step_table::{Missing, Outcome, StepTable};
+use crate::step_table::{Missing, Outcome, StepTable, remove_message};
 
 /// The bounds of a search, and its threads.
 #[derive(Clone, Copy, Debug)]
@@ -138,6 +138,9 @@ struct Children {
     /// Reused from world to world.
     actions: Vec<(Action, u8)>,
     next: Vec<u32>,
+    /// All successors of one world, before they are built. Their places are those of their dead messages in `dead`.
+    unbuilt: Vec<Child>,
+    dead: Vec<u32>,
 }
 
 /// The successors of a share of a block.
@@ -162,38 +165,45 @@ impl Knowledge<'_> {
     fn expand(self, world: &[u32], print: u64, from: &mut usize, out: &mut Children) -> Result<(), Missing> {
         if *from == 0 {
             self.table.actions(world, self.faults_left, self.limits.duplicates, &mut out.actions)?;
+            out.unbuilt.clear();
+            out.dead.clear();
         }
         while let Some((action, faults)) = out.actions.get(*from).copied() {
             let mut outcome = self.table.outcome(world, print, action)?;
             let drops = self.limits.drops_dead_messages && faults == self.faults_left;
+            let begin = out.dead.len();
             if let (true, Outcome::World(next)) = (drops, &mut outcome) {
-                self.table.build(world, action, &mut out.next);
-                let (party, sent) =
-                    (self.table.party(action), self.table.sent_by(self.table.step(world, action)?));
-                // All other messages were looked at when this world was built.
-                let is_suspect =
-                    |message, receiver| faults > 0 || receiver == party || sent.contains(&message);
-                *next = next.wrapping_sub(self.table.drop_dead(&mut out.next, is_suspect)?);
+                *next = next.wrapping_sub(self.table.find_dead(world, action, faults > 0, &mut out.dead)?);
             }
             *from += 1;
             // A copy of a message that has no effect now can have one later, but then it need not arrive now.
-            if outcome == Outcome::Idle {
-                continue;
+            if outcome != Outcome::Idle {
+                out.unbuilt.push(Child { action, faults, outcome, place: begin..out.dead.len() });
             }
-            out.transitions += 1;
-            if let Outcome::World(next) = outcome {
-                if self.seen.contains(next) {
-                    continue;
-                }
-                if !drops {
-                    self.table.build(world, action, &mut out.next);
-                }
+        }
+        out.transitions += out.unbuilt.len() as u64;
+        self.build_new(world, out);
+        Ok(())
+    }
+
+    /// Builds the successors of a world that were not visited.
+    fn build_new(self, world: &[u32], out: &mut Children) {
+        let print =
+            |child: &Child| if let Outcome::World(print) = child.outcome { Some(print) } else { None };
+        self.seen.prefetch(out.unbuilt.iter().filter_map(print));
+        for child in
+            out.unbuilt.iter().filter(|child| !print(child).is_some_and(|print| self.seen.contains(print)))
+        {
+            let begin = out.numbers.len();
+            if child.outcome != Outcome::Breach {
+                self.table.build(world, child.action, &mut out.next);
+                out.dead[child.place.clone()]
+                    .iter()
+                    .for_each(|message| remove_message(&mut out.next, *message));
                 out.numbers.extend_from_slice(&out.next);
             }
-            let begin = out.children.last().map_or(0, |child: &Child| child.place.end);
-            out.children.push(Child { action, faults, outcome, place: begin..out.numbers.len() });
+            out.children.push(Child { place: begin..out.numbers.len(), ..*child });
         }
-        Ok(())
     }
 
     /// Expands some worlds of a block, without those for which the table lacks something.
@@ -343,7 +353,7 @@ impl<M: Model> Searching<'_, M> {
             let number = u32::try_from(self.parents.len()).expect("the number of worlds is bounded");
             assert!(number < NO_PARENT, "the number of worlds is bounded");
             if self.parents.len() == self.parents.capacity() {
-                self.parents.reserve_exact((self.parents.len() / 4).max(BLOCK));
+                self.parents.reserve_exact((self.parents.len() / 8).max(BLOCK));
             }
             self.parents.push((parent, Action(action)));
             block.numbers.extend_from_slice(&world);

@@ -22,10 +22,20 @@ impl Seen {
         self.places.len() * 8
     }
 
+    /// Returns the index at which the search for a fingerprint begins.
+    fn home(&self, print: u64) -> usize {
+        let scaled = u128::from(print) * self.places.len() as u128;
+        usize::try_from(scaled >> 64).expect("below the length of the table")
+    }
+
+    /// Loads the places of some fingerprints into the cache. The processor then waits for the memory once, and not for each.
+    pub(crate) fn prefetch(&self, prints: impl Iterator<Item = u64>) {
+        std::hint::black_box(prints.fold(0, |all, print| all ^ self.places[self.home(print)]));
+    }
+
     /// Returns the index of a fingerprint, or that of the empty place where it belongs.
     fn find(&self, print: u64) -> usize {
-        let scaled = u128::from(print) * self.places.len() as u128;
-        let mut index = usize::try_from(scaled >> 64).expect("below the length of the table");
+        let mut index = self.home(print);
         while self.places[index] != 0 && self.places[index] != print {
             index = if index + 1 == self.places.len() { 0 } else { index + 1 };
         }
@@ -52,7 +62,7 @@ impl Seen {
     }
 
     fn grow(&mut self) {
-        let larger = vec![0; self.places.len() / 2 * 3];
+        let larger = vec![0; self.places.len() / 3 * 4];
         let old = std::mem::replace(&mut self.places, larger);
         for print in old.into_iter().filter(|print| *print != 0) {
             let index = self.find(print);

@@ -142,6 +142,12 @@ pub(crate) fn unpair(key: u64) -> (u32, u32) {
     ((key >> 32) as u32, (key & 0xffff_ffff) as u32)
 }
 
+/// Removes one copy of a message that is under way in a world.
+pub(crate) fn remove_message(world: &mut Vec<u32>, message: u32) {
+    let index = world.iter().rposition(|one| *one == message);
+    world.remove(index.expect("the message is under way"));
+}
+
 impl StepTable {
     /// Returns the number of parties and observers, which is the index of a world's first message.
     pub(crate) fn head(&self) -> usize {

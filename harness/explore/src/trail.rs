@@ -5,6 +5,7 @@
 
 use crate::explorer::{Action, Counterexample, Explorer};
 use crate::model::Model;
+use crate::step_table::remove_message;
 
 /// A schedule so far, and the world to which it has led.
 pub(crate) struct Trail<'a, M: Model> {
@@ -56,8 +57,7 @@ impl<'a, M: Model> Trail<'a, M> {
 
     /// Loses a message under way. That needs no action: the schedule never mentions the message.
     pub(crate) fn lose(&mut self, message: u32) {
-        let index = self.world.iter().rposition(|one| *one == message);
-        self.world.remove(index.expect("the message is under way"));
+        remove_message(&mut self.world, message);
     }
 
     /// Checks that every client gets its answer if no more faults happen.
