@@ -17,6 +17,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "certificate kv",
             "verdict",
             "cycle spec",
+            "numbered",
             "check format phrases recheck search verify",
             "isolation render rounds shrink",
             "explain judged_history",

@@ -6,7 +6,9 @@ use std::ops::Range;
 
 use squall::Outcome;
 use squall::checker::Verdict;
-use squall::experiment::{ClusterPlan, Experiment, ExperimentConfig, MODES, PlanText, SCENARIOS, WORKLOADS};
+use squall::experiment::{
+    ClusterPlan, Experiment, ExperimentConfig, MODES, PlanText, SCENARIOS, cluster_workloads,
+};
 use squall::mutants::hunts_of;
 use squall::nemesis::catalogue::KINDS;
 use squall::trial::{RunOptions, Simulator};
@@ -47,7 +49,7 @@ fn small(requested: ExperimentConfig) -> Experiment {
 #[test]
 fn every_mode_and_workload_gives_the_same_run() {
     for (kind, mode, _) in MODES {
-        for (_, workload, _) in WORKLOADS.iter().filter(|(make, ..)| make(1).suits(*kind)) {
+        for (_, workload, _) in cluster_workloads().iter().filter(|(make, ..)| make(1).suits(*kind)) {
             let named = |name: &str| Some(name.to_owned());
             let experiment = small(ExperimentConfig {
                 mode: named(mode),

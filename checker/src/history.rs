@@ -239,7 +239,8 @@ impl<O, R> History<O, R> {
                 (_, Some(_)) => {}
             }
         }
-        operations.sort_by_key(|(_, operation)| (operation.invoked, operation.returned.unwrap_or(u64::MAX)));
+        operations
+            .sort_by_cached_key(|(_, operation)| (operation.invoked, operation.returned.unwrap_or(u64::MAX)));
         let mut busy_until: HashMap<ProcessId, u64> = HashMap::default();
         for (place, operation) in &operations {
             let process = operation.process;
@@ -291,7 +292,7 @@ impl<O, R> History<O, R> {
     pub fn partitions<'h>(&'h self, partition: impl Fn(&'h O) -> Option<Cow<'h, str>>) -> Partitions<'h> {
         let mut partitions = Partitions::default();
         for (id, operation) in self.iter() {
-            partitions.entry(partition(&operation.op).unwrap_or_default()).or_default().push(id);
+            add_to_partition(&mut partitions, partition(&operation.op), id);
         }
         partitions
     }
@@ -306,6 +307,10 @@ impl<O, R> History<O, R> {
         assert!(ids.is_sorted(), "in the order of invocations");
         Self { operations: ids.iter().map(|id| self.get(*id).clone()).collect() }
     }
+}
+
+fn add_to_partition<'h>(partitions: &mut Partitions<'h>, name: Option<Cow<'h, str>>, id: OpId) {
+    partitions.entry(name.unwrap_or_default()).or_default().push(id);
 }
 
 /// Returns the id of the operation at an index.

@@ -1,19 +1,29 @@
 //! Runs the same work on many items, on several threads. The results do not depend on the number of threads.
 
 use std::panic::resume_unwind;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
+/// Calls `work` once on each of `threads` threads. Passes on a panic.
+fn run_threads(threads: usize, work: &(dyn Fn() + Sync)) {
+    thread::scope(|scope| {
+        let others: Vec<_> = (1..threads).map(|_| scope.spawn(work)).collect();
+        work();
+        for other in others {
+            other.join().unwrap_or_else(|panic| resume_unwind(panic));
+        }
+    });
+}
+
 /// Calls `work` once on each of `threads` threads and joins the results, in no particular order. Passes on a panic.
 pub(crate) fn on_each_thread<R: Send>(threads: usize, work: impl Fn() -> Vec<R> + Sync) -> Vec<R> {
-    thread::scope(|scope| {
-        let others: Vec<_> = (1..threads).map(|_| scope.spawn(&work)).collect();
-        let mut all = work();
-        for other in others {
-            all.extend(other.join().unwrap_or_else(|panic| resume_unwind(panic)));
-        }
-        all
-    })
+    let all = Mutex::new(Vec::new());
+    run_threads(threads, &|| {
+        let mut results = work();
+        all.lock().expect("appending does not panic").append(&mut results);
+    });
+    all.into_inner().expect("appending does not panic")
 }
 
 /// Calls `work` for each number below `count` and returns the results in order. Uses at most `threads` threads and
@@ -25,7 +35,7 @@ pub(crate) fn map_range<R: Send>(count: usize, threads: usize, work: impl Fn(usi
     }
     // Each thread takes the next number when it is free, because some items take much longer than others.
     let next = AtomicUsize::new(0);
-    let mut all = on_each_thread(threads, || {
+    let all = on_each_thread(threads, || {
         let mut done = Vec::new();
         loop {
             let number = next.fetch_add(1, Ordering::Relaxed);
@@ -35,9 +45,11 @@ pub(crate) fn map_range<R: Send>(count: usize, threads: usize, work: impl Fn(usi
             done.push((number, work(number)));
         }
     });
-    all.sort_unstable_by_key(|(number, _)| *number);
-    debug_assert!(all.iter().zip(0..).all(|((number, _), expected)| *number == expected), "each once");
-    all.into_iter().map(|(_, result)| result).collect()
+    let mut results: Vec<Option<R>> = (0..count).map(|_| None).collect();
+    for (number, result) in all {
+        results[number] = Some(result);
+    }
+    results.into_iter().map(|result| result.expect("every number was taken")).collect()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! The phrases that all explanations share: operations, precedence edges, and the steps of an argument.
 
-use crate::history::{Indexed, OpId, Operation};
+use crate::history::{Indexed, OpId, Operation, ProcessId};
 use crate::spec::Spec;
 use crate::verdict::{Edge, EdgeKind, Violation};
 
@@ -19,14 +19,19 @@ pub(crate) fn brief(text: &str) -> String {
     format!("{head} … {tail}")
 }
 
+/// Adds the process to the description of an operation.
+pub(crate) fn by_process(description: &str, process: ProcessId) -> String {
+    format!("{} by process {process}", brief(description))
+}
+
 /// Describes an operation and its process, for example `append k3 9 by process 2`.
 pub(crate) fn by<S: Spec>(spec: &S, operation: &Operation<S::Op, S::Ret>) -> String {
-    format!("{} by process {}", brief(&spec.describe(&operation.op, operation.ret())), operation.process)
+    by_process(&spec.describe(&operation.op, operation.ret()), operation.process)
 }
 
 /// Describes an operation without its return value, for example `read k3 by process 5`.
 pub(crate) fn asked_by<S: Spec>(spec: &S, operation: &Operation<S::Op, S::Ret>) -> String {
-    format!("{} by process {}", brief(&spec.describe(&operation.op, None)), operation.process)
+    by_process(&spec.describe(&operation.op, None), operation.process)
 }
 
 /// Returns the edge that `from` returned before `to` was invoked.

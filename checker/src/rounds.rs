@@ -7,10 +7,8 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use crate::history::Operation;
 use crate::parallel::on_each_thread;
-use crate::search::{Decision, Limit, Search};
-use crate::spec::Spec;
+use crate::search::{Decision, Limit};
 use crate::verdict::Bounds;
 
 /// Steps per partition in the first round.
@@ -20,8 +18,19 @@ const STEPS_GROWTH: u64 = 8;
 /// The most steps per partition once a partition is known to be illegal.
 const STEPS_AFTER_ILLEGAL_MAX: u64 = 160_000;
 
-/// The operations of one partition, in the order of their invocations.
-pub(crate) type PartitionOperations<'o, S> = &'o [&'o Operation<<S as Spec>::Op, <S as Spec>::Ret>];
+/// Searches the partition with an index. Returns the decision and the number of steps.
+pub(crate) type PartitionSearch<'s> = Box<dyn FnMut(usize, &Bounds<'_>) -> (Decision, u64) + 's>;
+
+/// Creates the search of one thread.
+type NewSearch<'n, 's> = &'n (dyn Fn() -> PartitionSearch<'s> + Sync);
+
+/// A partition that needs a search.
+#[derive(Clone, Copy)]
+pub(crate) struct UndecidedPartition {
+    /// The index by which a [`PartitionSearch`] knows the partition.
+    pub(crate) index: usize,
+    pub(crate) operations: usize,
+}
 
 /// The result of all rounds.
 #[derive(Debug)]
@@ -35,9 +44,9 @@ pub(crate) struct SearchedPartitions {
 }
 
 /// Searches the partitions. `illegal` is true if another partition is already known to be illegal.
-pub(crate) fn search_partitions<S: Spec>(
-    spec: &S,
-    partitions: &[PartitionOperations<'_, S>],
+pub(crate) fn search_partitions(
+    new_search: NewSearch<'_, '_>,
+    partitions: &[UndecidedPartition],
     mut illegal: bool,
     bounds: &Bounds<'_>,
 ) -> SearchedPartitions {
@@ -54,7 +63,9 @@ pub(crate) fn search_partitions<S: Spec>(
             break;
         }
         let round_bounds = Bounds { steps_max: share, ..bounds.clone() };
-        for (number, decision, taken) in search_round(spec, partitions, &numbers, &round_bounds, &stopped) {
+        for (number, decision, taken) in
+            search_round(new_search, partitions, &numbers, &round_bounds, &stopped)
+        {
             steps += taken;
             illegal |= matches!(decision, Decision::Illegal { .. });
             decisions[number] = decision;
@@ -77,9 +88,9 @@ pub(crate) fn search_partitions<S: Spec>(
 type NumberedDecision = (usize, Decision, u64);
 
 /// Searches each of the numbered partitions, with the same bound on the steps for each.
-fn search_round<S: Spec>(
-    spec: &S,
-    partitions: &[PartitionOperations<'_, S>],
+fn search_round(
+    new_search: NewSearch<'_, '_>,
+    partitions: &[UndecidedPartition],
     numbers: &[usize],
     bounds: &Bounds<'_>,
     stopped: &AtomicBool,
@@ -88,7 +99,7 @@ fn search_round<S: Spec>(
     // Searches one partition after the other until `next` returns none or the caller stops the check.
     let search_each = |memory_bytes_max: usize, next: &mut dyn FnMut() -> Option<usize>| {
         let bounds = Bounds { memory_bytes_max, ..bounds.clone() };
-        let mut search = Search::new(spec);
+        let mut search = new_search();
         let (mut searched, mut steps_since_check) = (Vec::new(), 0);
         while let Some(number) = next() {
             // A search checks `should_stop` only after many steps, so many short searches need a check of their own.
@@ -101,18 +112,18 @@ fn search_round<S: Spec>(
             if stopped.load(Ordering::Relaxed) {
                 break;
             }
-            let decision = search.decide(partitions[number], &bounds);
+            let (decision, steps) = search(partitions[number].index, &bounds);
             if decision == Decision::Undecided(Limit::Stopped) {
                 stopped.store(true, Ordering::Relaxed);
             }
-            steps_since_check += search.steps() + partitions[number].len() as u64;
+            steps_since_check += steps + partitions[number].operations as u64;
             if let Some(progress) = bounds.progress {
-                progress.take(search.steps());
+                progress.take(steps);
                 if !matches!(decision, Decision::Undecided(_)) {
                     progress.decide();
                 }
             }
-            searched.push((number, decision, search.steps()));
+            searched.push((number, decision, steps));
         }
         searched
     };

@@ -189,7 +189,7 @@ fn a_model_is_detected_or_checked() {
 
 #[test]
 fn models_have_names() {
-    for model in Model::ALL {
+    for model in Model::all() {
         assert_eq!(model.name().parse(), Ok(*model));
         for alias in model.aliases() {
             assert_eq!(alias.parse(), Ok(*model));

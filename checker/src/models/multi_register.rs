@@ -18,7 +18,7 @@ use crate::spec::{Pruning, Spec};
 use crate::transactions::recorded::has_step;
 use crate::value::Value;
 
-pub(crate) static MULTI_REGISTER: ModelDefinition = ModelDefinition {
+pub(crate) const MULTI_REGISTER: ModelDefinition = ModelDefinition {
     name: "multi-register",
     aliases: &[],
     description: "reads, writes and swaps of several registers at once, linearizable as one",

@@ -5,11 +5,10 @@
 
 use rustc_hash::FxHashMap;
 
-use super::input::{Access, SearchInput};
+use super::input::SearchInput;
 use super::open_operations::OpenOperations;
 use super::slot_set::SlotSet;
-use crate::history::Operation;
-use crate::spec::{Pruning, Spec};
+use crate::numbered::{Access, NumberedOperations};
 
 /// The largest number of analyses that are kept.
 const KEPT_MAX: usize = 1 << 14;
@@ -47,22 +46,18 @@ pub(super) fn bytes<const N: usize>(analyses: &Analyses<N>) -> usize {
 
 impl<const N: usize> StateAnalysis<N> {
     /// Analyses `state`, and adds the search steps that it takes to `steps`.
-    pub(super) fn new<S: Spec>(
-        spec: &S,
-        operations: &[&Operation<S::Op, S::Ret>],
+    pub(super) fn new(
+        operations: &dyn NumberedOperations,
         (input, open): (&SearchInput, &OpenOperations<N>),
-        state: &S::State,
+        state: u32,
         look_ahead: bool,
         steps: &mut u64,
     ) -> Self {
-        let operation =
-            |slot: u32| operations[input.operations[open.operation(slot) as usize].index as usize];
+        let operation = |slot: u32| input.operations[open.operation(slot) as usize].index;
         let mut analysis = Self { legal_reads: SlotSet::EMPTY, needs: Vec::new() };
         for slot in open.slots.intersection(&open.read_only).iter() {
             *steps += 1;
-            let read = operation(slot);
-            if let Some(next) = spec.step(state, &read.op, read.ret()) {
-                debug_assert!(next == *state, "a read-only operation changed the state");
+            if operations.is_legal_read(state, operation(slot)) {
                 analysis.legal_reads.insert(slot);
             }
         }
@@ -77,14 +72,10 @@ impl<const N: usize> StateAnalysis<N> {
             if searched.helpers_end as usize > open.invoked {
                 continue;
             }
-            let waiting = operation(goal);
-            let goal_call = (&waiting.op, waiting.ret().expect("a required operation has returned"));
-            let Some(needed) = spec.pruning().needed_effect(state, goal_call) else { continue };
+            let Some(needed) = operations.needed_effect(state, searched.index) else { continue };
             let mut helpers = SlotSet::EMPTY;
             for slot in updates.iter().filter(|slot| *slot != goal) {
-                let update = operation(slot);
-                let effect = spec.pruning().possible_effect((&update.op, update.ret()), goal_call);
-                helpers.set(slot, effect >= needed);
+                helpers.set(slot, operations.possible_effect(operation(slot), searched.index) >= needed);
             }
             match analysis.needs.iter_mut().find(|need| need.helpers == helpers) {
                 Some(need) => need.goals.insert(goal),

@@ -26,9 +26,8 @@ use super::analysis::{self, Analyses, StateAnalysis};
 use super::open_operations::OpenOperations;
 use super::slot_set::SlotSet;
 use super::visited::{PositionKey, VisitedPositions};
-use super::{Decision, Limit, NONE, PlacedOperation, Search, Techniques};
-use crate::history::Operation;
-use crate::spec::{Pruning, Spec, initial_state};
+use super::{Decision, Limit, NONE, NumberedSearch, PlacedOperation, Techniques};
+use crate::numbered::NumberedOperations;
 use crate::verdict::Bounds;
 
 /// The number of steps between two checks of the memory bound and of `should_stop`.
@@ -70,9 +69,9 @@ enum SearchMove {
 }
 
 /// A search of one partition, for histories with at most `64 * N` operations open at once.
-pub(super) struct DepthFirstSearch<'r, 's, S: Spec, const N: usize> {
-    search: &'r mut Search<'s, S>,
-    operations: &'r [&'r Operation<S::Op, S::Ret>],
+pub(super) struct DepthFirstSearch<'r, const N: usize> {
+    search: &'r mut NumberedSearch,
+    operations: &'r mut dyn NumberedOperations,
     bounds: &'r Bounds<'r>,
     techniques: Techniques,
     /// The number of operations in an order at which the search ends successfully.
@@ -89,16 +88,15 @@ pub(super) struct DepthFirstSearch<'r, 's, S: Spec, const N: usize> {
     frames: Vec<SearchFrame<N>>,
 }
 
-impl<'r, 's, S: Spec, const N: usize> DepthFirstSearch<'r, 's, S, N> {
+impl<'r, const N: usize> DepthFirstSearch<'r, N> {
     pub(super) fn new(
-        search: &'r mut Search<'s, S>,
-        operations: &'r [&'r Operation<S::Op, S::Ret>],
+        search: &'r mut NumberedSearch,
+        operations: &'r mut dyn NumberedOperations,
         bounds: &'r Bounds<'r>,
         techniques: Techniques,
         sufficient_length: usize,
     ) -> Self {
-        search.reset();
-        let state = search.intern(initial_state(search.spec, operations.first().map(|first| &first.op)));
+        let state = operations.initial_state(0);
         let open = OpenOperations::new(&search.input);
         Self {
             search,
@@ -196,8 +194,7 @@ impl<'r, 's, S: Spec, const N: usize> DepthFirstSearch<'r, 's, S, N> {
             + analysis::bytes(&self.analyses)
             + self.frames.capacity() * size_of::<SearchFrame<N>>()
             + self.search.transitions.capacity() * 13
-            + self.search.states.capacity() * (size_of::<S::State>() + 24)
-            + self.search.states_bytes
+            + self.operations.memory_bytes()
     }
 
     /// Returns the slot of the operation that returns next.
@@ -213,10 +210,9 @@ impl<'r, 's, S: Spec, const N: usize> DepthFirstSearch<'r, 's, S, N> {
             analysis::make_room(&mut self.analyses);
             self.search.work += self.search.input.slots.pow(2);
             let analysis = StateAnalysis::new(
-                self.search.spec,
                 self.operations,
                 (&self.search.input, &self.open),
-                &self.search.states[state as usize],
+                state,
                 self.techniques.look_ahead,
                 &mut self.search.steps,
             );
@@ -322,10 +318,9 @@ impl<'r, 's, S: Spec, const N: usize> DepthFirstSearch<'r, 's, S, N> {
         if let Some(next) = self.search.transitions.get(&(operation, state)) {
             return *next;
         }
-        self.search.work += self.search.spec.pruning().state_bytes(&self.search.states[state as usize]);
-        let called = self.operations[self.search.input.operations[operation as usize].index as usize];
-        let next = self.search.spec.step(&self.search.states[state as usize], &called.op, called.ret());
-        let next = next.map_or(NONE, |next| self.search.intern(next));
+        self.search.work += self.operations.state_bytes(state);
+        let index = self.search.input.operations[operation as usize].index;
+        let next = self.operations.step(state, index).unwrap_or(NONE);
         self.search.transitions.insert((operation, state), next);
         next
     }

@@ -2,22 +2,12 @@
 //! each operation a slot for the time in which it is open.
 
 use super::{NONE, SLOT_WORDS_MAX, Techniques, narrow};
-use crate::history::{Completion, Operation};
-use crate::spec::{Effect, Pruning, Spec};
+use crate::history::Completion;
+use crate::numbered::{Access, NumberedOperations};
+use crate::spec::Effect;
 
 /// Bounds how many operations are compared to find an interchangeable one, or the last possible helper of another.
 const COMPARED_MAX: usize = 256;
-
-/// The way in which an operation uses the state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Access {
-    /// The operation never changes the state.
-    ReadOnly,
-    /// The operation is legal in every state, and the next state does not depend on the one before.
-    Overwrite,
-    /// The operation may change the state in a way that depends on the state before it.
-    Update,
-}
 
 /// An operation as the search sees it, before it has a place in the order.
 #[derive(Clone, Copy, Debug)]
@@ -60,27 +50,21 @@ pub(super) struct SearchInput {
 
 impl SearchInput {
     /// Replaces the content by the operations of another partition.
-    pub(super) fn prepare<S: Spec>(
-        &mut self,
-        spec: &S,
-        operations: &[&Operation<S::Op, S::Ret>],
-        techniques: Techniques,
-    ) {
+    pub(super) fn prepare(&mut self, operations: &dyn NumberedOperations, techniques: Techniques) {
         self.operations.clear();
         self.returns.clear();
-        let pruning = spec.pruning();
-        let unobserved = if techniques.omission { pruning.unobserved(operations) } else { Vec::new() };
-        assert!(unobserved.is_empty() || unobserved.len() == operations.len(), "one entry per operation");
-        for (index, operation) in operations.iter().enumerate() {
-            let ret = operation.ret();
-            let access = match () {
-                () if pruning.is_read_only(&operation.op, ret) => Access::ReadOnly,
-                () if pruning.is_overwrite(&operation.op, ret) => Access::Overwrite,
-                () => Access::Update,
-            };
+        let unobserved = if techniques.omission { operations.unobserved() } else { Vec::new() };
+        assert!(
+            unobserved.is_empty() || narrow(unobserved.len()) == operations.count(),
+            "one entry per operation"
+        );
+        for index in 0..operations.count() {
+            let (operation, access) = (operations.outline(index), operations.access(index));
             let returned = match &operation.completion {
                 Completion::Fail => continue,
-                Completion::Info if access == Access::ReadOnly || unobserved.get(index) == Some(&true) => {
+                Completion::Info
+                    if access == Access::ReadOnly || unobserved.get(index as usize) == Some(&true) =>
+                {
                     continue;
                 }
                 Completion::Info => u64::MAX,
@@ -90,7 +74,7 @@ impl SearchInput {
                 self.returns.push(narrow(self.operations.len()));
             }
             self.operations.push(SearchedOperation {
-                index: narrow(index),
+                index,
                 slot: NONE,
                 invoked: operation.invoked,
                 returned,
@@ -99,6 +83,10 @@ impl SearchInput {
                 helpers_end: 0,
             });
         }
+        assert!(
+            self.operations.is_sorted_by_key(|operation| operation.invoked),
+            "in the order of invocations"
+        );
         self.returns.sort_by_key(|operation| self.operations[*operation as usize].returned);
         self.assign_slots();
         self.find_cuts();
@@ -107,10 +95,10 @@ impl SearchInput {
             return;
         }
         if techniques.symmetry {
-            self.find_classes(spec, operations);
+            self.find_classes(operations);
         }
         if techniques.look_ahead {
-            self.find_helpers(spec, operations);
+            self.find_helpers(operations);
         }
     }
 
@@ -156,11 +144,7 @@ impl SearchInput {
     }
 
     /// Puts interchangeable operations that may be open at the same time into one class. It may miss some.
-    fn find_classes<S: Spec>(&mut self, spec: &S, operations: &[&Operation<S::Op, S::Ret>]) {
-        let call = |searched: &SearchedOperation| {
-            let operation = operations[searched.index as usize];
-            (&operation.op, operation.ret())
-        };
+    fn find_classes(&mut self, operations: &dyn NumberedOperations) {
         let (mut classes, mut next) = (0, 0);
         let mut open: Vec<u32> = Vec::new();
         for &returning in &self.returns {
@@ -169,7 +153,7 @@ impl SearchInput {
                 if operation.access != Access::ReadOnly {
                     let is_interchangeable = |other: &&u32| {
                         let other = &self.operations[**other as usize];
-                        spec.pruning().is_interchangeable(call(other), call(operation))
+                        operations.is_interchangeable(other.index, operation.index)
                     };
                     if let Some(other) = open.iter().rev().take(COMPARED_MAX).find(is_interchangeable) {
                         let class = &mut self.operations[*other as usize].class;
@@ -189,20 +173,17 @@ impl SearchInput {
     }
 
     /// Finds, for each required operation, the last one invoked before its return that can help it to become legal.
-    fn find_helpers<S: Spec>(&mut self, spec: &S, operations: &[&Operation<S::Op, S::Ret>]) {
+    fn find_helpers(&mut self, operations: &dyn NumberedOperations) {
         for &goal in &self.returns {
             let searched = self.operations[goal as usize];
             if searched.access == Access::Overwrite {
                 continue;
             }
-            let operation = operations[searched.index as usize];
-            let goal_call = (&operation.op, operation.ret().expect("it completed"));
             let mut end = self.operations.partition_point(|other| other.invoked <= searched.returned);
             let stop = end.saturating_sub(COMPARED_MAX);
             while end > stop {
                 let other = &self.operations[end - 1];
-                let helper = operations[other.index as usize];
-                let effect = || spec.pruning().possible_effect((&helper.op, helper.ret()), goal_call);
+                let effect = || operations.possible_effect(other.index, searched.index);
                 if end - 1 != goal as usize
                     && other.access != Access::ReadOnly
                     && effect() != Effect::Irrelevant

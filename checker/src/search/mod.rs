@@ -17,9 +17,9 @@ use std::fmt;
 
 use rustc_hash::FxHashMap;
 
-use crate::hash::IndexSet;
 use crate::history::Operation;
-use crate::spec::{Pruning, Spec, initial_state};
+use crate::numbered::{KEPT_CAPACITY_MAX, NumberedOperations, StateTable};
+use crate::spec::Spec;
 use crate::verdict::Bounds;
 
 use depth_first::DepthFirstSearch;
@@ -29,8 +29,6 @@ pub use techniques::Techniques;
 /// The width of the largest [`slot_set::SlotSet`] in words of 64 slots. It bounds how many operations may be open at
 /// once.
 const SLOT_WORDS_MAX: usize = 64;
-/// Tables above this capacity are dropped after a partition instead of cleared.
-const KEPT_CAPACITY_MAX: usize = 1 << 14;
 /// Stands for a missing operation, state or slot.
 const NONE: u32 = u32::MAX;
 
@@ -75,11 +73,15 @@ pub enum Decision {
 /// Searches partitions, one after the other. It reuses its tables, so that many small partitions cost little.
 #[derive(Debug)]
 pub struct Search<'s, S: Spec> {
-    spec: &'s S,
+    states: StateTable<'s, S>,
     techniques: Techniques,
+    numbered: NumberedSearch,
+}
+
+/// The part of a [`Search`] that does not depend on the specification.
+#[derive(Debug, Default)]
+pub(crate) struct NumberedSearch {
     input: SearchInput,
-    states: IndexSet<S::State>,
-    states_bytes: usize,
     /// The next state by operation and state, or [`NONE`] if the operation is not legal there.
     transitions: FxHashMap<(u32, u32), u32>,
     placed: Vec<PlacedOperation>,
@@ -102,16 +104,9 @@ impl<'s, S: Spec> Search<'s, S> {
     /// Creates a search for linearizations under a specification, with all its shortcuts switched on.
     pub fn new(spec: &'s S) -> Self {
         Self {
-            spec,
+            states: StateTable::new(spec),
             techniques: Techniques::ALL,
-            input: SearchInput::default(),
-            states: IndexSet::default(),
-            states_bytes: 0,
-            transitions: FxHashMap::default(),
-            placed: Vec::new(),
-            steps: 0,
-            work: 0,
-            impossible_since: 0,
+            numbered: NumberedSearch::default(),
         }
     }
 
@@ -124,20 +119,20 @@ impl<'s, S: Spec> Search<'s, S> {
 
     /// Returns the number of steps of the last search.
     pub fn steps(&self) -> u64 {
-        self.steps
+        self.numbered.steps
     }
 
     /// Returns the stamp of the first return that no order reached, after a search found a partition illegal. It is a
     /// guess at the return since which the partition is illegal. The true one may be later, because looking ahead
     /// gives up early.
     pub(crate) fn impossible_since(&self) -> u64 {
-        self.impossible_since
+        self.numbered.impossible_since
     }
 
     /// Looks for a linearization of one partition, whose operations are in the order of their invocations. Failed
     /// operations and unobserved indeterminate ones are left out.
     pub fn decide(&mut self, operations: &[&Operation<S::Op, S::Ret>], bounds: &Bounds<'_>) -> Decision {
-        self.run(operations, bounds, self.techniques, usize::MAX)
+        self.numbered.run(&mut self.states.number(operations), bounds, self.techniques, usize::MAX)
     }
 
     /// Returns the longest legal order that the search finds in an illegal partition, each operation with a
@@ -147,23 +142,34 @@ impl<'s, S: Spec> Search<'s, S> {
         operations: &[&Operation<S::Op, S::Ret>],
         bounds: &Bounds<'_>,
     ) -> Option<Vec<(u32, String)>> {
+        self.numbered.longest_legal_order(&mut self.states.number(operations), bounds, self.techniques)
+    }
+}
+
+impl NumberedSearch {
+    /// See [`Search::longest_legal_order`].
+    pub(crate) fn longest_legal_order(
+        &mut self,
+        operations: &mut dyn NumberedOperations,
+        bounds: &Bounds<'_>,
+        techniques: Techniques,
+    ) -> Option<Vec<(u32, String)>> {
         // Without techniques the search tries every order, so it finds the longest of all, if the bounds suffice.
         let order = self
             .longest_order(operations, bounds, Techniques::NONE)
-            .or_else(|| self.longest_order(operations, bounds, self.techniques))?;
-        let mut state = initial_state(self.spec, operations.first().map(|first| &first.op));
+            .or_else(|| self.longest_order(operations, bounds, techniques))?;
+        let mut state = operations.initial_state(0);
         let mut described = Vec::with_capacity(order.len());
         for index in order {
-            let operation = operations[index as usize];
-            state = self.spec.step(&state, &operation.op, operation.ret()).expect("the order is legal");
-            described.push((index, self.spec.describe_state(&state)));
+            state = operations.step(state, index).expect("the order is legal");
+            described.push((index, operations.describe_state(state)));
         }
         Some(described)
     }
 
     fn longest_order(
         &mut self,
-        operations: &[&Operation<S::Op, S::Ret>],
+        operations: &mut dyn NumberedOperations,
         bounds: &Bounds<'_>,
         techniques: Techniques,
     ) -> Option<Vec<u32>> {
@@ -178,47 +184,32 @@ impl<'s, S: Spec> Search<'s, S> {
     /// Searches for an order of all required operations. An order of `length` operations is sufficient.
     fn run(
         &mut self,
-        operations: &[&Operation<S::Op, S::Ret>],
+        operations: &mut dyn NumberedOperations,
         bounds: &Bounds<'_>,
         techniques: Techniques,
         length: usize,
     ) -> Decision {
-        assert!(operations.is_sorted_by_key(|operation| operation.invoked), "in the order of invocations");
-        self.steps = 0;
-        self.input.prepare(self.spec, operations, techniques);
+        self.reset();
+        operations.forget_states();
+        self.input.prepare(operations, techniques);
         match self.input.slots.div_ceil(64) {
-            0 | 1 => DepthFirstSearch::<S, 1>::new(self, operations, bounds, techniques, length).decide(),
-            2..=4 => DepthFirstSearch::<S, 4>::new(self, operations, bounds, techniques, length).decide(),
-            5..=16 => DepthFirstSearch::<S, 16>::new(self, operations, bounds, techniques, length).decide(),
+            0 | 1 => DepthFirstSearch::<1>::new(self, operations, bounds, techniques, length).decide(),
+            2..=4 => DepthFirstSearch::<4>::new(self, operations, bounds, techniques, length).decide(),
+            5..=16 => DepthFirstSearch::<16>::new(self, operations, bounds, techniques, length).decide(),
             17..=SLOT_WORDS_MAX => {
-                DepthFirstSearch::<S, SLOT_WORDS_MAX>::new(self, operations, bounds, techniques, length)
-                    .decide()
+                DepthFirstSearch::<SLOT_WORDS_MAX>::new(self, operations, bounds, techniques, length).decide()
             }
             _ => Decision::Undecided(Limit::OpenOperations(SLOT_WORDS_MAX * 64)),
         }
     }
 
     fn reset(&mut self) {
-        if self.states.capacity() > KEPT_CAPACITY_MAX {
-            self.states = IndexSet::default();
-        }
         if self.transitions.capacity() > KEPT_CAPACITY_MAX {
             self.transitions = FxHashMap::default();
         }
-        self.states.clear();
         self.transitions.clear();
         self.placed.clear();
-        self.states_bytes = 0;
-    }
-
-    /// Returns a small number for a state of the specification. Equal states have the same number.
-    fn intern(&mut self, state: S::State) -> u32 {
-        let bytes = self.spec.pruning().state_bytes(&state);
-        let (index, is_new) = self.states.insert_full(state);
-        self.states_bytes += if is_new { bytes } else { 0 };
-        let id = u32::try_from(index).expect("the memory bound is reached earlier");
-        assert!(id != NONE, "the memory bound is reached earlier");
-        id
+        self.steps = 0;
     }
 }
 

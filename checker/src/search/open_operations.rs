@@ -2,9 +2,10 @@
 //!
 //! The search moves forward and back along the returns. Both directions lead to the same set of open operations.
 
-use super::input::{Access, SearchInput};
+use super::input::SearchInput;
 use super::slot_set::SlotSet;
 use super::{NONE, narrow};
+use crate::numbered::Access;
 
 /// The operations that were invoked before the next return and have not returned, whether placed or not.
 pub(super) struct OpenOperations<const N: usize> {

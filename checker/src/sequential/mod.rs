@@ -19,10 +19,11 @@ use std::sync::Arc;
 
 use crate::certificate::{Certificate, Proof};
 use crate::format::{FormatError, RecordedSpec, Recording};
-use crate::history::{History, OpId};
+use crate::history::{History, OpId, Partitions};
 use crate::judged_history::{JudgedHistory, TypedHistory};
 use crate::linearizable::find_linearization;
-use crate::phrases::{brief, by};
+use crate::numbered::{NumberedOperations, StateTable};
+use crate::phrases::{brief, by_process};
 use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, LegalStep, PartitionOutcome, StopSignal, Verdict, Violation};
 
@@ -65,8 +66,23 @@ pub(crate) fn check<S: Spec>(
     let stop = StopSignal::new(bounds);
     // Operations that touch may be in the wrong order in a linearization of several keys.
     let known = known.filter(|order| verify::replay(spec, history, order, &stop).is_ok());
-    let found =
-        known.map_or_else(|| SequentialSearch::new(spec, history).run(bounds, &stop), SequentialOrder::Found);
+    let partitions = || history.partitions(|op| spec.partition(op));
+    let operations: Vec<_> = history.operations().iter().collect();
+    conclude(&mut StateTable::new(spec).number(&operations), &partitions, known, is_vacuous, bounds)
+}
+
+/// Searches for an order unless one is `known`, and returns the outcome of the check.
+fn conclude<'h>(
+    operations: &mut dyn NumberedOperations,
+    partitions: &dyn Fn() -> Partitions<'h>,
+    known: Option<Vec<OpId>>,
+    is_vacuous: bool,
+    bounds: &Bounds<'_>,
+) -> CheckOutcome {
+    let found = match known {
+        Some(order) => SequentialOrder::Found(order),
+        None => SequentialSearch::new(operations, &partitions()).run(bounds, &StopSignal::new(bounds)),
+    };
     let (verdict, reason, violations, proof) = match found {
         SequentialOrder::Found(order) if is_vacuous => {
             let reason = "no operation completed: nothing to judge".to_owned();
@@ -75,7 +91,7 @@ pub(crate) fn check<S: Spec>(
         SequentialOrder::Found(order) => (Verdict::Valid, None, Vec::new(), Some(Proof::Order(order))),
         SequentialOrder::Impossible { longest, next } => {
             bounds.progress.inspect(|progress| progress.violate());
-            let violation = explain(spec, history, &longest, &next);
+            let violation = explain(operations, &partitions(), &longest, &next);
             (Verdict::Invalid, None, vec![violation], Some(Proof::Reductions(Vec::new())))
         }
         SequentialOrder::Undecided(limit) => {
@@ -84,39 +100,47 @@ pub(crate) fn check<S: Spec>(
     };
     let certificate =
         proof.filter(|_| bounds.certificates).map(|proof| Certificate { partition: String::new(), proof });
-    let whole = PartitionOutcome { key: String::new(), operations: history.len(), verdict, certificate };
+    let whole = PartitionOutcome {
+        key: String::new(),
+        operations: operations.count() as usize,
+        verdict,
+        certificate,
+    };
     CheckOutcome { check: NAME.to_owned(), verdict, violations, reason, partitions: vec![whole] }
 }
 
 /// Explains a violation by the longest legal order that was found, and the operations that come `next` and do not fit.
-fn explain<S: Spec>(
-    spec: &S,
-    history: &History<S::Op, S::Ret>,
+fn explain(
+    operations: &mut dyn NumberedOperations,
+    partitions: &Partitions<'_>,
     longest: &[OpId],
     next: &[OpId],
 ) -> Violation {
-    let mut states = verify::PartitionStates::new(spec);
+    let (mut partition_of, mut states) = (vec![0; operations.count() as usize], Vec::new());
+    for ids in partitions.values() {
+        ids.iter().for_each(|id| partition_of[id.index()] = states.len());
+        states.push(operations.initial_state(ids[0].0));
+    }
     let mut longest_order = Vec::with_capacity(longest.len());
     for id in longest {
-        let operation = history.get(*id);
-        let state = states.of(&operation.op);
-        assert!(spec.advance(state, &operation.op, operation.ret()), "the search found the order legal");
-        longest_order.push(LegalStep { operation: *id, state: brief(&spec.describe_state(state)) });
+        let state = &mut states[partition_of[id.index()]];
+        *state = operations.step(*state, id.0).expect("the search found the order legal");
+        longest_order.push(LegalStep { operation: *id, state: brief(&operations.describe_state(*state)) });
     }
+    let by = |id: OpId| by_process(&operations.describe(id.0), operations.outline(id.0).process);
     let mut steps: Vec<String> = Vec::new();
     let hidden = longest.len().saturating_sub(LISTED_MAX);
     if hidden > 0 {
         steps.push(format!("the longest order begins with {hidden} operations that are not listed here"));
     }
     for step in &longest_order[hidden..] {
-        steps.push(format!("{}: the state is {}", by(spec, history.get(step.operation)), step.state));
+        steps.push(format!("{}: the state is {}", by(step.operation), step.state));
     }
     for id in next.iter().take(LISTED_MAX) {
-        let operation = history.get(*id);
-        let state = brief(&spec.describe_state(states.of(&operation.op)));
-        steps.push(format!("{} does not fit: the state is {state}", by(spec, operation)));
+        let state = brief(&operations.describe_state(states[partition_of[id.index()]]));
+        steps.push(format!("{} does not fit: the state is {state}", by(*id)));
     }
-    let count = history.operations().iter().filter(|operation| operation.ret().is_some()).count();
+    let count = (0..operations.count()).filter(|index| operations.outline(*index).ret().is_some()).count();
     let message = format!(
         "no order of the {count} completed operations that keeps the order of each process is possible; the longest one has {} operations",
         longest.len()

@@ -7,10 +7,10 @@
 
 use std::cmp::Reverse;
 
-use crate::hash::{HashMap, HashSet, IndexSet};
-use crate::history::{Completion, History, OpId, ProcessId};
+use crate::hash::{HashMap, HashSet};
+use crate::history::{Completion, OpId, Partitions, ProcessId};
+use crate::numbered::{Access, NumberedOperations};
 use crate::search::Limit;
-use crate::spec::{Pruning, Spec};
 use crate::verdict::{Bounds, StopSignal};
 
 /// The number of bytes whose copy takes as long as another step.
@@ -54,16 +54,13 @@ struct ChoicePoint {
 }
 
 /// A search in progress.
-pub(super) struct SequentialSearch<'h, S: Spec> {
-    spec: &'h S,
-    history: &'h History<S::Op, S::Ret>,
+pub(super) struct SequentialSearch<'h> {
+    operations: &'h mut dyn NumberedOperations,
     lines: Vec<Line>,
     /// For each operation, the index of its partition's state in `position`.
     partitions: Vec<usize>,
     /// The number of placed operations of each line, then the number of the state of each partition.
     position: Vec<u32>,
-    states: IndexSet<S::State>,
-    states_bytes: usize,
     order: Vec<Placement>,
     /// The number of completed operations that are not placed.
     left: usize,
@@ -72,13 +69,12 @@ pub(super) struct SequentialSearch<'h, S: Spec> {
     work: usize,
 }
 
-impl<'h, S: Spec> SequentialSearch<'h, S> {
-    pub(super) fn new(spec: &'h S, history: &'h History<S::Op, S::Ret>) -> Self {
+impl<'h> SequentialSearch<'h> {
+    pub(super) fn new(operations: &'h mut dyn NumberedOperations, by_partition: &Partitions<'_>) -> Self {
         let mut lines: Vec<Line> = Vec::new();
         let mut line_of: HashMap<ProcessId, usize> = HashMap::default();
-        for (id, operation) in
-            history.iter().filter(|(_, operation)| operation.completion != Completion::Fail)
-        {
+        let outlines = (0..operations.count()).map(|index| (OpId(index), operations.outline(index)));
+        for (id, operation) in outlines.filter(|(_, operation)| operation.completion != Completion::Fail) {
             let own = *line_of.entry(operation.process).or_insert_with(|| {
                 lines.push(Line { operations: Vec::new(), after: None });
                 lines.len() - 1
@@ -90,16 +86,12 @@ impl<'h, S: Spec> SequentialSearch<'h, S> {
                 lines.push(Line { operations: vec![id], after: Some((own, before)) });
             }
         }
-        let by_partition = history.partitions(|op| spec.partition(op));
         let mut search = Self {
-            spec,
-            history,
-            partitions: vec![0; history.len()],
+            partitions: vec![0; operations.count() as usize],
+            operations,
             position: vec![0; lines.len()],
-            states: IndexSet::default(),
-            states_bytes: 0,
             order: Vec::new(),
-            left: history.operations().iter().filter(|operation| operation.ret().is_some()).count(),
+            left: lines.iter().filter(|line| line.after.is_none()).map(|line| line.operations.len()).sum(),
             steps: 0,
             work: 0,
             lines,
@@ -108,19 +100,10 @@ impl<'h, S: Spec> SequentialSearch<'h, S> {
             for id in ids {
                 search.partitions[id.index()] = search.position.len();
             }
-            let state = search.intern(spec.init_for(&history.get(ids[0]).op));
+            let state = search.operations.initial_state(ids[0].0);
             search.position.push(state);
         }
         search
-    }
-
-    /// Returns the number of a state.
-    fn intern(&mut self, state: S::State) -> u32 {
-        let (index, is_new) = self.states.insert_full(state);
-        if is_new {
-            self.states_bytes += size_of::<S::State>() + self.spec.pruning().state_bytes(&self.states[index]);
-        }
-        u32::try_from(index).expect("the bound of steps is reached earlier")
     }
 
     /// Returns the next operation of a line, and the state to which it leads, if it is legal now.
@@ -131,11 +114,9 @@ impl<'h, S: Spec> SequentialSearch<'h, S> {
             return None;
         }
         self.steps += 1;
-        let operation = self.history.get(id);
-        let state = &self.states[self.position[self.partitions[id.index()]] as usize];
-        self.work += 1 + self.spec.pruning().state_bytes(state) / COPIED_BYTES_PER_STEP;
-        let next = self.spec.step(state, &operation.op, operation.ret())?;
-        Some((id, self.intern(next)))
+        let state = self.position[self.partitions[id.index()]];
+        self.work += 1 + self.operations.state_bytes(state) / COPIED_BYTES_PER_STEP;
+        Some((id, self.operations.step(state, id.0)?))
     }
 
     fn place(&mut self, line: usize, operation: OpId, state: u32) {
@@ -163,8 +144,7 @@ impl<'h, S: Spec> SequentialSearch<'h, S> {
         for line in 0..self.lines.len() {
             let is_indeterminate = self.lines[line].after.is_some();
             while let Some((id, state)) = self.legal_step(line) {
-                let operation = self.history.get(id);
-                if !self.spec.pruning().is_read_only(&operation.op, operation.ret()) {
+                if self.operations.access(id.0) != Access::ReadOnly {
                     writes.push((Reverse((is_indeterminate, id)), line));
                 } else if !is_indeterminate {
                     self.place(line, id, state);
@@ -227,7 +207,7 @@ impl<'h, S: Spec> SequentialSearch<'h, S> {
     /// Returns the bound that was reached, if any.
     fn limit(&mut self, visited: usize, bounds: &Bounds<'_>, stop: &StopSignal<'_>) -> Option<Limit> {
         let bytes = visited * (size_of_val(self.position.as_slice()) + 2 * size_of::<Box<[u32]>>())
-            + self.states_bytes;
+            + self.operations.memory_bytes();
         match () {
             () if self.steps > bounds.steps_max => Some(Limit::Steps(bounds.steps_max)),
             () if bytes > bounds.memory_bytes_max => Some(Limit::MemoryBytes(bounds.memory_bytes_max)),

@@ -1,10 +1,8 @@
 //! Verifies the proofs of sequential consistency: replays an order, or tries all orders of a few operations. It shares no code
 //! with the search.
 
-use std::collections::BTreeMap;
-
 use crate::certificate::Proof;
-use crate::hash::HashSet;
+use crate::hash::{HashMap, HashSet};
 use crate::history::{Completion, History, OpId, ProcessId};
 use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, StopSignal, Verdict};
@@ -15,18 +13,18 @@ const PLACES_MAX: usize = 100_000_000;
 
 /// The states of all partitions that were used.
 #[derive(Debug)]
-pub(super) struct PartitionStates<'s, S: Spec> {
+struct PartitionStates<'s, S: Spec> {
     spec: &'s S,
-    states: BTreeMap<String, S::State>,
+    states: HashMap<String, S::State>,
 }
 
 impl<'s, S: Spec> PartitionStates<'s, S> {
-    pub(super) fn new(spec: &'s S) -> Self {
-        Self { spec, states: BTreeMap::new() }
+    fn new(spec: &'s S) -> Self {
+        Self { spec, states: HashMap::default() }
     }
 
     /// Returns the state of the partition to which an operation belongs.
-    pub(super) fn of(&mut self, op: &S::Op) -> &mut S::State {
+    fn of(&mut self, op: &S::Op) -> &mut S::State {
         let partition = self.spec.partition(op).unwrap_or_default().into_owned();
         self.states.entry(partition).or_insert_with(|| self.spec.init_for(op))
     }
@@ -34,7 +32,7 @@ impl<'s, S: Spec> PartitionStates<'s, S> {
 
 /// For each operation, the one that its process had completed before it.
 fn previous_completed<O, R>(history: &History<O, R>) -> Vec<Option<OpId>> {
-    let mut latest: BTreeMap<ProcessId, OpId> = BTreeMap::new();
+    let mut latest: HashMap<ProcessId, OpId> = HashMap::default();
     let previous = history.iter().map(|(id, operation)| {
         let before = latest.get(&operation.process).copied();
         if operation.ret().is_some() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use squall_cluster::bugs::{Bug, Mode};
 use squall_cluster::paxos::ReadPath;
 
-use crate::node::{ClusterWorkload, WORKLOADS};
+use crate::node::{ClusterWorkload, cluster_workloads};
 use crate::trial::Simulator;
 
 use super::MODES;
@@ -85,7 +85,7 @@ pub fn parse_mode(name: &str) -> Result<Mode, UnknownName> {
 ///
 /// If the name is unknown.
 pub fn create_workload(name: &str, keys: u32) -> Result<Arc<dyn ClusterWorkload>, UnknownName> {
-    find("workload", name, WORKLOADS, |(_, name, _)| name).map(|(create, ..)| create(keys))
+    find("workload", name, cluster_workloads(), |(_, name, _)| name).map(|(create, ..)| create(keys))
 }
 
 /// Returns the planted bug with this name or number.

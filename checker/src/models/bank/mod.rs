@@ -26,7 +26,7 @@ use crate::verify::verify_all;
 
 pub use conserved_total::ConservedTotal;
 
-pub(crate) static BANK: ModelDefinition = ModelDefinition {
+pub(crate) const BANK: ModelDefinition = ModelDefinition {
     name: "bank",
     aliases: &[],
     description: "transfer and read: the same total in every read, no account below zero",
@@ -42,7 +42,7 @@ pub(crate) static BANK: ModelDefinition = ModelDefinition {
     },
 };
 
-pub(crate) static STRICT_BANK: ModelDefinition = ModelDefinition {
+pub(crate) const STRICT_BANK: ModelDefinition = ModelDefinition {
     name: "strict-bank",
     aliases: &["linearizable-bank"],
     description: "transfer and read, linearizable: what a bank on snapshots does not owe, as well",

@@ -18,7 +18,7 @@ use crate::model::{ModelDefinition, read_linearizable};
 use crate::spec::{Monitor, Pruning, Spec};
 use crate::value::Value;
 
-pub(crate) static COUNTER: ModelDefinition = ModelDefinition {
+pub(crate) const COUNTER: ModelDefinition = ModelDefinition {
     name: "counter",
     aliases: &[],
     description: "add (increment, decrement) and read: no sum too low or too high",

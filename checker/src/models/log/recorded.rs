@@ -17,7 +17,7 @@ use crate::model::{ModelDefinition, ModelHistory, UsedFunctions};
 use crate::phrases::brief;
 use crate::value::Value;
 
-pub(crate) static LOG: ModelDefinition = ModelDefinition {
+pub(crate) const LOG: ModelDefinition = ModelDefinition {
     name: super::NAME,
     aliases: &["kafka"],
     description: "send and poll records with offsets, as in Kafka: none lost, doubled, reordered, skipped or read again",
@@ -26,7 +26,7 @@ pub(crate) static LOG: ModelDefinition = ModelDefinition {
     read: |recorded, _| read(recorded, false),
 };
 
-pub(crate) static EXACTLY_ONCE_LOG: ModelDefinition = ModelDefinition {
+pub(crate) const EXACTLY_ONCE_LOG: ModelDefinition = ModelDefinition {
     name: "exactly-once-log",
     aliases: &["exactly-once"],
     description: "the same between topics: no two committed transactions poll the same record",

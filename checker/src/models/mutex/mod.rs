@@ -17,7 +17,7 @@ use crate::history::{Completion, Operation};
 use crate::model::{ModelDefinition, read_linearizable};
 use crate::spec::{Monitor, Spec};
 
-pub(crate) static MUTEX: ModelDefinition = ModelDefinition {
+pub(crate) const MUTEX: ModelDefinition = ModelDefinition {
     name: "mutex",
     aliases: &["lock"],
     description: "acquire and release: never held twice, never released when free",

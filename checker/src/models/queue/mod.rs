@@ -26,7 +26,7 @@ use crate::spec::{Monitor, Pruning, Spec};
 use crate::value::Value;
 use expanded_drains::{check, verify};
 
-pub(crate) static QUEUE: ModelDefinition = ModelDefinition {
+pub(crate) const QUEUE: ModelDefinition = ModelDefinition {
     name: "queue",
     aliases: &["fifo", "fifo-queue"],
     description: "enqueue, dequeue and drain: first in, first out, no element lost or doubled",
@@ -35,7 +35,7 @@ pub(crate) static QUEUE: ModelDefinition = ModelDefinition {
     read: |recorded, _| read_typed(recorded, Queue::fifo(), check, verify),
 };
 
-pub(crate) static BAG: ModelDefinition = ModelDefinition {
+pub(crate) const BAG: ModelDefinition = ModelDefinition {
     name: "unordered-queue",
     aliases: &["total-queue", "bag"],
     description: "enqueue, dequeue and drain in any order: no element lost or doubled",
@@ -44,7 +44,7 @@ pub(crate) static BAG: ModelDefinition = ModelDefinition {
     functions: &["enqueue", "dequeue", "drain"],
 };
 
-pub(crate) static STACK: ModelDefinition = ModelDefinition {
+pub(crate) const STACK: ModelDefinition = ModelDefinition {
     name: "stack",
     aliases: &["lifo"],
     description: "push and pop: last in, first out, no element lost or doubled",

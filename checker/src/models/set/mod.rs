@@ -21,7 +21,7 @@ use crate::model::{ModelDefinition, read_linearizable};
 use crate::spec::{Monitor, Pruning, Spec, without_unobserved};
 use crate::value::Value;
 
-pub(crate) static SET: ModelDefinition = ModelDefinition {
+pub(crate) const SET: ModelDefinition = ModelDefinition {
     name: "set",
     aliases: &["set-full"],
     description: "add and read: no element lost, stale or out of nowhere",

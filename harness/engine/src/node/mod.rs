@@ -13,5 +13,5 @@ pub use request_mapping::{AfterReply, ClientContext, RequestMapping};
 pub(crate) use running_cluster::RunningCluster;
 pub use squall_cluster::bugs::Mode;
 pub use workloads::{
-    ClusterPlan, ClusterWorkload, InvalidStep, WORKLOADS, WorkloadConstructor, with_steps_of,
+    ClusterPlan, ClusterWorkload, InvalidStep, WorkloadConstructor, cluster_workloads, with_steps_of,
 };

@@ -26,9 +26,13 @@ pub type ClusterPlan = Plan<Value>;
 /// A function that creates a workload with this number of keys in use at a time.
 pub type WorkloadConstructor = fn(u32) -> Arc<dyn ClusterWorkload>;
 
-/// All workloads of the built-in cluster, with their names and descriptions. It is a static, so that their code is compiled in
-/// this crate.
-pub static WORKLOADS: &[(WorkloadConstructor, &str, &str)] = &[
+/// Returns all workloads of the built-in cluster, with their names and descriptions.
+#[inline(never)] // or the crate of the caller would compile all workloads again
+pub fn cluster_workloads() -> &'static [(WorkloadConstructor, &'static str, &'static str)] {
+    WORKLOADS
+}
+
+const WORKLOADS: &[(WorkloadConstructor, &str, &str)] = &[
     (
         |keys| Arc::new(workloads::register(keys)),
         "register",
