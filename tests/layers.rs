@@ -32,7 +32,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
     (
         "cluster",
         &[
-            "bugs bytes digest encoding names node sorted_map",
+            "bugs bytes digest encoding names node sorted_map vec_map",
             "explored ids role view",
             "configuration event server_view",
             "invariants key_value",

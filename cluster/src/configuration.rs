@@ -4,7 +4,6 @@
 //! group differ by at most one, and no more shards move than necessary. The next configuration is a pure function of
 //! the previous one, so every replica of the controller computes the same. This file does not know how shards move.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -14,9 +13,10 @@ use crate::bugs::{Bug, Bugs};
 use crate::digest::Digest;
 use crate::ids::{GroupId, ShardId};
 use crate::node::NodeId;
+use crate::vec_map::{VecMap, VecSet};
 
 /// The groups of a sharded cluster, each with the addresses of its replicas.
-pub type Groups = BTreeMap<GroupId, Vec<NodeId>>;
+pub type Groups = VecMap<GroupId, Vec<NodeId>>;
 
 /// The assignment of replicas to hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,7 +74,7 @@ pub enum Change {
     /// Adds groups and gives them a fair share of the shards.
     Join(Groups),
     /// Removes groups and spreads their shards over the others.
-    Leave(BTreeSet<GroupId>),
+    Leave(VecSet<GroupId>),
     /// Moves one shard to another group, even if the groups are unbalanced afterwards.
     Move {
         /// The shard to move.
@@ -207,7 +207,7 @@ impl Configuration {
     /// hold most shards keep one more.
     fn rebalance(&mut self, bugs: Bugs, replica: NodeId) {
         assert!(!self.groups.is_empty(), "the last group cannot leave");
-        let mut held: BTreeMap<GroupId, Vec<ShardId>> =
+        let mut held: VecMap<GroupId, Vec<ShardId>> =
             self.groups.keys().map(|group| (*group, Vec::new())).collect();
         let mut free = Vec::new();
         for (shard, group) in self.assignments() {
@@ -308,8 +308,8 @@ mod tests {
         ids.iter().map(|id| (GroupId(*id), vec![NodeId(*id)])).collect()
     }
 
-    fn counts(configuration: &Configuration) -> BTreeMap<GroupId, usize> {
-        let mut counts: BTreeMap<GroupId, usize> =
+    fn counts(configuration: &Configuration) -> VecMap<GroupId, usize> {
+        let mut counts: VecMap<GroupId, usize> =
             configuration.groups.keys().map(|group| (*group, 0)).collect();
         for (_, group) in configuration.assignments() {
             *counts.get_mut(&group).expect("every owner is in the configuration") += 1;
@@ -350,7 +350,7 @@ mod tests {
     fn first_groups_share_everything() {
         let first = apply(&Configuration::empty(8), &Change::Join(groups(&[1, 2, 3]))).expect("joins");
         assert_eq!(first.num, 1);
-        assert_eq!(counts(&first).into_values().collect::<Vec<_>>(), [3, 3, 2]);
+        assert_eq!(counts(&first).values().copied().collect::<Vec<_>>(), [3, 3, 2]);
     }
 
     /// A random sequence of changes. Refused ones are skipped.

@@ -37,4 +37,5 @@ pub mod sharded;
 pub mod single;
 pub mod situation;
 mod sorted_map;
+pub mod vec_map;
 pub mod view;

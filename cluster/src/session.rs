@@ -11,7 +11,6 @@
 //!
 //! Reads are not stored. This file does not know how requests are replicated or ordered.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -21,6 +20,7 @@ use crate::digest::Digest;
 use crate::ids::{ClientId, TransactionId};
 use crate::key_value::{Key, Operation, Reply, Store, Value};
 use crate::node::NodeId;
+use crate::vec_map::VecMap;
 
 /// A numbered request of a client.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -112,7 +112,7 @@ pub struct Execution {
 #[serde(from = "EncodedShard")]
 pub struct Shard {
     data: Store,
-    sessions: Arc<BTreeMap<ClientId, Session>>,
+    sessions: Arc<VecMap<ClientId, Session>>,
     #[serde(skip_serializing)]
     sessions_digest: u64,
     version: u64,
@@ -122,7 +122,7 @@ pub struct Shard {
 #[derive(Deserialize)]
 struct EncodedShard {
     data: Store,
-    sessions: Arc<BTreeMap<ClientId, Session>>,
+    sessions: Arc<VecMap<ClientId, Session>>,
     version: u64,
 }
 

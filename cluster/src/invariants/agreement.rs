@@ -19,7 +19,7 @@
 //! - E3: each mutation has one reply.
 //! - E4: no request is answered before it is executed.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::format;
 
 use super::{Breach, primary_backup, require};
@@ -27,6 +27,7 @@ use crate::event::{Event, ViewEvent};
 use crate::ids::{Ballot, ClientId, Slot};
 use crate::node::NodeId;
 use crate::sorted_map::SortedMap;
+use crate::vec_map::{VecMap, VecSet};
 
 /// The number of slots that the monitor remembers.
 const SLOTS_MAX: usize = 1 << 16;
@@ -50,7 +51,7 @@ struct ObservedServer {
     committed: Slot,
     applied: Slot,
     version: u64,
-    sessions: BTreeMap<ClientId, u64>,
+    sessions: VecMap<ClientId, u64>,
     /// True if the server executed its last operation as backup, before the primary.
     is_backup: bool,
 }
@@ -116,7 +117,7 @@ struct Mutation {
 /// The monitor of all servers in one group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Monitor {
-    servers: BTreeMap<NodeId, ObservedServer>,
+    servers: VecMap<NodeId, ObservedServer>,
     slots: SortedMap<Slot, ObservedSlot>,
     /// The last slot that the monitor has forgotten.
     slots_forgotten: Slot,
@@ -129,14 +130,14 @@ pub struct Monitor {
     version_restored: u64,
     views: primary_backup::ViewMonitor,
     /// Versions that only backups have executed. If the primary dies, another mutation may take such a version.
-    tentative: BTreeSet<u64>,
+    tentative: VecSet<u64>,
 }
 
 impl Monitor {
     /// Creates a monitor for the group of these servers.
     pub fn new(servers: impl IntoIterator<Item = NodeId>) -> Self {
         let server = |(index, id)| (id, ObservedServer { bit: 1_u64 << index, ..ObservedServer::default() });
-        let servers: BTreeMap<NodeId, ObservedServer> = servers.into_iter().enumerate().map(server).collect();
+        let servers: VecMap<NodeId, ObservedServer> = servers.into_iter().enumerate().map(server).collect();
         assert!(!servers.is_empty() && servers.len() <= 64, "a group has 1 to 64 servers");
         Self {
             servers,
@@ -148,7 +149,7 @@ impl Monitor {
             versions_forgotten: 0,
             version_restored: 0,
             views: primary_backup::ViewMonitor::default(),
-            tentative: BTreeSet::new(),
+            tentative: VecSet::new(),
         }
     }
 
@@ -210,10 +211,10 @@ impl Monitor {
     fn on_view_event(&mut self, node: NodeId, event: &ViewEvent) -> Result<(), Breach> {
         let server = self.server(node);
         match event {
-            ViewEvent::Started { .. } => (server.version, server.sessions) = (0, BTreeMap::new()),
+            ViewEvent::Started { .. } => (server.version, server.sessions) = (0, VecMap::new()),
             ViewEvent::Performed { primary, .. } => server.is_backup = !primary,
             ViewEvent::Installed { version, .. } => {
-                (server.version, server.sessions) = (*version, BTreeMap::new())
+                (server.version, server.sessions) = (*version, VecMap::new())
             }
             _ => {}
         }
@@ -257,7 +258,7 @@ impl Monitor {
             require(promised >= sent, "X8", || {
                 format!("{node} had promised ballot {sent}, and forgot it in its restart")
             })?;
-            let held: BTreeMap<Slot, Ballot> = accepted.iter().copied().collect();
+            let held: VecMap<Slot, Ballot> = accepted.iter().copied().collect();
             for (slot, ballot) in server.accepted.iter() {
                 let is_held = *slot <= snapshot || held.get(slot).is_some_and(|held| held >= ballot);
                 require(is_held, "X8", || {

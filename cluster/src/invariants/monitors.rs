@@ -2,26 +2,25 @@
 //!
 //! A disk belongs to a host, so damage to it is reported to the monitor of every group with a replica on that host.
 
-use alloc::collections::BTreeMap;
-
 use super::{Breach, Monitor, ShardMonitor};
 use crate::configuration::Layout;
 use crate::event::Event;
 use crate::ids::GroupId;
 use crate::node::NodeId;
+use crate::vec_map::VecMap;
 
 /// The monitors of a cluster of any mode.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Monitors {
     servers: Monitor,
-    groups: BTreeMap<GroupId, Monitor>,
+    groups: VecMap<GroupId, Monitor>,
     shards: ShardMonitor,
 }
 
 impl Monitors {
     /// Creates the monitors for a cluster with a single group.
     pub fn new(servers: impl IntoIterator<Item = NodeId>) -> Self {
-        Self { servers: Monitor::new(servers), groups: BTreeMap::new(), shards: ShardMonitor::default() }
+        Self { servers: Monitor::new(servers), groups: VecMap::new(), shards: ShardMonitor::default() }
     }
 
     /// Creates the monitors for a sharded cluster.
@@ -30,7 +29,7 @@ impl Monitors {
             (*group, Monitor::new(members.iter().copied()))
         };
         let controller = Monitor::new(layout.controllers.iter().copied());
-        let mut groups: BTreeMap<GroupId, Monitor> = layout.groups.iter().map(group).collect();
+        let mut groups: VecMap<GroupId, Monitor> = layout.groups.iter().map(group).collect();
         groups.insert(GroupId::CONTROLLER, controller);
         Self { groups, ..Self::new(hosts) }
     }

@@ -19,6 +19,7 @@ use alloc::format;
 use super::{Breach, require};
 use crate::event::ViewEvent;
 use crate::node::NodeId;
+use crate::vec_map::VecMap;
 use crate::view::{Member, View};
 
 /// The number of states and views that the monitor remembers.
@@ -46,9 +47,9 @@ struct ObservedView {
 /// The monitor of the view service and its servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ViewMonitor {
-    terms: BTreeMap<u64, ObservedView>,
+    terms: VecMap<u64, ObservedView>,
     newest: u64,
-    copies: BTreeMap<NodeId, ObservedCopy>,
+    copies: VecMap<NodeId, ObservedCopy>,
     /// The digests of the state after each operation.
     states: BTreeMap<u64, u64>,
     /// The last operation that was answered.

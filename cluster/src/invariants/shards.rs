@@ -21,7 +21,7 @@
 #[cfg(test)]
 mod tests;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -31,6 +31,7 @@ use crate::configuration::moves_needed;
 use crate::event::{Event, ShardEvent};
 use crate::ids::{Attempt, ClientId, GroupId, ShardId, Slot, TransactionId};
 use crate::node::NodeId;
+use crate::vec_map::{VecMap, VecSet};
 
 /// The number of executions, replies and attempts that the monitor remembers, each.
 const REMEMBERED_MAX: usize = 1 << 15;
@@ -91,23 +92,23 @@ struct ObservedAttempt {
 /// The monitor of all shard groups and the controller.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ShardMonitor {
-    made: BTreeMap<u64, Made>,
-    in_effect: BTreeMap<GroupId, u64>,
-    places: BTreeMap<ShardId, ShardPlace>,
+    made: VecMap<u64, Made>,
+    in_effect: VecMap<GroupId, u64>,
+    places: VecMap<ShardId, ShardPlace>,
     /// The completed moves, by configuration number and shard.
-    installed: BTreeSet<(u64, ShardId)>,
-    last_version: BTreeMap<ShardId, u64>,
+    installed: VecSet<(u64, ShardId)>,
+    last_version: VecMap<ShardId, u64>,
     executions: BTreeMap<(ShardId, u64), ObservedExecution>,
     versions: BTreeMap<(ShardId, ClientId, u64), u64>,
     replies: BTreeMap<(ClientId, u64), u64>,
     attempts: BTreeMap<(TransactionId, Attempt), ObservedAttempt>,
     committed: BTreeMap<TransactionId, Attempt>,
     /// The last slot that any replica of a group has applied.
-    furthest: BTreeMap<GroupId, Slot>,
+    furthest: VecMap<GroupId, Slot>,
     /// True if a snapshot contains slots whose application was never observed.
     is_blind: bool,
     /// For each replica, true if it was the first in its group to apply its last slot.
-    is_first: BTreeMap<(NodeId, GroupId), bool>,
+    is_first: VecMap<(NodeId, GroupId), bool>,
 }
 
 /// Removes the smallest keys of a map that has grown too large.
@@ -216,7 +217,7 @@ impl ShardMonitor {
                 format!("two replicas of the controller made different configurations {num}")
             });
         }
-        let last = self.made.last_key_value().map_or(0, |(num, _)| *num);
+        let last = self.made.keys().next_back().map_or(0, |num| *num);
         require(num == last + 1, "C1", || {
             format!("the controller made configuration {num} after configuration {last}")
         })?;
@@ -240,7 +241,9 @@ impl ShardMonitor {
             format!("in configuration {num}, groups have between {least:?} and {most:?} shards")
         })?;
         self.made.insert(num, made);
-        bound(&mut self.made);
+        if self.made.len() > REMEMBERED_MAX {
+            self.made.pop_first();
+        }
         Ok(())
     }
 

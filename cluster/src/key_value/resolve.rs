@@ -3,12 +3,12 @@
 //! Both the store and the coordinator of a transaction across groups use this definition. It is total: every operation
 //! has a result for every value, even for one that a damaged disk produced.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Key, MicroOperation, OPENING_BALANCE, Operation, Reply, Value};
 use crate::configuration::Refusal;
+use crate::vec_map::VecMap;
 
 /// The result of an operation and the writes that it causes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl Operation {
             }
             Self::MultiGet { keys } => Resolution::answer(Reply::Values(keys.iter().map(read).collect())),
             Self::MultiPut { pairs } => {
-                let last: BTreeMap<&Key, &Value> = pairs.iter().map(|(key, value)| (key, value)).collect();
+                let last: VecMap<&Key, &Value> = pairs.iter().map(|(key, value)| (key, value)).collect();
                 Resolution::done(last.into_iter().map(|(key, value)| (key.clone(), Some(value.clone()))))
             }
             Self::Swap { first, second } if first == second => Resolution::done([]),
@@ -94,10 +94,10 @@ fn transfer(from: &Key, to: &Key, amount: i64, read: &dyn Fn(&Key) -> Option<Val
 }
 
 fn transaction(steps: &[MicroOperation], read: &dyn Fn(&Key) -> Option<Value>) -> Resolution {
-    let mut written: BTreeMap<&Key, Value> = BTreeMap::new();
+    let mut written: VecMap<&Key, Value> = VecMap::new();
     let mut seen: Vec<Option<Value>> = Vec::new();
     for step in steps {
-        let current = written.get(step.key()).cloned().or_else(|| read(step.key()));
+        let current = written.get(&step.key()).cloned().or_else(|| read(step.key()));
         match step {
             MicroOperation::Read { .. } => seen.push(current),
             MicroOperation::Append { key, element } => {

@@ -3,13 +3,13 @@
 //! [`Store::apply`] is deterministic. The digest is updated with every change and depends only on the contents, so
 //! two replicas with equal contents have equal digests, whatever their histories.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::{Key, Operation, Reply, Value, values};
 use crate::digest::Digest;
+use crate::vec_map::VecMap;
 
 /// A value with the digest of its key and itself.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -21,9 +21,9 @@ struct StoredValue {
 /// A map from keys to values. A clone shares the map until one of the two changes. The encoding contains only keys and
 /// values; digests are computed again when it is read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
-#[serde(from = "BTreeMap<Key, Value>")]
+#[serde(from = "VecMap<Key, Value>")]
 pub struct Store {
-    entries: Arc<BTreeMap<Key, StoredValue>>,
+    entries: Arc<VecMap<Key, StoredValue>>,
     digest: u64,
 }
 
@@ -73,8 +73,8 @@ impl Store {
     }
 }
 
-impl From<BTreeMap<Key, Value>> for Store {
-    fn from(contents: BTreeMap<Key, Value>) -> Self {
+impl From<VecMap<Key, Value>> for Store {
+    fn from(contents: VecMap<Key, Value>) -> Self {
         let mut store = Self::default();
         for (key, value) in contents {
             store.set(&key, Some(value));

@@ -4,7 +4,6 @@
 //! that may have been chosen before: for each slot the accepted entry with the highest ballot (*Paxos Made Simple*,
 //! 2.2, P2c), and a no-op where no entry was accepted.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::leader::Leader;
@@ -15,6 +14,7 @@ use crate::ids::{Ballot, Slot};
 use crate::message::{Command, Entry, PaxosMessage, PromisePage};
 use crate::node::{Micros, NodeId};
 use crate::sorted_map::SortedMap;
+use crate::vec_map::{VecMap, VecSet};
 
 /// The replica's knowledge about a live leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -37,11 +37,11 @@ pub(super) struct PromiseProgress {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Candidate<C> {
     pub(super) ballot: Ballot,
-    pub(super) promises: BTreeMap<NodeId, PromiseProgress>,
+    pub(super) promises: VecMap<NodeId, PromiseProgress>,
     /// The highest commit point that a promise reported.
     commit: Slot,
     /// The entries to propose again, each with the ballot in which it was accepted.
-    adopted: BTreeMap<Slot, (Ballot, Entry<C>)>,
+    adopted: VecMap<Slot, (Ballot, Entry<C>)>,
 }
 
 impl<C: Command> Paxos<C> {
@@ -172,7 +172,7 @@ impl<C: Command> Paxos<C> {
     /// Becomes leader if a majority has promised, and proposes again what may have been chosen.
     fn lead_if_elected(&mut self, context: &mut PaxosContext<'_, C>) {
         let ReplicaRole::Candidate(candidate) = &self.role else { return };
-        let promised: BTreeSet<NodeId> = candidate
+        let promised: VecSet<NodeId> = candidate
             .promises
             .iter()
             .filter(|(_, progress)| progress.is_complete)
@@ -184,7 +184,7 @@ impl<C: Command> Paxos<C> {
         let ballot = candidate.ballot;
         let chosen_before = candidate.commit.max(self.log.commit());
         let last =
-            candidate.adopted.last_key_value().map_or(chosen_before, |(slot, _)| (*slot).max(chosen_before));
+            candidate.adopted.keys().next_back().map_or(chosen_before, |slot| (*slot).max(chosen_before));
         let mut entries = Vec::new();
         for slot in (chosen_before.0 + 1..=last.0).map(Slot) {
             match candidate.adopted.get(&slot) {
@@ -204,7 +204,7 @@ impl<C: Command> Paxos<C> {
             heard_from: promised,
             round: 0,
             wanted_round: 0,
-            heartbeat_replies: BTreeMap::new(),
+            heartbeat_replies: VecMap::new(),
         });
         self.leader = Some(context.config.id);
         context.effects.event(Event::Leader { ballot, recovered: last });

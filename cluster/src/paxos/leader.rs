@@ -3,7 +3,6 @@
 //! A leader proposes one entry per slot and nothing in slots that were chosen before its election. It counts its own
 //! vote in the step that writes the entry to its disk; the messages that follow from that vote wait for the disk too.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::log::pages;
@@ -15,6 +14,7 @@ use crate::ids::{Ballot, Slot};
 use crate::message::{Command, Entry, PaxosMessage};
 use crate::node::NodeId;
 use crate::sorted_map::SortedMap;
+use crate::vec_map::{VecMap, VecSet};
 
 /// An entry that the leader has proposed and that is not yet chosen.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -38,12 +38,12 @@ pub(super) struct Leader<C> {
     /// The last slot that phase 1 reported as accepted or chosen. Acknowledged writes can be in slots up to here.
     pub(super) recovered: Slot,
     /// The replicas that answered in the current election period.
-    pub(super) heard_from: BTreeSet<NodeId>,
+    pub(super) heard_from: VecSet<NodeId>,
     /// The number of the latest heartbeat round.
     pub(super) round: u64,
     /// The number of the latest heartbeat round that a read waits for.
     pub(super) wanted_round: u64,
-    pub(super) heartbeat_replies: BTreeMap<NodeId, HeartbeatReply>,
+    pub(super) heartbeat_replies: VecMap<NodeId, HeartbeatReply>,
 }
 
 impl<C: Command> Paxos<C> {

@@ -133,6 +133,7 @@ pub struct Paxos<C> {
 
 impl<C: Command> Paxos<C> {
     /// Starts a replica from the records on its disk. `incarnation` grows by one with every start.
+    #[inline(never)] // so that other crates do not compile it again
     pub fn start(context: &mut PaxosContext<'_, C>, incarnation: u64, disk: &[Stored<Record<C>>]) -> Self {
         let mut paxos = Self::recover(context.config, disk);
         let accepted = paxos.log.accepted().map(|(slot, ballot, _)| (slot, ballot)).collect();
@@ -162,6 +163,7 @@ impl<C: Command> Paxos<C> {
     }
 
     /// Handles a message. Only the other replicas of the group may send one.
+    #[inline(never)] // so that other crates do not compile it again
     pub fn on_message(&mut self, context: &mut PaxosContext<'_, C>, from: NodeId, message: PaxosMessage<C>) {
         if from != context.config.id && context.config.members.contains(&from) {
             self.on_peer_message(context, from, message);
@@ -170,6 +172,7 @@ impl<C: Command> Paxos<C> {
     }
 
     /// Handles a heartbeat, election or resend timer that has fired.
+    #[inline(never)] // so that other crates do not compile it again
     pub fn on_timer(&mut self, context: &mut PaxosContext<'_, C>, timer: Timer) {
         match timer {
             Timer::Heartbeat => self.send_heartbeats(context),

@@ -4,7 +4,6 @@
 //! records that it covers in one atomic write. It travels in pages, and each acknowledgement requests the next page. A
 //! replica installs it only if it is newer than its own state, keeps accepted entries above it, and keeps its promise.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -17,6 +16,7 @@ use crate::event::{Event, StepDownReason};
 use crate::ids::{Ballot, Slot};
 use crate::message::{Command, Entry, PaxosMessage};
 use crate::node::NodeId;
+use crate::vec_map::VecMap;
 
 /// An encoded state after a certain slot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -55,7 +55,7 @@ pub(super) struct SnapshotTransfers {
     is_unclaimed: bool,
     /// The snapshot that is being sent to each peer. A transfer continues with the same snapshot even after a newer
     /// one was taken; otherwise a slow peer would start over again and again.
-    outgoing: BTreeMap<NodeId, Snapshot>,
+    outgoing: VecMap<NodeId, Snapshot>,
     incoming: Option<IncomingSnapshot>,
 }
 

@@ -5,7 +5,6 @@
 //! full intervals, or if it pings with a higher boot number than the view names. The view service does not know what
 //! servers store. It is a single point of failure on purpose, as in the labs of many courses on distributed systems.
 
-use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -16,6 +15,7 @@ use crate::event::{Event, ViewEvent};
 use crate::ids::{Ballot, Slot};
 use crate::message::{Message, PrimaryBackupMessage};
 use crate::node::{Context, Effects, Input, Micros, Never, Node, NodeId, Stored};
+use crate::vec_map::VecMap;
 use crate::view::{Member, View};
 
 /// The configuration of the view service.
@@ -76,9 +76,9 @@ pub struct ViewService {
     /// True if the primary has acknowledged the current view.
     pub(super) is_acknowledged: bool,
     /// The servers that have pinged in the current interval, with their boot numbers.
-    pings: BTreeMap<NodeId, u64>,
+    pings: VecMap<NodeId, u64>,
     /// The servers that pinged in the previous interval, with their boot numbers.
-    previous_pings: BTreeMap<NodeId, u64>,
+    previous_pings: VecMap<NodeId, u64>,
     /// The number of full intervals since the start, up to [`SILENT_INTERVALS`].
     intervals: u32,
     deferred: Vec<ViewRecord>,
@@ -106,8 +106,8 @@ impl Node for ViewService {
             serves: intact && known,
             view: None,
             is_acknowledged: false,
-            pings: BTreeMap::new(),
-            previous_pings: BTreeMap::new(),
+            pings: VecMap::new(),
+            previous_pings: VecMap::new(),
             intervals: 0,
             deferred: Vec::new(),
         };

@@ -3,7 +3,6 @@
 //! The leader proposes requests, every replica applies them in slot order, and the leader answers. The further tasks
 //! of a leader are in `group_leader.rs`.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -20,6 +19,7 @@ use crate::node::{Context, Effects, Input, Micros, Never, Node, NodeId, Stored};
 use crate::paxos::{self, EmbedsPaxos, Paxos};
 use crate::replies::PendingRequest;
 use crate::session::{Outcome, Request};
+use crate::vec_map::{VecMap, VecSet};
 
 /// The configuration of a replica.
 #[derive(Clone, Debug)]
@@ -59,9 +59,9 @@ pub struct GroupReplica {
     pub(super) state: GroupState,
     pub(super) applied: Slot,
     led: Option<Ballot>,
-    waiting: BTreeMap<ClientId, PendingRequest>,
+    waiting: VecMap<ClientId, PendingRequest>,
     /// The digests of the commands that this leader has proposed and not yet applied, so that none is proposed twice.
-    proposed: BTreeSet<u64>,
+    proposed: VecSet<u64>,
     pub(super) leader: LeaderState,
 }
 
@@ -87,8 +87,8 @@ impl Node for GroupReplica {
             state: GroupState::new(config.group, SHARDS as usize),
             applied: Slot::ZERO,
             led: None,
-            waiting: BTreeMap::new(),
-            proposed: BTreeSet::new(),
+            waiting: VecMap::new(),
+            proposed: VecSet::new(),
             leader: LeaderState::default(),
         };
         if group.restore(config) {

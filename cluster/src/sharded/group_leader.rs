@@ -3,7 +3,6 @@
 //! The leader proposes commands and repeats messages until they are answered. All decisions are made when a command is
 //! applied. Votes and acknowledgements are in memory only; a new leader collects them again.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -19,6 +18,7 @@ use crate::message::{
 };
 use crate::node::{Context, NodeId};
 use crate::session::Shard;
+use crate::vec_map::{VecMap, VecSet};
 
 /// The number of ticks between two requests for the next configuration.
 const CONFIGURATION_TICKS: u64 = 4;
@@ -34,10 +34,10 @@ const VOTE_TIMEOUT_TICKS: u64 = 15;
 /// The answers of the participants in one attempt at a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Votes {
-    yes: BTreeMap<GroupId, Arc<[Assignment]>>,
+    yes: VecMap<GroupId, Arc<[Assignment]>>,
     refused: bool,
     /// The participants that have applied the decision.
-    finished: BTreeSet<GroupId>,
+    finished: VecSet<GroupId>,
     /// The tick in which the leader first dealt with the attempt.
     first_tick: u64,
 }
@@ -59,11 +59,11 @@ pub(super) struct LeaderState {
     ticks: u64,
     /// The next configuration, if the controller has sent it.
     pub(super) next: Option<Arc<Configuration>>,
-    votes: BTreeMap<(TransactionId, Attempt), Votes>,
+    votes: VecMap<(TransactionId, Attempt), Votes>,
     /// The tick in which each prepared transaction was first found undecided.
-    undecided_since: BTreeMap<(TransactionId, Attempt), u64>,
+    undecided_since: VecMap<(TransactionId, Attempt), u64>,
     /// The believed leader of each other group.
-    peer_leaders: BTreeMap<GroupId, PeerLeader>,
+    peer_leaders: VecMap<GroupId, PeerLeader>,
 }
 
 impl LeaderState {
@@ -175,7 +175,8 @@ impl GroupReplica {
         let votes = self.leader.votes(id, attempt).clone();
         let Coordination { transaction, participants, commit, .. } = coordination;
         if let Some(commit) = commit {
-            let behind: Vec<GroupId> = participants.difference(&votes.finished).copied().collect();
+            let behind: Vec<GroupId> =
+                participants.iter().copied().filter(|group| !votes.finished.contains(group)).collect();
             if behind.is_empty() {
                 self.propose(context, GroupCommand::Forget { id, attempt });
             } else if resend {

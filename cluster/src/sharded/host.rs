@@ -5,7 +5,7 @@
 //! any of them.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -25,6 +25,7 @@ use crate::paxos::{self, Paxos};
 use crate::replica::{Replica, ReplicaConfig, ReplicaRecord, ReplicaTimer};
 use crate::role::Role;
 use crate::server_view::ServerView;
+use crate::vec_map::VecMap;
 
 /// The configuration of a host.
 #[derive(Clone, Debug)]
@@ -34,7 +35,7 @@ pub struct HostConfig {
     /// The configuration of its replica of the controller, if it has one.
     pub controller: Option<ReplicaConfig>,
     /// The configurations of its replicas of shard groups.
-    pub groups: BTreeMap<GroupId, GroupConfig>,
+    pub groups: VecMap<GroupId, GroupConfig>,
 }
 
 impl HostConfig {
@@ -103,7 +104,7 @@ pub fn identity_records(config: &HostConfig) -> Vec<HostRecord> {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Host {
     controller: Option<Replica<Controller>>,
-    groups: BTreeMap<GroupId, GroupReplica>,
+    groups: VecMap<GroupId, GroupReplica>,
 }
 
 /// The messages between replicas on the same host that are not yet delivered in this step.
@@ -125,7 +126,7 @@ impl Node for Host {
         effects: &mut Effects<Self>,
     ) -> Self {
         let is_damaged = disk.iter().any(Stored::is_damaged);
-        let mut host = Self { controller: None, groups: BTreeMap::new() };
+        let mut host = Self { controller: None, groups: VecMap::new() };
         let mut writes = Vec::new();
         if let Some(replica) = &config.controller {
             let own = records_of(disk, is_damaged, |record| match record {
@@ -391,7 +392,7 @@ impl Explored for Host {
         if let (Some(replica), Some(config)) = (&mut self.controller, &config.controller) {
             replica.forget_unread(config);
         }
-        for (group, replica) in &mut self.groups {
+        for (group, replica) in self.groups.iter_mut() {
             replica.paxos.forget_unread(&config.groups[group].paxos);
         }
     }
@@ -446,7 +447,7 @@ impl ServerView for Host {
     /// Returns true if all replicas of each group have applied the same, no shard is moving and no transaction is
     /// open.
     fn are_settled(servers: &[Option<&Self>]) -> bool {
-        let mut positions = BTreeMap::new();
+        let mut positions = VecMap::new();
         servers.iter().all(|server| {
             server.is_some_and(|host| {
                 host.replicas().all(|replica| {

@@ -4,7 +4,6 @@
 //! Locks are derived from the open transactions, so a lock cannot outlive its transaction. The state machine sends no
 //! messages: applying a command yields actions, which the leader performs and the other replicas ignore.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -20,6 +19,7 @@ use crate::key_value::{Key, Operation, Value};
 use crate::message::{Assignment, Commit, GroupCommand, PeerMessage, assignments_of};
 use crate::role::Role;
 use crate::session::{Outcome, Request, Shard};
+use crate::vec_map::{VecMap, VecSet};
 
 /// The relation of a group to a shard. Shards without an entry belong to other groups.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -92,12 +92,12 @@ pub struct GroupState {
     /// The configuration in effect.
     pub(super) configuration: Arc<Configuration>,
     /// The shards that the group serves, expects or gives away.
-    pub(super) holdings: BTreeMap<ShardId, Holding>,
-    pub(super) coordinating: BTreeMap<TransactionId, Coordination>,
-    pub(super) prepared: BTreeMap<TransactionId, Prepared>,
+    pub(super) holdings: VecMap<ShardId, Holding>,
+    pub(super) coordinating: VecMap<TransactionId, Coordination>,
+    pub(super) prepared: VecMap<TransactionId, Prepared>,
     /// The outcomes of transactions that this group has decided. Only the planted bug
     /// [`Bug::DeduplicatedByCoordinator`] uses it.
-    pub(super) decided: BTreeMap<TransactionId, Outcome>,
+    pub(super) decided: VecMap<TransactionId, Outcome>,
 }
 
 /// The reason why a request cannot run in this group now.
@@ -125,10 +125,10 @@ impl GroupState {
         Self {
             group,
             configuration: Arc::new(Configuration::empty(shards)),
-            holdings: BTreeMap::new(),
-            coordinating: BTreeMap::new(),
-            prepared: BTreeMap::new(),
-            decided: BTreeMap::new(),
+            holdings: VecMap::new(),
+            coordinating: VecMap::new(),
+            prepared: VecMap::new(),
+            decided: VecMap::new(),
         }
     }
 
@@ -202,7 +202,7 @@ impl GroupState {
     }
 
     /// Returns the shards that an operation touches. The first one is its home shard.
-    pub(super) fn shards_of(&self, operation: &Operation) -> BTreeSet<ShardId> {
+    pub(super) fn shards_of(&self, operation: &Operation) -> VecSet<ShardId> {
         operation.keys().into_iter().map(|key| self.configuration.shard_of(key)).collect()
     }
 
@@ -290,7 +290,7 @@ impl GroupState {
     }
 
     /// Executes a request whose shards are all served here.
-    fn execute(&mut self, context: &mut ApplyContext, request: &Request, shards: &BTreeSet<ShardId>) {
+    fn execute(&mut self, context: &mut ApplyContext, request: &Request, shards: &VecSet<ShardId>) {
         if shards.len() == 1 {
             let home = *shards.first().expect("an operation touches a key");
             let shard = self.serving_mut(home).expect("the group serves the shard");

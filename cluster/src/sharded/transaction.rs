@@ -13,7 +13,6 @@
 //! can tell that there is none, because a leader's memory may lag behind. A transaction runs within one configuration.
 //! Requests never wait for locks but are rejected, so deadlocks are impossible.
 
-use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -26,29 +25,30 @@ use crate::ids::{Attempt, GroupId, Slot, TransactionId};
 use crate::key_value::{Key, Operation, Reply, Value};
 use crate::message::{Assignment, Commit, PeerMessage, Transaction};
 use crate::session::{Outcome, Request};
+use crate::vec_map::VecSet;
 
 /// The keys that an open transaction locks in one group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Locks {
     /// Keys that other operations may read but not write.
-    read: BTreeSet<Key>,
+    read: VecSet<Key>,
     /// Keys that other operations may neither read nor write.
-    written: BTreeSet<Key>,
+    written: VecSet<Key>,
 }
 
 impl Locks {
     /// Returns the locks that an operation needs on the keys that satisfy `is_own`.
     pub(super) fn new(operation: &Operation, is_own: impl Fn(&Key) -> bool, bugs: Bugs) -> Self {
         let own = |keys: Vec<&Key>| keys.into_iter().filter(|key| is_own(key)).cloned().collect();
-        let written: BTreeSet<Key> = own(operation.written_keys());
-        let mut read: BTreeSet<Key> = own(operation.keys());
+        let written: VecSet<Key> = own(operation.written_keys());
+        let mut read: VecSet<Key> = own(operation.keys());
         read.retain(|key| !written.contains(key) && !bugs.has(Bug::NoReadLocks));
         Self { read, written }
     }
 
     /// Returns true if two operations with these locks cannot run at the same time.
     pub(super) fn conflicts_with(&self, other: &Self) -> bool {
-        let meets = |left: &BTreeSet<Key>, right: &BTreeSet<Key>| !left.is_disjoint(right);
+        let meets = |left: &VecSet<Key>, right: &VecSet<Key>| !left.is_disjoint(right);
         meets(&self.written, &other.written)
             || meets(&self.written, &other.read)
             || meets(&self.read, &other.written)
@@ -61,7 +61,7 @@ pub struct Coordination {
     /// The transaction and its current attempt.
     pub(super) transaction: Transaction,
     /// The other groups that own some of its keys.
-    pub(super) participants: BTreeSet<GroupId>,
+    pub(super) participants: VecSet<GroupId>,
     /// The locks that this group holds until the decision.
     pub(super) locks: Locks,
     /// The committed result, kept until all participants have finished. Aborted attempts are removed at once.
@@ -87,7 +87,7 @@ impl GroupState {
         let attempt = Attempt { num: self.configuration.num, slot };
         let owners =
             self.shards_of(&request.operation).into_iter().map(|shard| self.configuration.owner(shard));
-        let participants: BTreeSet<GroupId> = owners.filter(|group| *group != self.group).collect();
+        let participants: VecSet<GroupId> = owners.filter(|group| *group != self.group).collect();
         assert!(!participants.is_empty(), "a transaction has participants elsewhere");
         let coordination = Coordination {
             transaction: Transaction { request: request.clone(), attempt, coordinator: self.group },

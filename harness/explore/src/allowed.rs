@@ -9,9 +9,11 @@
 //!        c1 reads [1]         the list is [1], and c0 will see "done"
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::hash::Hash;
+
+use squall_cluster::vec_map::VecMap;
 
 /// An object that executes one operation after the other.
 pub trait Object: Clone + Ord + Hash + Debug + 'static {
@@ -25,13 +27,13 @@ pub trait Object: Clone + Ord + Hash + Debug + 'static {
 }
 
 /// A possible state of the object, with the replies of operations that have taken effect and are still open.
-type Possibility<O> = (O, BTreeMap<u32, <O as Object>::Reply>);
+type Possibility<O> = (O, VecMap<u32, <O as Object>::Reply>);
 
 /// The futures that a history allows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Allowed<O: Object> {
     /// The operations without an answer, by client. Those whose clients gave up have numbers from [`ABANDONED`].
-    open: BTreeMap<u32, O::Operation>,
+    open: VecMap<u32, O::Operation>,
     possibilities: BTreeSet<Possibility<O>>,
 }
 
@@ -41,7 +43,7 @@ const ABANDONED: u32 = 1 << 16;
 impl<O: Object> Allowed<O> {
     /// Creates the judgement of an empty history.
     pub fn new(object: O) -> Self {
-        Self { open: BTreeMap::new(), possibilities: [(object, BTreeMap::new())].into() }
+        Self { open: VecMap::new(), possibilities: [(object, VecMap::new())].into() }
     }
 
     /// Records that a client begins an operation.

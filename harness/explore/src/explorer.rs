@@ -1,6 +1,6 @@
 //! The model with everything that is known of it: different states as numbers, and the results of their steps.
 
-use std::collections::BTreeSet;
+use squall_cluster::vec_map::VecSet;
 
 use crate::interner::Interner;
 use crate::model::{Input, Model};
@@ -33,7 +33,7 @@ pub struct Explorer<M: Model> {
     pub(crate) facts: Interner<(usize, Vec<M::Fact>)>,
     pub(crate) start: Vec<u32>,
     /// The kinds of messages that a receiver may ignore at first and react to later.
-    pub(crate) lasting_kinds: BTreeSet<String>,
+    pub(crate) lasting_kinds: VecSet<String>,
 }
 
 /// Separates messages and facts from the states of parties and observers in fingerprints.
@@ -48,7 +48,7 @@ impl<M: Model> Explorer<M> {
         let (observers, facts) = (Interner::new(), Interner::new());
         let (table, start) = (StepTable::default(), Vec::new());
         let mut explorer =
-            Self { model, table, locals, messages, observers, facts, start, lasting_kinds: BTreeSet::new() };
+            Self { model, table, locals, messages, observers, facts, start, lasting_kinds: VecSet::new() };
         explorer.forget();
         explorer
     }

@@ -11,6 +11,7 @@ use squall_cluster::ids::{Ballot, Slot};
 use squall_cluster::invariants::Breach;
 use squall_cluster::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
 use squall_cluster::server_view::ServerView;
+use squall_cluster::vec_map::VecMap;
 use squall_workloads::Decide;
 
 use crate::nemesis::REPORTED;
@@ -133,9 +134,9 @@ pub(super) struct HostState {
     /// The number of flushes that the node has begun.
     pub(super) flushes: u64,
     /// The number of messages to each node, if messages have numbers.
-    sent: Option<BTreeMap<NodeId, u64>>,
+    sent: Option<VecMap<NodeId, u64>>,
     /// The last message from each node, if messages have numbers.
-    received: BTreeMap<NodeId, MessageNumber>,
+    received: VecMap<NodeId, MessageNumber>,
 }
 
 impl HostState {
@@ -214,7 +215,7 @@ impl<N: DrivenNode> Node for Host<N> {
             restarts: incarnation - 1,
             disk: disk.to_vec(),
         });
-        let sent = config.has_ordered_links.then(BTreeMap::new);
+        let sent = config.has_ordered_links.then(VecMap::new);
         Self { node, state: HostState { incarnation, sent, ..HostState::default() }, was_leader: false }
     }
 

@@ -5,9 +5,8 @@
 //! withheld and tried again until its time is over; then a delay of the same length takes its place. There is no
 //! randomness and no clock here.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use serde::{Deserialize, Serialize};
+use squall_cluster::vec_map::{VecMap, VecSet};
 
 use super::faults::link::LinkFault;
 use super::faults::{Downtime, Fault};
@@ -55,9 +54,9 @@ pub struct Nemesis {
     faults: Vec<RunningFault>,
     limits: Limits,
     /// For each server, the faults that keep it down.
-    holders: BTreeMap<usize, BTreeSet<FaultId>>,
+    holders: VecMap<usize, VecSet<FaultId>>,
     /// Servers whose disk has lost synced records at any time in the run.
-    damaged: BTreeSet<usize>,
+    damaged: VecSet<usize>,
     outside_model: bool,
     healed: bool,
     last_tick_ms: u64,
@@ -111,7 +110,7 @@ impl Nemesis {
     /// [`validate`](super::validate()).
     pub fn new(mut faults: Vec<PlannedFault>, limits: Limits) -> Self {
         faults.sort_by_key(|planned| (planned.at_ms, planned.id));
-        let ids: BTreeSet<FaultId> = faults.iter().map(|planned| planned.id).collect();
+        let ids: VecSet<FaultId> = faults.iter().map(|planned| planned.id).collect();
         assert_eq!(ids.len(), faults.len(), "ids of faults are unique: validate the plan first");
         let have_lengths = faults.iter().all(|planned| planned.for_ms > 0);
         assert!(have_lengths, "faults have a length: validate the plan first");
@@ -119,8 +118,8 @@ impl Nemesis {
         Self {
             faults: faults.into_iter().map(running).collect(),
             limits,
-            holders: BTreeMap::new(),
-            damaged: BTreeSet::new(),
+            holders: VecMap::new(),
+            damaged: VecSet::new(),
             outside_model: false,
             healed: false,
             last_tick_ms: 0,
@@ -193,7 +192,7 @@ impl Nemesis {
                 surface.start(server);
             }
         }
-        assert!(self.holders.values().all(BTreeSet::is_empty), "no fault keeps a server down after healing");
+        assert!(self.holders.values().all(|faults| faults.is_empty()), "no fault keeps a server down after healing");
         std::mem::take(&mut self.events)
     }
 
@@ -399,7 +398,7 @@ impl Nemesis {
             unreachable!("only active faults end");
         };
         surface.lift(id);
-        let stopped: BTreeSet<usize> = active.steps.iter().filter_map(|(_, call)| stopped_by(call)).collect();
+        let stopped: VecSet<usize> = active.steps.iter().filter_map(|(_, call)| stopped_by(call)).collect();
         for server in stopped {
             self.release(id, server, surface);
         }

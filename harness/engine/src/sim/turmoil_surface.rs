@@ -3,10 +3,10 @@
 //! Turmoil has one state per direction of a link. This file remembers the effect of each active fault on a link,
 //! and sets turmoil's state to their sum. All clients share a host on which no fault acts.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use squall_cluster::vec_map::{VecMap, VecSet};
 use tokio::sync::Notify;
 
 use crate::nemesis::{DiskLoss, Endpoint, Fault, FaultId, LinkEffect, Surface};
@@ -16,11 +16,11 @@ use super::simulation::Simulation;
 /// The effects of active faults, which are kept from step to step.
 #[derive(Debug, Default)]
 pub(crate) struct TurmoilFaults {
-    cuts: BTreeMap<(usize, usize), BTreeSet<FaultId>>,
-    delays: BTreeMap<(usize, usize), BTreeMap<FaultId, u64>>,
-    down: BTreeSet<usize>,
+    cuts: VecMap<(usize, usize), VecSet<FaultId>>,
+    delays: VecMap<(usize, usize), VecMap<FaultId, u64>>,
+    down: VecSet<usize>,
     /// The number of links, servers and clients that each fault has changed.
-    effective: BTreeMap<FaultId, u64>,
+    effective: VecMap<FaultId, u64>,
 }
 
 /// The surface of a user's own system. It borrows the simulation, so that every step creates a new one.
@@ -111,7 +111,7 @@ impl Surface for TurmoilSurface<'_> {
 
     fn lift(&mut self, fault: FaultId) {
         let mut repaired = Vec::new();
-        for (link, cuts) in &mut self.faults.cuts {
+        for (link, cuts) in self.faults.cuts.iter_mut() {
             if cuts.remove(&fault) && cuts.is_empty() {
                 repaired.push(*link);
             }

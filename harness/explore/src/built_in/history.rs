@@ -4,12 +4,11 @@
 //! for each key by itself, so keys are judged together only if an operation joins them. Keys that the search does not touch
 //! are left out.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use squall_cluster::client::ClientAnswer;
 use squall_cluster::key_value::{Key, Operation, Reply, Store};
 use squall_cluster::node::NodeId;
 use squall_cluster::situation::ClientEvent;
+use squall_cluster::vec_map::{VecMap, VecSet};
 
 use crate::allowed::{Allowed, Object};
 
@@ -27,7 +26,7 @@ impl Object for Store {
 
 /// The futures that the history allows, for each group of keys.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct History(Vec<(BTreeSet<Key>, Allowed<Store>)>);
+pub(super) struct History(Vec<(VecSet<Key>, Allowed<Store>)>);
 
 impl History {
     /// Judges the events so far, for a search in which the clients go on with these scripts. The error says why no search can
@@ -36,10 +35,10 @@ impl History {
         fn invoked(event: &ClientEvent) -> Option<&Operation> {
             if let ClientEvent::Invoked(operation) = event { Some(operation) } else { None }
         }
-        let last: BTreeMap<_, _> = events.iter().map(|(client, event)| (client, event)).collect();
-        let to_come = last.into_values().filter_map(invoked).chain(scripts.iter().flatten());
+        let last: VecMap<_, _> = events.iter().map(|(client, event)| (client, event)).collect();
+        let to_come = last.values().copied().filter_map(invoked).chain(scripts.iter().flatten());
         let touched: Vec<&Key> = to_come.flat_map(Operation::keys).collect();
-        let mut groups: Vec<BTreeSet<Key>> = Vec::new();
+        let mut groups: Vec<VecSet<Key>> = Vec::new();
         for operation in events.iter().filter_map(|(_, event)| invoked(event)).chain(scripts.iter().flatten())
         {
             let keys = operation.keys();

@@ -9,12 +9,12 @@ mod recovery;
 mod story;
 mod system;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use squall_cluster::explored::Explored;
 use squall_cluster::node::{Micros, Node, NodeId};
 use squall_cluster::situation::{Envelope, RunningNode};
+use squall_cluster::vec_map::{VecMap, VecSet};
 
 use crate::model::{Choice, Input, Model, Start, Step};
 
@@ -65,7 +65,7 @@ struct World<T: System> {
     messages: Vec<Envelope<MessageOf<T>>>,
     observers: Vec<T::Observer>,
     /// The armed timers of servers with their ranges, as far as they are known.
-    armed: BTreeMap<(usize, TimerOf<T>), RangeInclusive<Micros>>,
+    armed: VecMap<(usize, TimerOf<T>), RangeInclusive<Micros>>,
 }
 
 impl<T: System> Clone for World<T> {
@@ -88,7 +88,7 @@ impl<T: System> Hosted<T> {
 
     fn without_parties(system: T, faults: FaultKinds, merges_states: bool) -> Self {
         let observers = system.observers();
-        let start = World { locals: Vec::new(), messages: Vec::new(), observers, armed: BTreeMap::new() };
+        let start = World { locals: Vec::new(), messages: Vec::new(), observers, armed: VecMap::new() };
         Self { system, faults, merges_states, start, lost: Vec::new() }
     }
 
@@ -221,7 +221,7 @@ impl<T: System> Hosted<T> {
 
     fn server_choices(
         &self,
-        timers: &BTreeSet<<T::Server as Node>::Timer>,
+        timers: &VecSet<<T::Server as Node>::Timer>,
         disk: &Disk<RecordOf<T>>,
     ) -> Vec<Choice> {
         let timer = |(number, _)| Choice { number, faults: 1, is_guarded: false };

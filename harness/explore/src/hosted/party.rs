@@ -1,6 +1,5 @@
 //! One party with its surroundings, and what a step does to them.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -9,6 +8,7 @@ use squall_cluster::node::{
     ComparableNode, Effects, Input, Micros, Node, Output, Stored, TimerChange, Write,
 };
 use squall_cluster::situation::Envelope;
+use squall_cluster::vec_map::VecSet;
 
 use super::system::{FactOf, MessageOf, RecordOf, TimerOf};
 use super::{Hosted, System};
@@ -38,7 +38,7 @@ pub enum Local<S: ComparableNode, C: ComparableNode> {
         /// The records on its disk.
         disk: Disk<S::Record>,
         /// The timers that will fire.
-        timers: BTreeSet<S::Timer>,
+        timers: VecSet<S::Timer>,
         /// The number of its starts, if the software depends on it.
         incarnation: u64,
     },
@@ -47,7 +47,7 @@ pub enum Local<S: ComparableNode, C: ComparableNode> {
         /// The state of its software.
         node: C,
         /// The timers that will fire.
-        timers: BTreeSet<C::Timer>,
+        timers: VecSet<C::Timer>,
         /// The number of operations that it has begun.
         begun: u8,
         /// The number of its connections before this one.
@@ -122,7 +122,7 @@ impl<T: System> Hosted<T> {
         let mut effects = Effects::new();
         let boot = || T::Server::boot(config, incarnation, &stored, &mut effects);
         match catch_unwind(AssertUnwindSafe(boot)) {
-            Ok(node) => self.after_server(server, node, disk, BTreeSet::new(), incarnation, effects),
+            Ok(node) => self.after_server(server, node, disk, VecSet::new(), incarnation, effects),
             Err(panic) => panicked(&*panic),
         }
     }
@@ -131,7 +131,7 @@ impl<T: System> Hosted<T> {
     pub(super) fn connect(&self, client: usize, connection: u32, begun: u8) -> Local<T::Server, T::Client> {
         let config = self.system.client(client, connection);
         let node = T::Client::boot(&config, 1, &[], &mut Effects::new());
-        Local::Client { node, timers: BTreeSet::new(), begun, connection, is_waiting: false }
+        Local::Client { node, timers: VecSet::new(), begun, connection, is_waiting: false }
     }
 
     /// Lets a party handle one input at a time `now` of its clock.
@@ -194,7 +194,7 @@ impl<T: System> Hosted<T> {
         server: usize,
         mut node: T::Server,
         mut disk: Disk<RecordOf<T>>,
-        mut timers: BTreeSet<<T::Server as Node>::Timer>,
+        mut timers: VecSet<<T::Server as Node>::Timer>,
         incarnation: u64,
         effects: Effects<T::Server>,
     ) -> Event<T> {
@@ -285,7 +285,7 @@ impl<T: System> Hosted<T> {
 /// Applies the changes of a step to the set of armed timers, and lists them.
 fn change_timers<X: Copy + Ord, Y>(
     changes: Vec<TimerChange<X>>,
-    timers: &mut BTreeSet<X>,
+    timers: &mut VecSet<X>,
     wrap: impl Fn(X) -> Y,
 ) -> Vec<(Y, Option<RangeInclusive<Micros>>)> {
     let change = |change| match change {

@@ -3,11 +3,11 @@
 //!
 //! Messages take a millisecond, and timers fire within their ranges, as in the simulators.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use squall_cluster::node::Micros;
 use squall_cluster::situation::Envelope;
+use squall_cluster::vec_map::VecMap;
 
 use super::party::{Arming, Event, Local, PartyInput, PartyTimer};
 use super::system::{FactOf, MessageOf, System, TimerOf, TimerPurpose};
@@ -44,11 +44,11 @@ struct Timeline<'a, T: System> {
     spans: Spans,
     now: Micros,
     locals: Vec<Local<T::Server, T::Client>>,
-    queue: BTreeMap<(Micros, u64), Due<T>>,
+    queue: VecMap<(Micros, u64), Due<T>>,
     /// The number of messages in the queue.
     under_way: usize,
     /// The armed timers with the number of their latest arming and their ranges.
-    armed: BTreeMap<(usize, TimerOf<T>), (u64, RangeInclusive<Micros>)>,
+    armed: VecMap<(usize, TimerOf<T>), (u64, RangeInclusive<Micros>)>,
     count: u64,
 }
 
@@ -59,7 +59,7 @@ impl<'a, T: System> Timeline<'a, T> {
         messages: impl IntoIterator<Item = Envelope<MessageOf<T>>>,
         spans: Spans,
     ) -> Self {
-        let (queue, armed) = (BTreeMap::new(), BTreeMap::new());
+        let (queue, armed) = (VecMap::new(), VecMap::new());
         let mut timeline =
             Self { hosted, spans, now: Micros(0), locals, queue, under_way: 0, armed, count: 0 };
         messages.into_iter().for_each(|message| timeline.send(message));

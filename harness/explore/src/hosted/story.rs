@@ -1,12 +1,12 @@
 //! A schedule in words and in plain data, without the types of the system: for people, and for plans of simulated runs.
 
-use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Display, Formatter};
 use std::ops::RangeInclusive;
 
 use squall_cluster::explored::name_of;
 use squall_cluster::node::{Micros, NodeId};
 use squall_cluster::situation::Envelope;
+use squall_cluster::vec_map::VecMap;
 
 use super::party::{DiskAfterCrash, Event, Fact, PartyInput, PartyTimer};
 use super::{Hosted, Local, System};
@@ -145,7 +145,7 @@ impl<T: System> Explorer<Hosted<T>> {
     pub fn story(&self, schedule: &Counterexample) -> Story {
         let hosted = &self.model;
         let mut locals = hosted.start.locals.clone();
-        let mut counts = BTreeMap::<(String, NodeId, NodeId), u64>::new();
+        let mut counts = VecMap::<(String, NodeId, NodeId), u64>::new();
         let mut number = |envelope: &Envelope<_>| {
             let count = counts
                 .entry((hosted.system.message_kind(&envelope.message), envelope.from, envelope.to))

@@ -1,12 +1,12 @@
 //! The network below simulated sockets: the network of the built-in cluster decides about every message.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::hash::Hasher;
 use std::rc::Rc;
 
 use siphasher::sip128::SipHasher13;
 use squall_cluster::node::Micros;
+use squall_cluster::vec_map::VecMap;
 use squall_host::links::{Arrival, Links, Message};
 use squall_workloads::Decide;
 
@@ -30,7 +30,7 @@ pub(super) struct SimulatedLinks {
     /// The trace, if the run records one.
     pub(super) trace: Option<Vec<TraceEntry>>,
     /// The number of messages that each fault has changed.
-    pub(super) effects: BTreeMap<FaultId, u64>,
+    pub(super) effects: VecMap<FaultId, u64>,
 }
 
 impl SimulatedLinks {
@@ -50,7 +50,7 @@ impl SimulatedLinks {
             messages: MessageCounter::default(),
             digest: SipHasher13::new_with_keys(decide.key, 2),
             trace: trace.then(Vec::new),
-            effects: BTreeMap::new(),
+            effects: VecMap::new(),
         }
     }
 

@@ -5,11 +5,11 @@
 
 use std::borrow::Cow;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use squall_cluster::node::Micros;
+use squall_cluster::vec_map::VecMap;
 use squall_host::hosts::{Crash, Hosts, HostsConfig, Software};
 use squall_workloads::Decide;
 use tokio::sync::Notify;
@@ -74,7 +74,7 @@ pub(crate) struct TokioWorld {
     crash_signals: Vec<Rc<Notify>>,
     node_events: Vec<NodeEvent>,
     /// The number of times that each fault has changed something beside messages.
-    effects: BTreeMap<FaultId, u64>,
+    effects: VecMap<FaultId, u64>,
 }
 
 impl TokioWorld {
@@ -107,7 +107,7 @@ impl TokioWorld {
             role,
             crash_signals,
             node_events: Vec::new(),
-            effects: BTreeMap::new(),
+            effects: VecMap::new(),
         }
     }
 

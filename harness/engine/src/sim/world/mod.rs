@@ -10,6 +10,7 @@ use squall_checker::Violation;
 use squall_cluster::configuration::Groups;
 use squall_cluster::node::{Input, Micros, Node, NodeId, Output};
 use squall_cluster::situation::Envelope;
+use squall_cluster::vec_map::VecMap;
 use squall_workloads::Decide;
 use tokio::sync::oneshot;
 
@@ -95,7 +96,7 @@ pub(crate) struct World<N: Server> {
     /// The faults that changed something in this step, once for each change.
     fault_effects: Vec<FaultId>,
     /// The number of changes by each fault in earlier steps.
-    effect_counts: BTreeMap<FaultId, u64>,
+    effect_counts: VecMap<FaultId, u64>,
     /// The servers on which, and between which, faults have no effect now.
     sheltered: Vec<usize>,
     triggers: ArmedTriggers,
@@ -172,7 +173,7 @@ impl<N: Server> World<N> {
             carried: BTreeMap::new(),
             last_carried: 0,
             fault_effects: Vec::new(),
-            effect_counts: BTreeMap::new(),
+            effect_counts: VecMap::new(),
             sheltered: Vec::new(),
             triggers: ArmedTriggers::default(),
             planned: None,
