@@ -2,12 +2,7 @@
 
 use std::process::ExitCode;
 
-use squall_limits::ReportingAllocator;
-
-/// Runs make and drop many small things.
-#[global_allocator]
-static ALLOCATOR: ReportingAllocator = ReportingAllocator;
-
 fn main() -> ExitCode {
+    squall_limits::call_on_failure(squall::cli::report_refused_memory);
     squall::cli::main(std::env::args_os()).into()
 }

@@ -1,6 +1,8 @@
 //! An allocator that reports a failed request before Rust ends the process for it.
 //!
-//! It adds one comparison to each request and knows nothing else: neither sizes nor limits.
+//! A program that names this crate uses its allocator. So only the command does, and not the library `squall`.
+//!
+//! The allocator adds one comparison to each request and knows nothing else: neither sizes nor limits.
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::sync::OnceLock;
@@ -15,7 +17,7 @@ const WORD: usize = align_of::<usize>();
 /// The function that [`call_on_failure`] has set.
 static ON_FAILURE: OnceLock<fn()> = OnceLock::new();
 
-/// Sets the function that is called when the operating system has no memory for a request of a [`ReportingAllocator`].
+/// Sets the function that is called when the operating system has no memory for a request.
 ///
 /// The call is made on the thread of the request, which fails once the function returns. Only the first call of this
 /// function has an effect.
@@ -24,10 +26,11 @@ pub fn call_on_failure(function: fn()) {
 }
 
 /// The allocator of the `squall` command: mimalloc, with a report of requests that fail; see [`call_on_failure`].
-///
-/// Its functions are not generic, so that they are compiled here and not in the command, which is hardly optimised.
-#[derive(Debug)]
-pub struct ReportingAllocator;
+struct ReportingAllocator;
+
+/// It is declared here and not in the command, because the command is not optimised.
+#[global_allocator]
+static ALLOCATOR: ReportingAllocator = ReportingAllocator;
 
 /// Returns the result of a request. Reports it first if it is null.
 fn reported(memory: *mut u8) -> *mut u8 {
@@ -73,9 +76,6 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
-
-    #[global_allocator]
-    static ALLOCATOR: ReportingAllocator = ReportingAllocator;
 
     static FAILURES: AtomicUsize = AtomicUsize::new(0);
 

@@ -45,6 +45,7 @@ use clap::{Parser, Subcommand};
 
 use crate::soak::{Panicked, panic_message};
 
+pub use check::watchdog::report_refused_memory;
 pub use exit::Exit;
 
 /// Chaos testing and linearizability checking of distributed systems, in a deterministic simulation.

@@ -84,6 +84,18 @@ pub(super) struct Watchdog {
     is_memory_low: Arc<AtomicBool>,
 }
 
+/// True once this process has a watchdog.
+static IS_WATCHING: AtomicBool = AtomicBool::new(false);
+
+/// Lets a running `squall check` give its verdict before the process ends. An allocator calls this when a request fails.
+pub fn report_refused_memory() {
+    if IS_WATCHING.load(Ordering::Relaxed) {
+        IS_MEMORY_REFUSED.store(true, Ordering::Relaxed);
+        // The watchdog ends the process in the meantime.
+        thread::sleep(PAUSE_MAX * 20);
+    }
+}
+
 impl Watchdog {
     /// Starts to watch this process. Continues with the results of the last process if a limit has ended it.
     pub(super) fn start(timeout: Option<Duration>, memory_bytes_max: usize) -> Self {
@@ -96,11 +108,7 @@ impl Watchdog {
         );
         let state = Arc::new(Mutex::new(state));
         let watchdog = Self { timeout, memory_bytes_max, state, is_memory_low: Arc::default() };
-        squall_limits::call_on_failure(|| {
-            IS_MEMORY_REFUSED.store(true, Ordering::Relaxed);
-            // The watchdog ends the process in the meantime.
-            thread::sleep(PAUSE_MAX * 20);
-        });
+        IS_WATCHING.store(true, Ordering::Relaxed);
         let watching = watchdog.clone();
         thread::spawn(move || watching.watch());
         watchdog
