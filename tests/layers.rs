@@ -12,7 +12,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
     (
         "checker",
         &[
-            "hash parallel value",
+            "hash parallel sort value",
             "history",
             "certificate kv",
             "verdict",

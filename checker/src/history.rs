@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use crate::hash::{HashMap, IndexMap};
+use crate::sort::SharedSort;
 use serde::{Deserialize, Serialize};
 
 /// A process: a client that invokes one operation at a time. After an indeterminate operation, a client usually
@@ -240,7 +241,7 @@ impl<O, R> History<O, R> {
             }
         }
         operations
-            .sort_by_cached_key(|(_, operation)| (operation.invoked, operation.returned.unwrap_or(u64::MAX)));
+            .sort_shared_by_key(|(_, operation)| (operation.invoked, operation.returned.unwrap_or(u64::MAX)));
         let mut busy_until: HashMap<ProcessId, u64> = HashMap::default();
         for (place, operation) in &operations {
             let process = operation.process;

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use crate::parallel::on_each_thread;
 use crate::search::{Decision, Limit};
+use crate::sort::SharedSort;
 use crate::verdict::Bounds;
 
 /// Steps per partition in the first round.
@@ -132,7 +133,7 @@ fn search_round(
         let mut next = || numbers.get(taken.fetch_add(1, Ordering::Relaxed)).copied();
         search_each(bounds.memory_bytes_max / threads, &mut next)
     });
-    searched.sort_unstable_by_key(|(number, ..)| *number);
+    searched.sort_shared_by_key(|(number, ..)| *number);
     if threads == 1 {
         return searched;
     }

@@ -10,6 +10,7 @@ use super::raw::{Ending, EventPlace, FailureDetails, RawOperation};
 use super::write_tsv::write_tsv;
 use super::{Format, Recording};
 use crate::history::{OpId, ProcessId, op_id};
+use crate::sort::SharedSort;
 use crate::value::Value;
 
 /// The reason why a format cannot hold a recorded history.
@@ -137,7 +138,7 @@ impl Recording<'_> {
             events.push((raw.invoked, false, op_id(index)));
             events.extend(raw.completed.map(|stamp| (stamp, true, op_id(index))));
         }
-        events.sort_unstable();
+        events.sort_shared();
         for tied in events.chunk_by(|one, other| one.0 == other.0).filter(|tied| tied.len() > 1) {
             self.check_processes(tied).map_err(|id| self.inexpressible(format, id, TOUCHING))?;
         }

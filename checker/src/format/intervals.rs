@@ -12,6 +12,7 @@ use super::raw::{Ending, EventPlace, FailureDetails, RawOperation};
 use super::source::Source;
 use crate::hash::{HashMap, HashSet};
 use crate::history::ProcessId;
+use crate::sort::SharedSort;
 use crate::value::Value;
 
 /// An operation with the stamps of its call and its return.
@@ -43,7 +44,7 @@ pub(super) fn to_raw(
             format!("the history has more than {bound} operations (operations_max); split it by key");
         return Err(source.error(surplus.offset, message));
     }
-    operations.sort_by_key(|operation| (operation.invoked, operation.returned.unwrap_or(u64::MAX)));
+    operations.sort_shared_by_key(|operation| (operation.invoked, operation.returned.unwrap_or(u64::MAX)));
     let known: HashSet<u64> = operations.iter().filter_map(|operation| operation.process).collect();
     let mut free = (0..).filter(|number| !known.contains(number));
     let mut busy_until: HashMap<u64, u64> = HashMap::default();

@@ -18,6 +18,7 @@ use super::raw::{Ending, EventPlace, FailureDetails, RawOperation, TRANSACTION};
 use super::source::Source;
 use crate::hash::{HashMap, HashSet};
 use crate::history::ProcessId;
+use crate::sort::SharedSort;
 use crate::value::Value;
 
 /// The operations of a list of events.
@@ -75,7 +76,7 @@ pub(super) fn pair_events(source: Source<'_>, parts: Vec<Events<'_>>) -> Result<
         }
     }
     if lacks_invocations {
-        pairing.operations.sort_by_key(|operation| operation.invoked);
+        pairing.operations.sort_shared_by_key(|operation| operation.invoked);
     }
     Ok(PairedEvents { operations: pairing.operations, fault_events, lacks_invocations })
 }

@@ -1,11 +1,13 @@
 //! Finds the earliest end among the intervals that begin late enough.
 
+use crate::sort::SharedSort;
+
 /// Intervals in the order of their beginnings, each with the earliest end of it and all later ones.
 pub(super) struct EarliestEnd(Vec<(u64, u64)>);
 
 impl EarliestEnd {
     pub(super) fn new(mut intervals: Vec<(u64, u64)>) -> Self {
-        intervals.sort_unstable();
+        intervals.sort_shared();
         let mut earliest = u64::MAX;
         for (_, end) in intervals.iter_mut().rev() {
             earliest = earliest.min(*end);

@@ -4,10 +4,10 @@
 
 use std::fmt::Debug;
 
-use super::sorted;
 use crate::history::{Indexed, OpId, Operation};
 use crate::phrases::{by, edge, real_time, steps};
 use crate::recheck::{MonitorFailure, is_linearization, rechecked_verdict};
+use crate::sort::sorted;
 use crate::spec::{Monitor, MonitorVerdict, Spec};
 use crate::verdict::{Edge, EdgeKind, LINEARIZABLE, Violation};
 

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use super::Lane;
 use crate::history::OpId;
 use crate::phrases::brief;
+use crate::sort::SharedSort;
 
 /// The letters of the operations of a violation.
 pub(super) struct Letters {
@@ -46,7 +47,7 @@ impl Letters {
         let rank = |id: OpId| ends.and_then(|ends| ends.iter().position(|end| *end == id)).unwrap_or(2);
         let mut operations: Vec<_> = self.operations.iter().collect();
         // Longer descriptions first, because one may be a part of another.
-        operations.sort_by_key(|(id, _, described)| (Reverse(described.len()), rank(*id)));
+        operations.sort_shared_by_key(|(id, _, described)| (Reverse(described.len()), rank(*id)));
         let mut words = words.to_owned();
         for (id, letter, described) in &operations {
             words = replace_first(&words, &format!("{id} {described}"), letter, usize::MAX);

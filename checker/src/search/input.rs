@@ -4,6 +4,7 @@
 use super::{NONE, SLOT_WORDS_MAX, Techniques, narrow};
 use crate::history::Completion;
 use crate::numbered::{Access, NumberedOperations};
+use crate::sort::SharedSort;
 use crate::spec::Effect;
 
 /// Bounds how many operations are compared to find an interchangeable one, or the last possible helper of another.
@@ -87,7 +88,7 @@ impl SearchInput {
             self.operations.is_sorted_by_key(|operation| operation.invoked),
             "in the order of invocations"
         );
-        self.returns.sort_by_key(|operation| self.operations[*operation as usize].returned);
+        self.returns.sort_shared_by_key(|operation| self.operations[*operation as usize].returned);
         self.assign_slots();
         self.find_cuts();
         // With more open operations, the search gives up at once.

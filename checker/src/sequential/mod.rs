@@ -24,6 +24,7 @@ use crate::judged_history::{JudgedHistory, TypedHistory};
 use crate::linearizable::find_linearization;
 use crate::numbered::{NumberedOperations, StateTable};
 use crate::phrases::{brief, by_process};
+use crate::sort::SharedSort;
 use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, LegalStep, PartitionOutcome, StopSignal, Verdict, Violation};
 
@@ -146,6 +147,6 @@ fn explain(
         longest.len()
     );
     let mut operations: Vec<OpId> = longest[hidden..].iter().chain(next).copied().collect();
-    operations.sort_unstable();
+    operations.sort_shared();
     Violation { operations, steps, longest_order, ..Violation::new(NAME, "not-sequential", message) }
 }

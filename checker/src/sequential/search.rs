@@ -11,6 +11,7 @@ use crate::hash::{HashMap, HashSet};
 use crate::history::{Completion, OpId, Partitions, ProcessId};
 use crate::numbered::{Access, NumberedOperations};
 use crate::search::Limit;
+use crate::sort::SharedSort;
 use crate::verdict::{Bounds, StopSignal};
 
 /// The number of bytes whose copy takes as long as another step.
@@ -153,7 +154,7 @@ impl<'h> SequentialSearch<'h> {
                 break;
             }
         }
-        writes.sort_unstable();
+        writes.sort_shared();
         writes.into_iter().map(|(_, line)| line).collect()
     }
 

@@ -9,6 +9,7 @@ use super::write_index::WriteIndex;
 use crate::history::OpId;
 use crate::isolation::{Anomaly, IsolationLevel};
 use crate::phrases::brief;
+use crate::sort::sorted_unique;
 use crate::verdict::Violation;
 
 /// The most anomalies of one kind that are reported with an explanation.
@@ -57,11 +58,11 @@ impl<'h> ReadAnomalies<'h> {
         }
         let (history, key) = (self.history, self.history.key(read.key));
         let (message, last) = explain(history, key, &describe_read(history, read.key, read.observed));
-        let operations: BTreeSet<OpId> = transactions.iter().copied().map(OpId).collect();
+        let operations = sorted_unique(transactions.iter().copied().map(OpId));
         let described = transactions.iter().map(|id| describe_transaction(history, *id));
         let violation = Violation {
             key: Some(key.to_string()),
-            operations: operations.into_iter().collect(),
+            operations,
             steps: described.chain(last).collect(),
             ..Violation::new(super::NAME, anomaly.name(), message)
         };

@@ -224,8 +224,8 @@ impl<'s> SerialOrderSearch<'s> {
         };
         let possible = self.ready.iter().copied().filter(|id| self.is_possible(*id));
         let mut candidates: Vec<(u64, u32)> = possible.map(|id| (last_reader(id), id)).collect();
-        candidates.sort_unstable_by(|one, other| other.cmp(one));
-        candidates.into_iter().map(|(_, id)| id).collect()
+        candidates.sort_unstable();
+        candidates.into_iter().rev().map(|(_, id)| id).collect()
     }
 
     /// Appends a transaction to the order.

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 
 use super::graph::{DependencyGraph, EdgeList, label};
 use super::subgraph::Subgraph;
+use crate::sort::SharedSort;
 use crate::verdict::StopSignal;
 
 /// The number of edges after which no further search begins in a component. The first search has no bound.
@@ -143,7 +144,7 @@ impl CycleSearch<'_> {
             .filter(is_candidate)
             .filter_map(|node| Some((way_back(node)?, node)))
             .collect();
-        starts.sort_unstable_by_key(|(way_back, node)| (-way_back, *node));
+        starts.sort_shared_by_key(|(way_back, node)| (-way_back, *node));
         starts.into_iter().map(|(_, node)| node).collect()
     }
 
@@ -231,7 +232,7 @@ fn without_repetition(mut edges: Vec<TransactionEdge>, shape: CycleShape) -> Vec
     };
     loop {
         let mut visits: Vec<(u32, usize)> = edges.iter().map(|edge| edge.from).zip(0..).collect();
-        visits.sort_unstable();
+        visits.sort_shared();
         let again =
             visits.windows(2).filter(|pair| pair[0].0 == pair[1].0).map(|pair| (pair[0].1, pair[1].1));
         let Some((first, second)) = again.min() else { return edges };

@@ -1,6 +1,7 @@
 //! Parts of a dependency graph, and its strongly connected components, which hold all cycles.
 
 use super::graph::{DependencyGraph, EdgeList};
+use crate::sort::SharedSort;
 
 /// The number of a node that the search for components has not reached.
 const UNREACHED: u32 = u32::MAX;
@@ -97,7 +98,7 @@ impl Subgraph {
                 }
             }
         }
-        components.sort_unstable();
+        components.sort_shared();
         self.split(&components, mask)
     }
 }

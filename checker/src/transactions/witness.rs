@@ -1,12 +1,11 @@
 //! Chooses the transactions of a certificate: as few as possible that have no serial order.
 
-use std::collections::BTreeSet;
-
 use super::history::{Datatype, StepEffect, TransactionHistory};
 use super::verify::no_serial_order;
 use crate::hash::HashSet;
 use crate::history::OpId;
 use crate::isolation::IsolationLevel;
+use crate::sort::sorted_unique;
 use crate::verdict::{StopSignal, Violation};
 
 /// The largest number of transactions from which single ones are removed.
@@ -68,5 +67,5 @@ fn with_writers(history: &TransactionHistory, ids: &[OpId]) -> Vec<OpId> {
         })
     };
     let writers = (0..history.count()).filter(is_writer).map(OpId);
-    ids.iter().copied().chain(writers).collect::<BTreeSet<OpId>>().into_iter().collect()
+    sorted_unique(ids.iter().copied().chain(writers))
 }

@@ -21,6 +21,7 @@ use super::serial_order_search::SerialOrder;
 use super::write_index::WriteIndex;
 use crate::hash::HashMap;
 use crate::history::OpId;
+use crate::sort::SharedSort;
 use crate::verdict::StopSignal;
 
 /// The largest number of transactions. Their order takes a bit for each pair.
@@ -107,7 +108,7 @@ impl<'s> WriteOrderSearch<'s> {
             let earliest = pairs.min_by_key(|(_, (one, other))| invoked(*one).max(invoked(*other)));
             let Some((at, (one, other))) = earliest.map(|(at, pair)| (at, *pair)) else {
                 let mut order = transactions.to_vec();
-                order.sort_by_key(|id| std::cmp::Reverse(left.order.count_later(id.0)));
+                order.sort_shared_by_key(|id| std::cmp::Reverse(left.order.count_later(id.0)));
                 return SerialOrder::Found(order);
             };
             let (first, second) = if invoked(one) <= invoked(other) { (one, other) } else { (other, one) };

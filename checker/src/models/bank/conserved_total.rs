@@ -16,6 +16,7 @@ use crate::history::{Completion, History, OpId};
 use crate::models::decided_outcome;
 use crate::models::refutation::Explanation;
 use crate::phrases::by;
+use crate::sort::SharedSort;
 use crate::spec::{Pruning, Spec};
 use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Violation};
@@ -145,7 +146,7 @@ fn balance_reads(history: &History<BankAction, BankRet>) -> Vec<BalanceRead<'_>>
         None | Some(BankRet::Done) => None,
     };
     let mut reads: Vec<BalanceRead<'_>> = history.iter().filter_map(read).collect();
-    reads.sort_by_key(|read| (read.operation.returned, read.id));
+    reads.sort_shared_by_key(|read| (read.operation.returned, read.id));
     reads
 }
 

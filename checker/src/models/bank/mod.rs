@@ -19,6 +19,7 @@ use crate::history::{Completion, Operation};
 use crate::linearizable::Linearizable;
 use crate::model::{ModelDefinition, UsedFunctions};
 use crate::recheck::is_linearization;
+use crate::sort::SharedSort;
 use crate::spec::{Monitor, MonitorVerdict, Spec};
 use crate::value::Value;
 use crate::verdict::merge_outcomes;
@@ -233,7 +234,7 @@ fn balances(value: &Value) -> Result<Arc<[(Value, i64)]>, InvalidOperation> {
         _ => Err(wrong()),
     };
     let mut balances = entries.iter().map(entry).collect::<Result<Vec<_>, _>>()?;
-    balances.sort_unstable();
+    balances.sort_shared();
     if balances.windows(2).any(|pair| pair[0].0 == pair[1].0) {
         return Err(wrong());
     }

@@ -19,8 +19,8 @@ use super::refutation::{CounterRefutation, SumAnomaly};
 use super::{Counter, CounterAction, CounterOperation, CounterRet};
 use crate::history::Completion;
 use crate::models::refutation::Linearize;
-use crate::models::sorted;
 use crate::recheck::MonitorFailure;
+use crate::sort::{SharedSort, sorted};
 
 /// The number that an operation adds or returned, with the operation's interval and index.
 #[derive(Clone, Copy)]
@@ -121,7 +121,7 @@ impl AdditionsAndReads {
             }
             reads.push((sum / unit, read.invoked, read.returned, read.index));
         }
-        reads.sort_unstable();
+        reads.sort_shared();
         // The first return of each read and all later ones.
         let mut deadlines: Vec<u64> = reads.iter().map(|read| read.2).collect();
         for at in (1..deadlines.len()).rev() {

@@ -7,7 +7,7 @@
 //! append "1"   append "12"    "112" is 1, 12 or 11, 2: not prefix-free
 //! ```
 
-use crate::models::sorted;
+use crate::sort::sorted_unique;
 
 /// The rule that finds the end of the first token of a text.
 #[derive(Debug, PartialEq, Eq)]
@@ -44,14 +44,14 @@ impl Tokenizer {
         if matches!(self, Self::Terminator(_)) {
             return Some(self);
         }
-        let mut tokens = sorted(tokens);
+        let mut tokens: Vec<_> = tokens.into_iter().collect();
+        tokens.sort_unstable();
         tokens.dedup();
         // In this order, a token is followed by one that begins with it, if there is any.
         if tokens.windows(2).any(|pair| pair[1].starts_with(pair[0])) {
             return None;
         }
-        let mut lengths = sorted(tokens.iter().map(|token| token.len()));
-        lengths.dedup();
+        let lengths = sorted_unique(tokens.iter().map(|token| token.len()));
         Some(Self::Lengths(lengths))
     }
 

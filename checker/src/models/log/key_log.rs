@@ -15,6 +15,7 @@ use super::{KeyUse, LogHistory, LogStep, PolledRecord};
 use crate::format::Ending;
 use crate::hash::{HashMap, IndexMap};
 use crate::history::{OpId, ProcessId};
+use crate::sort::SharedSort;
 use crate::value::Value;
 use crate::verdict::Violation;
 
@@ -307,7 +308,7 @@ impl<'h> KeyLog<'_, 'h> {
             let last = shown.last().map_or(0, |(offset, _)| times[offset]);
             steps.push((invoked(poll).max(last), true, number, poll));
         }
-        steps.sort_unstable();
+        steps.sort_shared();
         steps.into_iter().map(|(.., id)| id).collect()
     }
 }

@@ -8,6 +8,7 @@ use crate::certificate::{Proof, Reduction};
 use crate::format::Ending;
 use crate::hash::{HashMap, HashSet};
 use crate::history::{OpId, ProcessId};
+use crate::sort::SharedSort;
 use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome, StopSignal, Verdict};
 use crate::verify::{NotProven, follows_from_parts};
@@ -125,7 +126,7 @@ fn is_processed_twice(history: &LogHistory, uses: &Uses<'_>, is_wanted: impl Fn(
     let commits = |id: OpId| history.get(id).is_transaction && history.get(id).ending == Ending::Ok;
     let polled = sights(uses, |id| is_wanted(id) && commits(id)).into_iter().filter(|(.., is_poll)| *is_poll);
     let mut polled: Vec<(u64, OpId)> = polled.map(|(offset, _, id, _)| (offset, id)).collect();
-    polled.sort_unstable();
+    polled.sort_shared();
     polled.dedup();
     history.is_exactly_once && polled.windows(2).any(|pair| pair[0].0 == pair[1].0)
 }
@@ -216,11 +217,11 @@ impl<'h> Sends<'h> {
 fn contradicts(history: &LogHistory, uses: &Uses<'_>, positions_lost: &[Option<u32>], kept: &[OpId]) -> bool {
     let sends = Sends::new(history, uses);
     let mut few = sights(uses, |id| kept.contains(&id));
-    few.sort_by_key(|(offset, ..)| *offset);
+    few.sort_shared_by_key(|(offset, ..)| *offset);
     // A value cannot be at more offsets than it was sent.
     let mut all: Vec<(&Value, u64)> =
         sights(uses, |_| true).into_iter().map(|(offset, value, ..)| (value, offset)).collect();
-    all.sort_unstable();
+    all.sort_shared();
     all.dedup();
     let mut offsets: HashMap<&Value, usize> = HashMap::default();
     all.iter().for_each(|(value, _)| *offsets.entry(value).or_default() += 1);

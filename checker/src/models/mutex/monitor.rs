@@ -19,8 +19,8 @@ use super::refutation::MutexRefutation;
 use super::{Mutex, MutexAction, MutexOperation};
 use crate::history::Completion;
 use crate::models::refutation::Linearize;
-use crate::models::sorted;
 use crate::recheck::MonitorFailure;
+use crate::sort::sorted;
 
 impl Linearize for Mutex {
     type Refutation = MutexRefutation;

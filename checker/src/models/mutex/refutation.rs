@@ -3,7 +3,7 @@
 use super::{Mutex, MutexAction, MutexOperation};
 use crate::history::Completion;
 use crate::models::refutation::{Explainer, Explanation, Refutation};
-use crate::models::sorted;
+use crate::sort::sorted;
 use crate::verdict::Violation;
 
 /// The number of operations that a sentence names. Of more it gives the number.

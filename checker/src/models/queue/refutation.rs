@@ -7,7 +7,7 @@ use super::{Discipline, Queue, QueueAction, QueueOperation, QueueRet, Vocabulary
 use crate::hash::{HashMap, HashSet};
 use crate::history::Completion;
 use crate::models::refutation::{Explainer, Explanation, Refutation};
-use crate::models::sorted;
+use crate::sort::sorted;
 use crate::value::Value;
 use crate::verdict::Violation;
 

@@ -20,6 +20,7 @@ use crate::history::Completion;
 use crate::models::narrow;
 use crate::models::refutation::Linearize;
 use crate::recheck::MonitorFailure;
+use crate::sort::SharedSort;
 use crate::value::Value;
 
 /// Stands for the first read of an addition that no read shows.
@@ -80,7 +81,7 @@ impl<'h> ReadChain<'h> {
             }
             reads.push((read, shown));
         }
-        reads.sort_by_key(|(read, shown)| (shown.len(), operations[*read as usize].returned, *read));
+        reads.sort_shared_by_key(|(read, shown)| (shown.len(), operations[*read as usize].returned, *read));
         let mut chain = Self { operations, additions, reads };
         chain.find_first_reads()?;
         Ok(chain)
@@ -131,7 +132,7 @@ impl<'h> ReadChain<'h> {
             }
             order.push((version, true, self.operations[*read as usize].invoked, *read));
         }
-        order.sort_unstable();
+        order.sort_shared();
         // The operation of an earlier group that was invoked last.
         let mut latest: Option<(u64, u32)> = None;
         for group in order.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1)) {

@@ -10,6 +10,7 @@ use super::super::history::StepEffect;
 use super::demands::Demands;
 use super::observations::{NONE, Observations};
 use super::sessions::Sessions;
+use crate::sort::SharedSort;
 
 /// The number of sessions in a clock.
 const WIDTH: usize = 16;
@@ -123,7 +124,7 @@ impl<'a, 'h> Causality<'a, 'h> {
         let mut all: Vec<(u32, KeyWrite)> = Vec::new();
         // Sessions that lived at the same time share their groups.
         let mut members: Vec<Vec<u32>> = chains_of(observations, sessions).collect();
-        members.sort_by_key(|members| places[members[0] as usize]);
+        members.sort_shared_by_key(|members| places[members[0] as usize]);
         for (chain, members) in (0u32..).zip(members) {
             let mut span = (places[members[0] as usize], 0);
             for (number, id) in (1..).zip(members) {

@@ -9,6 +9,7 @@ use super::{
 use crate::hash::{HashMap, IndexSet};
 use crate::history::{Completion, Malformed, ProcessId};
 use crate::kv::InitialValues;
+use crate::sort::SharedSort;
 use crate::value::Value;
 
 /// The effect of a step that is being added to a history.
@@ -134,7 +135,7 @@ impl TransactionHistoryBuilder {
         let transactions = &mut self.history.transactions;
         let by_time = |stored: &StoredTransaction| (stored.invoked, stored.returned);
         if !transactions.is_sorted_by_key(by_time) {
-            transactions.sort_by_key(by_time);
+            transactions.sort_shared_by_key(by_time);
         }
         let mut busy_until: HashMap<u64, u64> = HashMap::default();
         for (place, stored) in (0u64..).zip(transactions.iter()) {
@@ -156,7 +157,7 @@ impl TransactionHistoryBuilder {
             if by_key.is_empty() {
                 by_key.extend((0u32..).take(steps.len()));
             }
-            by_key[range].sort_by_key(|at| steps[*at as usize].key);
+            by_key[range].sort_shared_by_key(|at| steps[*at as usize].key);
         }
     }
 

@@ -8,13 +8,14 @@
 //! A proposal need not be a linearization, so the caller replays it. Without a proposal nothing is known.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
 use rustc_hash::{FxHashSet, FxHasher};
 
 use super::{BankAction, BankOperation, BankRet};
+use crate::hash::HashMap;
 use crate::history::Completion;
+use crate::sort::SharedSort;
 use crate::value::Value;
 
 /// The greatest number of operations of a bank for which a linearization is proposed.
@@ -104,7 +105,7 @@ impl<'o> LinearizationBuilder<'o> {
             return None;
         }
         let first = operations.iter().find_map(|operation| returned_balances(operation))?;
-        let accounts: BTreeMap<&Value, usize> =
+        let accounts: HashMap<&Value, usize> =
             first.iter().enumerate().map(|(position, (account, _))| (account, position)).collect();
         let steps: Vec<Option<BankStep>> =
             operations.iter().map(|operation| step(operation, &accounts)).collect::<Option<_>>()?;
@@ -113,7 +114,7 @@ impl<'o> LinearizationBuilder<'o> {
             .filter(|(_, operation)| operation.ret().is_some())
             .map(|(index, _)| index)
             .collect();
-        returns.sort_by_key(|index| operations[*index as usize].returned);
+        returns.sort_shared_by_key(|index| operations[*index as usize].returned);
         let pending = pending_at(operations, &steps, &returns)?;
         Some(Self {
             operations,
@@ -217,7 +218,7 @@ impl<'o> LinearizationBuilder<'o> {
         let is_read = |index: &u32| matches!(self.steps[*index as usize], Some(BankStep::Read(_)));
         let mut reads: Vec<u32> = pending.iter().copied().filter(is_read).collect();
         // The read that returns first is tried first.
-        reads.sort_by_key(|read| Reverse(self.operations[*read as usize].returned));
+        reads.sort_shared_by_key(|read| Reverse(self.operations[*read as usize].returned));
         let mut found = Vec::new();
         for read in reads {
             found.extend(self.sequences_to(read, &pending));
@@ -299,7 +300,7 @@ fn returned_balances(operation: &BankOperation) -> Option<&[(Value, i64)]> {
 
 /// Returns the effect of an operation. The inner `None` means that there is none, the outer one that the operation is
 /// on other accounts.
-fn step(operation: &BankOperation, accounts: &BTreeMap<&Value, usize>) -> Option<Option<BankStep>> {
+fn step(operation: &BankOperation, accounts: &HashMap<&Value, usize>) -> Option<Option<BankStep>> {
     if operation.completion == Completion::Fail {
         return Some(None);
     }

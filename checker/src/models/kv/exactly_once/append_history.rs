@@ -8,6 +8,7 @@ use crate::history::{Completion, Indexed, OpId};
 use crate::kv::{KvOp, KvRet};
 use crate::models::kv::KvOperation;
 use crate::models::narrow;
+use crate::sort::SharedSort;
 use crate::value::Value;
 
 /// An append and the reads whose lists contain its element. Reads are indices into [`AppendHistory::reads`].
@@ -97,7 +98,7 @@ impl<'h> AppendHistory<'h> {
                 _ => return None,
             }
         }
-        reads.sort_by_key(|read| (read.operation.returned, read.id));
+        reads.sort_shared_by_key(|read| (read.operation.returned, read.id));
         let mut phantoms = HashSet::default();
         for (index, read) in (0..).zip(&mut reads) {
             phantoms.clear();

@@ -14,7 +14,7 @@ use crate::history::{Completion, History, Indexed, OpId};
 use crate::kv::{KvOp, KvRet};
 use crate::models::kv::KvOperation;
 use crate::models::kv::reductions::TokenSet;
-use crate::models::sorted;
+use crate::sort::{SharedSort, sorted};
 use crate::value::Value;
 
 /// The status of an append at the end of a history.
@@ -142,8 +142,8 @@ impl Ledger {
                 ledger.skipped_keys.push(key.into_owned());
             }
         }
-        ledger.entries.sort_unstable_by_key(|entry| entry.id);
-        ledger.phantoms.sort_by_key(|phantom| phantom.read);
+        ledger.entries.sort_shared_by_key(|entry| entry.id);
+        ledger.phantoms.sort_shared_by_key(|phantom| phantom.read);
         ledger
     }
 

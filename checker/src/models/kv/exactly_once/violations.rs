@@ -11,8 +11,8 @@ use crate::models::kv::KvOperation;
 use crate::models::kv::anomalies::{WriteInWords, does_not_show, reads_from, same_index};
 use crate::models::kv::explain::{returned, seen};
 use crate::models::refutation::Explanation;
-use crate::models::sorted;
 use crate::phrases::{brief, by, edge, real_time};
+use crate::sort::sorted;
 use crate::verdict::{Edge, EdgeKind, Violation};
 
 /// Finds the violations of exactly-once appends on one key.

@@ -9,6 +9,7 @@ use crate::models::kv::anomalies::same_index;
 use crate::models::kv::unobserved::written;
 use crate::models::refutation::Explanation;
 use crate::phrases::{brief, by, edge, real_time};
+use crate::sort::SharedSort;
 use crate::value::Value;
 use crate::verdict::{Edge, EdgeKind, Violation};
 
@@ -100,7 +101,7 @@ impl<'h> Explainer<'_, '_, 'h> {
                 violation.operations.push(id);
             }
         }
-        violation.operations.sort();
+        violation.operations.sort_shared();
         violation
     }
 

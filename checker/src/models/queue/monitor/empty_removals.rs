@@ -15,7 +15,7 @@
 use super::super::refutation::{ElementOperations, QueueRefutation};
 use super::sorted_indices;
 use super::unique_elements::{Element, EmptyRemoval};
-use crate::models::sorted;
+use crate::sort::sorted;
 
 /// Returns the earliest possible stamp of every removal that found nothing. The stamps do not restrict the order of
 /// the other operations.

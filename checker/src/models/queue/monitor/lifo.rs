@@ -20,7 +20,7 @@ use super::super::refutation::{NONE, QueueRefutation};
 use super::segment_trees::{CoverTree, MaximumTree};
 use super::unique_elements::{Element, EmptyRemoval};
 use super::{empty_removals, sorted_indices};
-use crate::models::sorted;
+use crate::sort::{SharedSort, sorted};
 
 /// Returns a linearization in `O(n log n)` time.
 pub(super) fn linearize(
@@ -32,10 +32,10 @@ pub(super) fn linearize(
         sorted(stamps.into_iter().zip(empty_removals).map(|(stamp, removal)| (stamp, removal.index)));
     let (mut certain, mut uncertain): (Vec<&Element>, Vec<&Element>) =
         elements.iter().partition(|element| element.is_ever_certain());
-    certain.sort_unstable_by_key(|element| (element.insert_latest, element.operations.insert));
+    certain.sort_shared_by_key(|element| (element.insert_latest, element.operations.insert));
     let placed = Pieces::new(&certain).linearize(&empty_removals)?;
     // An element that is never certainly inside is popped right after its push.
-    uncertain.sort_unstable_by_key(|element| (element.remove_earliest, element.operations.insert));
+    uncertain.sort_shared_by_key(|element| (element.remove_earliest, element.operations.insert));
     let mut uncertain = uncertain.into_iter().peekable();
     let mut operations = Vec::with_capacity(2 * elements.len() + empty_removals.len());
     for (stamp, operation) in placed {

@@ -15,6 +15,7 @@ use super::{Discipline, Queue, QueueOperation};
 use crate::models::narrow;
 use crate::models::refutation::Linearize;
 use crate::recheck::MonitorFailure;
+use crate::sort::SharedSort;
 
 use unique_elements::{Element, EmptyRemoval, UniqueElements};
 
@@ -50,7 +51,7 @@ impl Linearize for Queue {
 /// Returns the numbers below `count` in the order of their stamps.
 fn sorted_indices(count: usize, stamp: &dyn Fn(u32) -> u64) -> Peekable<IntoIter<u32>> {
     let mut indices: Vec<u32> = (0..narrow(count)).collect();
-    indices.sort_unstable_by_key(|index| (stamp(*index), *index));
+    indices.sort_shared_by_key(|index| (stamp(*index), *index));
     indices.into_iter().peekable()
 }
 
@@ -71,7 +72,7 @@ fn linearize_bag(elements: &[Element], empty_removals: &[EmptyRemoval]) -> Resul
         }
     }
     placed.extend(empty_removals.iter().zip(stamps).map(|(removal, stamp)| (stamp, 1, removal.index, NONE)));
-    placed.sort_unstable();
+    placed.sort_shared();
     let operations = placed.into_iter().flat_map(|(_, _, one, next)| [one, next]);
     Ok(operations.filter(|operation| *operation != NONE).collect())
 }

@@ -15,7 +15,7 @@ use super::super::Discipline;
 use super::sorted_indices;
 use super::unique_elements::{Element, UniqueElements};
 use crate::models::earliest_end::EarliestEnd;
-use crate::models::sorted;
+use crate::sort::{SharedSort, sorted};
 
 /// Returns the elements, those with a deadline removed by one indeterminate removal each. `None` if there are too few
 /// removals.
@@ -56,7 +56,7 @@ pub(super) fn matched(history: &UniqueElements<'_>, discipline: Discipline) -> O
 /// before it, and removed after it was inserted.
 fn deadlines_in_stack(elements: &[Element], remaining: &[usize]) -> Vec<u64> {
     let mut removed: Vec<&Element> = elements.iter().filter(|element| !element.is_remaining()).collect();
-    removed.sort_unstable_by_key(|element| element.insert_latest);
+    removed.sort_shared_by_key(|element| element.insert_latest);
     let ranks = sorted(removed.iter().map(|element| element.remove_earliest));
     // A binary indexed tree over the ranks from the last to the first: the earliest `remove_latest`.
     let mut earliest = vec![u64::MAX; ranks.len() + 1];

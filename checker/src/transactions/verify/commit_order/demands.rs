@@ -8,6 +8,7 @@ use super::super::super::history::{StepEffect, TransactionHistory};
 use super::PlacedRead;
 use crate::hash::HashMap;
 use crate::isolation::IsolationLevel;
+use crate::sort::SharedSort;
 use crate::verdict::StopSignal;
 
 /// The history, its order, and what was read.
@@ -58,7 +59,7 @@ pub(super) fn first_missed(
     stop: &StopSignal<'_>,
 ) -> Option<u32> {
     let mut order: Vec<u32> = (0..history.count()).filter(|id| places[*id as usize] != 0).collect();
-    order.sort_unstable_by_key(|id| places[*id as usize]);
+    order.sort_shared_by_key(|id| places[*id as usize]);
     let placed = PlacedHistory { history, level, places, reads, order };
     let by_process = placed.first_missed_of_process();
     let by_transaction = || {

@@ -1,0 +1,90 @@
+//! A stable sort that is compiled once for all types.
+//!
+//! The sorts of the standard library are compiled again for each type of item and for each closure. They once made up a sixth
+//! of this crate. Use them only where a profile shows that sorting matters.
+
+use std::cmp::Ordering;
+
+/// Stable sorts of slices that share their code.
+pub(crate) trait SharedSort<T> {
+    /// Sorts the items by a key. Items with equal keys keep their order.
+    fn sort_shared_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K);
+
+    /// Sorts the items in ascending order.
+    fn sort_shared(&mut self)
+    where
+        T: Ord;
+}
+
+impl<T> SharedSort<T> for [T] {
+    fn sort_shared_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K) {
+        let order = sorted_indices(self.len(), &|one, other| key(&self[one]).cmp(&key(&self[other])));
+        permute(order, &mut |one, other| self.swap(one, other));
+    }
+
+    fn sort_shared(&mut self)
+    where
+        T: Ord,
+    {
+        let order = sorted_indices(self.len(), &|one, other| self[one].cmp(&self[other]));
+        permute(order, &mut |one, other| self.swap(one, other));
+    }
+}
+
+/// Returns the items in ascending order.
+pub(crate) fn sorted<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut items: Vec<T> = items.into_iter().collect();
+    items.sort_shared();
+    items
+}
+
+/// Returns the different items in ascending order.
+pub(crate) fn sorted_unique<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut items = sorted(items);
+    items.dedup();
+    items
+}
+
+/// Returns the indices below `count` in the order of their items.
+#[inline(never)]
+fn sorted_indices(count: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
+    let mut indices: Vec<usize> = (0..count).collect();
+    indices.sort_by(|one, other| compare(*one, *other));
+    indices
+}
+
+/// Moves the item at `order[place]` to `place`, for every place.
+#[inline(never)]
+fn permute(mut order: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
+    for start in 0..order.len() {
+        // The first item of a cycle moves along it, and each swap leaves one other item at its place.
+        let mut place = start;
+        loop {
+            let source = std::mem::replace(&mut order[place], place);
+            if source == start {
+                break;
+            }
+            swap(place, source);
+            place = source;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_short_lists_are_sorted_as_by_the_standard_library() {
+        for length in 0..=6 {
+            for digits in 0..5_u32.pow(length) {
+                let mut items: Vec<_> = (0..length).map(|at| (digits / 5_u32.pow(at) % 5, at)).collect();
+                let mut expected = items.clone();
+                expected.sort_unstable();
+                assert_eq!(sorted(items.clone()), expected);
+                items.sort_shared_by_key(|(digit, _)| *digit);
+                assert_eq!(items, expected, "equal keys keep their order");
+            }
+        }
+    }
+}
