@@ -66,7 +66,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "built_in own",
         ],
     ),
-    ("harness/host", &["disk links", "kernel", "fs hosts net"]),
+    ("harness/host", &["disk links wakeups", "kernel", "fs hosts net"]),
     ("harness/conductor", &["command", "linux other_platforms"]),
     (
         "harness/programs",

@@ -2,6 +2,7 @@
 //!
 //! Hosts run one after the other on one thread, in a fixed order. A host that is paused or slow does not run in some
 //! steps. Its clock then jumps, as for a process that was stopped: timers that became due in the meantime fire together.
+//! The clock of an idle host may also stay behind, but it catches up before any task can see it.
 
 use std::error::Error;
 use std::future::{Future, poll_fn};
@@ -14,10 +15,12 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::{JoinHandle, LocalSet};
+use tokio::time::{Instant, Sleep};
 
 use crate::disk::{DiskFaults, Loss};
 use crate::kernel::{self, Draw};
 use crate::links::Links;
+use crate::wakeups::{STEP, Wakeups, unreported};
 
 /// The software of a host, as a future. An error ends it as failed.
 pub type Software = Pin<Box<dyn Future<Output = Result<(), Box<dyn Error>>>>>;
@@ -65,11 +68,16 @@ impl std::fmt::Debug for HostsConfig {
 struct RunningSoftware {
     tasks: LocalSet,
     signal: Arc<TaskSignal>,
+    /// The timer that ends a step. Setting it again costs less than a new timer for each step.
+    end_of_step: Pin<Box<Sleep>>,
     runtime: Runtime,
     /// `None` after the software has ended.
     main: Option<JoinHandle<Result<(), String>>>,
-    /// The time that has passed on the clock of the runtime, in milliseconds.
+    wakeups: Wakeups,
+    /// The time that has passed on the clock of the host, in milliseconds.
     clock_ms: u64,
+    /// The time by which the clock of the runtime is behind that of the host.
+    lag: Duration,
 }
 
 /// The waker of a host's local tasks. In most steps none of them is awake, and then they are not polled.
@@ -88,18 +96,35 @@ impl Wake for TaskSignal {
 }
 
 impl RunningSoftware {
-    /// Runs all tasks until `end` is ready.
-    fn run_until(&mut self, end: impl Future<Output = ()>) {
-        let (Self { tasks, signal, runtime, .. }, mut end) = (self, std::pin::pin!(end));
-        runtime.block_on(poll_fn(|context| {
-            let ended = end.as_mut().poll(context);
-            if ended.is_pending() && !signal.is_idle.swap(true, Ordering::Relaxed) {
-                signal.runtime.get_or_init(|| context.waker().clone());
-                // The set is ready if it has no tasks.
-                let _ = Pin::new(&mut *tasks).poll(&mut Context::from_waker(&Arc::clone(signal).into()));
-            }
-            ended
-        }));
+    /// Returns true if no task would run while the clock of the runtime catches up.
+    fn is_idle(&self) -> bool {
+        self.signal.is_idle.load(Ordering::Relaxed) && self.wakeups.is_idle_for(self.lag, &self.runtime)
+    }
+
+    /// Lets the clock of the runtime catch up. It jumps over all but the last millisecond, in which the tasks run.
+    fn step(&mut self) {
+        let Self { tasks, signal, end_of_step, runtime, wakeups, lag, .. } = self;
+        let jump = std::mem::take(lag) - STEP;
+        wakeups.record(|| {
+            let mut end = std::pin::pin!(async {
+                if !jump.is_zero() {
+                    tokio::time::advance(jump).await;
+                }
+                end_of_step.as_mut().reset(Instant::now() + STEP);
+                end_of_step.as_mut().await;
+            });
+            runtime.block_on(poll_fn(|context| {
+                let ended = unreported(|| end.as_mut().poll(context));
+                if ended.is_pending() && !signal.is_idle.load(Ordering::Relaxed) {
+                    signal.is_idle.store(true, Ordering::Relaxed);
+                    signal.runtime.get_or_init(|| context.waker().clone());
+                    // The set is ready if it has no tasks.
+                    let _ = Pin::new(&mut *tasks).poll(&mut Context::from_waker(&Arc::clone(signal).into()));
+                }
+                ended
+            }));
+        });
+        wakeups.end_step(end_of_step.deadline());
     }
 }
 
@@ -164,15 +189,16 @@ impl Hosts {
     pub fn run(&mut self, host: usize, until_ms: u64) -> Result<(), String> {
         let Host { name, running, .. } = &mut self.hosts[host];
         let Some(running) = running else { return Ok(()) };
-        let Some(late_ms) = until_ms.checked_sub(running.clock_ms + 1) else { return Ok(()) };
-        in_kernel(|kernel| kernel.select(host));
+        if until_ms <= running.clock_ms {
+            return Ok(());
+        }
+        running.lag += Duration::from_millis(until_ms - running.clock_ms);
         running.clock_ms = until_ms;
-        running.run_until(async {
-            if late_ms > 0 {
-                tokio::time::advance(Duration::from_millis(late_ms)).await;
-            }
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        });
+        if running.is_idle() {
+            return Ok(());
+        }
+        in_kernel(|kernel| kernel.select(host));
+        running.step();
         let Some(main) = running.main.take_if(|main| main.is_finished()) else { return Ok(()) };
         match running.runtime.block_on(main) {
             Ok(Ok(())) => Ok(()),
@@ -198,13 +224,15 @@ impl Hosts {
         self.starts += 1;
         let runtime = runtime(self.key, self.starts);
         let tasks = LocalSet::new();
-        let software = {
-            let _context = runtime.enter();
-            (self.hosts[host].start)()
-        };
-        let main = tasks.spawn_local(async { software.await.map_err(|error| error.to_string()) });
+        let context = runtime.enter();
+        let end_of_step = Box::pin(tokio::time::sleep(Duration::ZERO));
+        let mut wakeups = Wakeups::new(Instant::now());
+        let software = wakeups.record(&mut self.hosts[host].start);
+        drop(context);
+        let main = Some(tasks.spawn_local(async { software.await.map_err(|error| error.to_string()) }));
+        let (signal, lag) = (Arc::default(), Duration::ZERO);
         let running =
-            RunningSoftware { tasks, signal: Arc::default(), runtime, main: Some(main), clock_ms: now_ms };
+            RunningSoftware { tasks, signal, end_of_step, runtime, main, wakeups, clock_ms: now_ms, lag };
         self.hosts[host].running = Some(running);
     }
 
@@ -236,10 +264,12 @@ impl Hosts {
 
     /// Drops everything that runs on a host.
     fn stop(&mut self, host: usize) {
-        if let Some(RunningSoftware { tasks, runtime, main, .. }) = self.hosts[host].running.take() {
+        if let Some(RunningSoftware { tasks, end_of_step, runtime, main, .. }) =
+            self.hosts[host].running.take()
+        {
             in_kernel(|kernel| kernel.select(host));
             let context = runtime.enter();
-            drop((main, tasks));
+            drop((main, tasks, end_of_step));
             drop(context);
             drop(runtime);
         }

@@ -41,6 +41,7 @@ pub mod hosts;
 mod kernel;
 pub mod links;
 pub mod net;
+pub(crate) mod wakeups;
 
 pub use disk::{DiskFaults, Loss};
 pub use kernel::Draw;

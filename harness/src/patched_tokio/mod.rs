@@ -15,12 +15,32 @@ use crate::store::{SourceFiles, StoreError, read_sources, write_sources};
 /// The variable that `squall test` sets for the tests, so that they offer this command for replays.
 pub(crate) const PATCHED_VARIABLE: &str = "SQUALL_PATCHED_TOKIO";
 
-/// The changes of tokio: a file, a text in it, and the replacement.
-const CHANGES: [(&str, &str, &str); 3] = [
+/// A file, a text in it, and the replacement.
+type Change = (&'static str, &'static str, &'static str);
+
+/// The changes without which tokio cannot be simulated.
+const CHANGES: [Change; 3] = [
     ("src/lib.rs", "pub mod net;", "#[path = \"net/mod.rs\"] pub mod real_net;"),
     ("src/lib.rs", "pub mod fs;", "#[path = \"fs/mod.rs\"] pub mod real_fs;"),
     // `select!` and `watch` draw from a seed. Without this counter of the whole process, the seed follows from the run.
     ("src/loom/std/mod.rs", "COUNTER.fetch_add(1, Relaxed)", "0_u32"),
+];
+
+/// The changes by which idle hosts are skipped. If one of the texts is missing, none of them is made, and runs are only slower.
+const SKIPPING: [Change; 3] = [
+    (
+        "src/runtime/time/source.rs",
+        "fn deadline_to_tick(&self, t: Instant) -> u64 {",
+        "fn deadline_to_tick(&self, t: Instant) -> u64 { \
+         #[cfg(feature = \"test-util\")] crate::squall_host::wakeups::report_deadline(t);",
+    ),
+    // This changes nothing. It requires a function that came with tokio 1.41.
+    ("src/runtime/metrics/runtime.rs", "pub fn global_queue_depth(", "pub fn global_queue_depth("),
+    (
+        "src/squall_host/wakeups.rs",
+        "-> Option<usize> {\n    None",
+        "-> Option<usize> {\n    Some(_runtime.metrics().global_queue_depth())",
+    ),
 ];
 
 /// The new end of tokio's `lib.rs`. Build scripts have a tokio without the feature `test-util`, which stays real.
@@ -126,18 +146,18 @@ fn patched_tokio(
     mut tokio: SourceFiles,
     host: &SourceFiles,
 ) -> Result<SourceFiles, PatchError> {
-    for (file, text, replacement) in CHANGES {
-        let source = tokio.get_mut(Path::new(file)).filter(|source| source.contains(text));
-        let source =
-            source.ok_or_else(|| PatchError::UnknownTokio { version: version.into(), file, text })?;
-        *source = source.replace(text, replacement);
-    }
+    replace_all(&mut tokio, &CHANGES).map_err(|(file, text, _)| PatchError::UnknownTokio {
+        version: version.into(),
+        file,
+        text,
+    })?;
     for (path, source) in host {
         let Ok(path) = path.strip_prefix("src") else { continue };
         let path = if path == Path::new("lib.rs") { Path::new("mod.rs") } else { path };
         let source = source.replace("crate::", "crate::squall_host::").replace("tokio::", "crate::");
         tokio.insert(Path::new("src/squall_host").join(path), source);
     }
+    let _ = replace_all(&mut tokio, &SKIPPING);
     // Tokio's own code keeps using the real modules.
     for source in tokio.values_mut() {
         for (before, module) in
@@ -150,6 +170,19 @@ fn patched_tokio(
     let root = tokio.entry("src/lib.rs".into()).or_default();
     *root = format!("#![allow(warnings)] {root}{EXPORTS}");
     Ok(tokio)
+}
+
+/// Makes all changes, or none. The error is the first change whose text is missing.
+fn replace_all(files: &mut SourceFiles, changes: &[Change]) -> Result<(), Change> {
+    let is_missing =
+        |(file, text, _): &&Change| !files.get(Path::new(file)).is_some_and(|source| source.contains(text));
+    if let Some(change) = changes.iter().find(is_missing) {
+        return Err(*change);
+    }
+    for (file, text, replacement) in changes {
+        files.entry(file.into()).and_modify(|source| *source = source.replace(text, replacement));
+    }
+    Ok(())
 }
 
 #[cfg(test)]
