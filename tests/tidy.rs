@@ -49,6 +49,27 @@ fn every_file_begins_with_a_description() {
 }
 
 #[test]
+fn no_debug_assertion_is_switched_off() {
+    let manifest = fs::read_to_string(root().join("Cargo.toml")).expect("the manifest");
+    let is_off = |package: &str| {
+        let is_about = |line: &str| line.split(['.', ' ']).next() == Some(package);
+        manifest.lines().any(|line| is_about(line) && line.contains("debug-assertions = false"))
+    };
+    let package = |name: &str| match name.split('/').collect::<Vec<_>>()[..] {
+        ["harness", "src", ..] | ["tests" | "examples", ..] => "squall".to_owned(),
+        ["harness", folder, ..] | [folder, ..] => format!("squall-{folder}"),
+        [] => unreachable!("a path has a name"),
+    };
+    let has_one =
+        |text: &str| ["!(", "_eq!(", "_ne!("].iter().any(|end| text.contains(&format!("debug_assert{end}")));
+    let dead = sources().into_iter().filter(|(name, text)| has_one(text) && is_off(&package(name)));
+    complain(
+        "Cargo.toml switches debug assertions off for these files; use assert!",
+        &dead.map(|(name, _)| name).collect::<Vec<_>>(),
+    );
+}
+
+#[test]
 fn files_have_at_most_600_lines() {
     let length = |text: &str| code(text).lines().count();
     let long = sources()
@@ -75,7 +96,7 @@ fn only_in(needle: &str, homes: &[&str]) {
 fn only_the_simulation_uses_turmoil() {
     only_in(
         "turmoil::",
-        &["harness/engine/src/sim/", "harness/engine/src/node/", "harness/benches/", "tests/"],
+        &["harness/engine/src/sim/", "harness/engine/src/node/", "harness/engine/benches/", "tests/"],
     );
 }
 
@@ -87,7 +108,7 @@ fn only_the_command_prints() {
             &[
                 "harness/src/cli/",
                 "harness/src/main.rs",
-                "harness/benches/",
+                "harness/engine/benches/",
                 "examples/",
                 "tests/",
                 "checker/examples/",

@@ -179,6 +179,17 @@ impl<'a> Recording<'a> {
         })
     }
 
+    /// Returns the stamps of all invocations and completions in ascending order, each with the index of its operation. A missing
+    /// completion has the largest stamp. This is the least work that any check must do, so benchmarks compare checks with it.
+    pub fn sorted_stamps(&self) -> Vec<(u64, u32)> {
+        let mut events = Vec::with_capacity(self.len() * 2);
+        for ((invoked, returned), index) in self.stamps().zip(0..) {
+            events.extend([(invoked, index), (returned.unwrap_or(u64::MAX), index)]);
+        }
+        events.sort_unstable();
+        events
+    }
+
     /// Returns the line of an operation's invocation.
     ///
     /// # Panics

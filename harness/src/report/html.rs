@@ -178,6 +178,6 @@ fn json_block(value: &impl Serialize) -> String {
             _ => block.push(character),
         }
     }
-    debug_assert!(!block.contains('<'));
+    assert!(!block.contains('<'), "every < is escaped");
     block
 }

@@ -192,7 +192,10 @@ impl Nemesis {
                 surface.start(server);
             }
         }
-        assert!(self.holders.values().all(|faults| faults.is_empty()), "no fault keeps a server down after healing");
+        assert!(
+            self.holders.values().all(|faults| faults.is_empty()),
+            "no fault keeps a server down after healing"
+        );
         std::mem::take(&mut self.events)
     }
 

@@ -48,7 +48,7 @@ pub(crate) use server::{
 };
 pub(crate) use simulation::{CLIENTS, HostFuture, Simulation};
 pub(crate) use tokio_world::{TokioWorld, TokioWorldConfig};
-pub use trace::TraceEntry;
+pub use trace::{TraceEntry, packed_trace};
 pub(crate) use turmoil_surface::{TurmoilFaults, TurmoilSurface};
 pub use world::NodeEvent;
 pub(crate) use world::{ClientsOfWorld, SimulatedWorld, World, WorldConfig};

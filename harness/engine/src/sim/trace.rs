@@ -3,6 +3,7 @@
 //! Only runs that failed are recorded, when they are repeated. The story of a failure is found in the trace, and needs no
 //! knowledge of the protocol for it.
 
+use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde::{Serialize, Serializer};
 use squall_cluster::ids::TransactionId;
 
@@ -10,6 +11,8 @@ use crate::nemesis::FaultId;
 
 /// The maximum number of messages and events in the trace.
 pub(super) const TRACE_ENTRIES_MAX: usize = 400_000;
+/// The largest size of a stored trace before compression, in bytes.
+const TRACE_BYTES_MAX: usize = 64 << 20;
 
 /// One message or event in the full trace of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -54,4 +57,21 @@ pub struct TraceEntry {
 
 fn as_texts<S: Serializer>(requests: &[TransactionId], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(requests.iter().map(ToString::to_string))
+}
+
+/// Returns a trace as JSON Lines, compressed by Zstandard, and the number of entries that were left out after 64 MiB.
+pub fn packed_trace(trace: &[TraceEntry]) -> (Vec<u8>, u64) {
+    let mut text = Vec::new();
+    let mut omitted = 0;
+    for (index, entry) in trace.iter().enumerate() {
+        let end = text.len();
+        serde_json::to_writer(&mut text, entry).expect("an entry is plain data");
+        text.push(b'\n');
+        if text.len() > TRACE_BYTES_MAX {
+            text.truncate(end);
+            omitted = (trace.len() - index) as u64;
+            break;
+        }
+    }
+    (compress_to_vec(text.as_slice(), CompressionLevel::Fastest), omitted)
 }

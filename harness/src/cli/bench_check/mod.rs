@@ -173,12 +173,7 @@ fn run_stage(stage: BenchStage, threads: usize, file: &Path) -> anyhow::Result<(
     }
     let recorded = read(&name, &bytes, None, Limits { threads, ..Limits::default() })?;
     if stage == BenchStage::Sort {
-        let mut events: Vec<(u64, u32)> = Vec::with_capacity(recorded.len() * 2);
-        for ((invoked, returned), number) in recorded.stamps().zip(0..) {
-            events.extend([(invoked, number), (returned.unwrap_or(u64::MAX), number)]);
-        }
-        events.sort_unstable();
-        std::hint::black_box(&events);
+        std::hint::black_box(recorded.sorted_stamps());
     }
     Ok((recorded.len(), None))
 }

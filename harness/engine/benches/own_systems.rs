@@ -1,4 +1,7 @@
-//! The processor time of one system under turmoil, on Squall's hosts, and as driven nodes: `cargo bench --bench own_systems`.
+//! The processor time of one system under turmoil, on Squall's hosts, and as driven nodes.
+//!
+//! `cargo bench -p squall-engine` runs it. With `squall test --release -p squall-engine --bench own_systems`, tokio is patched, and
+//! idle hosts are skipped.
 //!
 //! Five servers run without faults. The first one sends each operation to the four others, and answers when all have confirmed
 //! it. The variants take turns, with the same clients and operations.
@@ -9,15 +12,16 @@ use std::error::Error;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use squall::checker::kv::{KvOp, KvRet, KvSpec};
-use squall::checker::{ProcessId, Value};
-use squall::driven::{DrivenNode, Io, RequestId};
-use squall::trial::{RunOptions, Simulator, SystemUnderTest};
-use squall::workloads::{Client, KeyValue, OpError, append};
-use squall::{NodeContext, NodeName, Outcome, System};
+use squall_checker::kv::{KvOp, KvRet, KvSpec};
+use squall_checker::{ProcessId, Value};
+use squall_engine::driven::{DrivenNode, Io, RequestId, driven};
+use squall_engine::system::{NodeContext, NodeName, System};
+use squall_engine::trial::{Outcome, Plan, PlanSettings, RunConfig, RunOptions, Simulator, SystemUnderTest};
+use squall_workloads::{Client, KeyValue, OpError, append};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 const SERVERS: u32 = 5;
+const KEYS: u32 = 3;
 const ROUNDS: u64 = 21;
 /// The pause of a client between two operations. Ten clients then issue about 90 operations per second.
 const PAUSE_MS: u32 = 120;
@@ -106,7 +110,7 @@ macro_rules! tcp_system {
 }
 
 tcp_system!(on_turmoil, turmoil::net);
-tcp_system!(on_hosts, squall::host::net);
+tcp_system!(on_hosts, squall_host::net);
 
 /// The same server as a driven node.
 #[derive(Default)]
@@ -149,12 +153,14 @@ impl DrivenNode for Node {
     }
 }
 
-fn run<S: SystemUnderTest<KeyValue>>(system: impl Fn() -> S, simulator: Simulator, seed: u64) -> Outcome {
-    let trial = squall::trial(system(), append(3)).simulator(simulator).nemesis("none");
-    let mut plan = trial.operations_per_client(75).plan(seed);
+fn run(system: impl SystemUnderTest<KeyValue>, simulator: Simulator, seed: u64) -> Outcome {
+    let config = RunConfig { mode: system.mode(), nodes: SERVERS, keys: KEYS, ..RunConfig::default() };
+    let nemesis = "none".parse().expect("a selection of faults");
+    let settings = PlanSettings { config, nemesis, steps_per_client: Some(75), swarm: true };
+    let mut plan = Plan::generate(&settings, &append(KEYS), seed);
     (plan.config.latency_min_ms, plan.config.latency_max_ms) = (1, 2);
     plan.script.iter_mut().flat_map(|script| &mut script.steps).for_each(|step| step.pause_ms = PAUSE_MS);
-    system().run(&append(3), &plan, RunOptions { simulator, ..RunOptions::default() })
+    system.run(&append(KEYS), &plan, RunOptions { simulator, ..RunOptions::default() })
 }
 
 fn median(values: impl Iterator<Item = f64>) -> f64 {
@@ -165,14 +171,13 @@ fn median(values: impl Iterator<Item = f64>) -> f64 {
 
 fn main() {
     // The server has no timers, so its driven twin needs no ticks.
-    let nodes = || {
-        squall::driven(SERVERS, |boot| Node { is_first: boot.node == 1, ..Node::default() }).tick_ms(10_000)
-    };
+    let nodes =
+        || driven(SERVERS, |boot| Node { is_first: boot.node == 1, ..Node::default() }).tick_ms(10_000);
     let round = |seed| {
         [
-            run(|| || on_turmoil::Servers, Simulator::Turmoil, seed),
-            run(|| || on_hosts::Servers, Simulator::Tokio, seed),
-            run(nodes, Simulator::EventLoop, seed),
+            run(|| on_turmoil::Servers, Simulator::Turmoil, seed),
+            run(|| on_hosts::Servers, Simulator::Tokio, seed),
+            run(nodes(), Simulator::EventLoop, seed),
         ]
     };
     let rounds: Vec<[Outcome; 3]> = (0..ROUNDS).map(round).collect();
