@@ -31,8 +31,10 @@ const SKIPPING: [Change; 3] = [
     (
         "src/runtime/time/source.rs",
         "fn deadline_to_tick(&self, t: Instant) -> u64 {",
-        "fn deadline_to_tick(&self, t: Instant) -> u64 { \
-         #[cfg(feature = \"test-util\")] crate::squall_host::wakeups::report_deadline(t);",
+        concat!(
+            r#"fn deadline_to_tick(&self, t: Instant) -> u64 { #[cfg(feature = "test-util")] "#,
+            "crate::squall_host::wakeups::report_deadline(t);"
+        ),
     ),
     // This changes nothing. It requires a function that came with tokio 1.41.
     ("src/runtime/metrics/runtime.rs", "pub fn global_queue_depth(", "pub fn global_queue_depth("),
