@@ -17,8 +17,16 @@ use copy::Copy;
 use run::{Fate, Suite};
 
 /// The sources below `checker/src` that decide verdicts.
-const DECIDING: [&str; 7] =
-    ["isolation.rs", "linearizable.rs", "models/", "rounds.rs", "search/", "transactions/", "verify.rs"];
+const DECIDING: [&str; 8] = [
+    "isolation.rs",
+    "linearizable.rs",
+    "models/",
+    "numbered.rs",
+    "rounds.rs",
+    "search/",
+    "transactions/",
+    "verify.rs",
+];
 /// Parts of the names of files among them that only explain verdicts, or are tests.
 const NOT_DECIDING: [&str; 2] = ["explain", "tests"];
 
