@@ -21,7 +21,7 @@ const LEASE: Duration = Duration::from_millis(200);
 /// The time for which `n1` changes nothing after it granted a lease. Clocks may be wrong by a tenth.
 const GUARD: Duration = Duration::from_millis(260);
 
-/// A mistake of the server that holds the lease.
+/// A mistake in the handling of leases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LeaseMistake {
     /// A timer ends the lease. A server that was stopped answers the first requests before its timer fires.
@@ -30,6 +30,8 @@ pub(crate) enum LeaseMistake {
     CountsTicks,
     /// The end of the lease is a time of day, and the clocks of the servers may differ.
     ComparesClocks,
+    /// The owner waits only as long as the lease lasts by its own clock, and the clock of the holder may be slower.
+    AssumesEqualRates,
 }
 
 type Lists = BTreeMap<String, Vec<i64>>;
@@ -79,7 +81,8 @@ impl Server {
             if *self.waiting.borrow() > 0 {
                 continue;
             }
-            *self.lease_end.borrow_mut() = Instant::now() + GUARD;
+            let guard = if self.mistake == Some(LeaseMistake::AssumesEqualRates) { LEASE } else { GUARD };
+            *self.lease_end.borrow_mut() = Instant::now() + guard;
             let request = String::from_utf8_lossy(&buffer[..length]).into_owned();
             let copy = |(key, list): (&String, &Vec<i64>)| format!(" {key}={}", show(list));
             let text: String = self.lists.borrow().iter().map(copy).collect();
@@ -135,7 +138,7 @@ impl Server {
 
     fn has_lease(&self) -> bool {
         match self.mistake {
-            None => Instant::now() < *self.lease_end.borrow(),
+            None | Some(LeaseMistake::AssumesEqualRates) => Instant::now() < *self.lease_end.borrow(),
             Some(LeaseMistake::ComparesClocks) => time_of_day_ms() < *self.lease_end_ms.borrow(),
             Some(LeaseMistake::TrustsTimer | LeaseMistake::CountsTicks) => *self.ticks_left.borrow() > 0,
         }

@@ -213,6 +213,17 @@ fn a_disk_is_full() {
     check_store(Mistake::IgnoresFullDisk, false, "disk-full,crash", without);
 }
 
+/// No single server survives these faults, so `all` leaves them out, and they need no mistake.
+#[test]
+fn a_disk_loses_what_was_synced() {
+    let store = || Store { mistake: None, tcp: false };
+    for effect in ["lying-sync", "bit-flip", "wipe"] {
+        let found = (0..SAMPLE_SEEDS).find(|seed| fails(&store, effect, *seed, every_fault));
+        let seed = found.unwrap_or_else(|| panic!("{effect} did not harm the store"));
+        assert!(!fails(&store, effect, seed, |_| None), "seed {seed} fails without {effect}");
+    }
+}
+
 #[test]
 fn a_server_is_paused() {
     check_leases(LeaseMistake::TrustsTimer, "pause", |fault| unless(fault.name() == "pause", fault));
@@ -227,4 +238,10 @@ fn a_server_is_slow() {
 fn a_clock_is_wrong() {
     let without: Replace = |fault| unless(fault.name().starts_with("clock"), fault);
     check_leases(LeaseMistake::ComparesClocks, "clock", without);
+}
+
+#[test]
+fn a_clock_runs_at_a_wrong_rate() {
+    let without: Replace = |fault| unless(fault.name() == "clock-drift", fault);
+    check_leases(LeaseMistake::AssumesEqualRates, "clock-drift", without);
 }
