@@ -196,8 +196,8 @@ impl<T: System> Hosted<T> {
     pub fn timer(&self, local: &Local<T::Server, T::Client>, choice: u16) -> Option<TimerOf<T>> {
         let index = usize::from(choice);
         match local {
-            Local::Server { timers, .. } => timers.iter().nth(index).copied().map(PartyTimer::Server),
-            Local::Client { timers, .. } => timers.iter().nth(index).copied().map(PartyTimer::Client),
+            Local::Server { timers, .. } => timers.get(index).copied().map(PartyTimer::Server),
+            Local::Client { timers, .. } => timers.get(index).copied().map(PartyTimer::Client),
             Local::Panicked => None,
         }
     }
