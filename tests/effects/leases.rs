@@ -34,6 +34,12 @@ pub(crate) enum LeaseMistake {
     AssumesEqualRates,
 }
 
+/// Returns the [`LEASE`] and the [`GUARD`] of servers with a mistake. Only over a long lease does a wrong rate add up to more than
+/// the time that messages take.
+fn lease_and_guard(mistake: Option<LeaseMistake>) -> (Duration, Duration) {
+    if mistake == Some(LeaseMistake::AssumesEqualRates) { (4 * LEASE, 4 * LEASE) } else { (LEASE, GUARD) }
+}
+
 type Lists = BTreeMap<String, Vec<i64>>;
 
 /// The system under test.
@@ -81,8 +87,7 @@ impl Server {
             if *self.waiting.borrow() > 0 {
                 continue;
             }
-            let guard = if self.mistake == Some(LeaseMistake::AssumesEqualRates) { LEASE } else { GUARD };
-            *self.lease_end.borrow_mut() = Instant::now() + guard;
+            *self.lease_end.borrow_mut() = Instant::now() + lease_and_guard(self.mistake).1;
             let request = String::from_utf8_lossy(&buffer[..length]).into_owned();
             let copy = |(key, list): (&String, &Vec<i64>)| format!(" {key}={}", show(list));
             let text: String = self.lists.borrow().iter().map(copy).collect();
@@ -110,7 +115,7 @@ impl Server {
             }
             let lists = words[2..].iter().filter_map(|word| word.split_once('='));
             *self.lists.borrow_mut() = lists.map(|(key, list)| (key.into(), parse(list))).collect();
-            *self.lease_end.borrow_mut() = asked + LEASE;
+            *self.lease_end.borrow_mut() = asked + lease_and_guard(self.mistake).0;
             *self.ticks_left.borrow_mut() = LEASE.saturating_sub(asked.elapsed()).as_millis();
             *self.lease_end_ms.borrow_mut() = words[1].parse().unwrap_or(0);
         }
@@ -211,7 +216,9 @@ impl System for LeasedCopies {
             is_owner,
             lists: if is_owner { Rc::clone(&self.disk) } else { Rc::default() },
             // A lease of an earlier start may not be over.
-            lease_end: RefCell::new(Instant::now() + if is_owner { GUARD } else { Duration::ZERO }),
+            lease_end: RefCell::new(
+                Instant::now() + if is_owner { lease_and_guard(self.mistake).1 } else { Duration::ZERO },
+            ),
             lease_end_ms: RefCell::new(0),
             ticks_left: RefCell::new(0),
             waiting: RefCell::new(0),

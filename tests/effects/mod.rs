@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use squall::checker::Verdict;
 use squall::checker::kv::KvSpec;
-use squall::nemesis::{DiskLoss, Fault, ProcessFault};
+use squall::nemesis::{DiskFault, DiskLoss, Fault, ProcessFault};
 use squall::trial::{RunOptions, Simulator, SystemUnderTest};
 use squall::workloads::{Client, append};
 use squall::{System, trial};
@@ -93,6 +93,16 @@ where
         assert_eq!(count(&format!("{name}, without its effect"), flawed, 0..seeds, without), 0);
         return;
     }
+    check_sample(name, effect, flawed, correct, without);
+}
+
+/// Does the same as [`check`] with few seeds, and only under the faults that `effect` names.
+fn check_sample<S, F>(name: &str, effect: &str, flawed: F, correct: F, without: Replace)
+where
+    F: Fn() -> S + Clone + Send + Sync + 'static,
+    S: System,
+    S::Client: Client<KvSpec>,
+{
     let found = (0..SAMPLE_SEEDS).find(|seed| fails(&flawed, effect, *seed, every_fault));
     let seed = found.unwrap_or_else(|| panic!("{name} was not found under {effect}"));
     assert!(!fails(&flawed, effect, seed, without), "{name} is found without {effect}");
@@ -217,10 +227,13 @@ fn a_disk_is_full() {
 #[test]
 fn a_disk_loses_what_was_synced() {
     let store = || Store { mistake: None, tcp: false };
-    for effect in ["lying-sync", "bit-flip", "wipe"] {
-        let found = (0..SAMPLE_SEEDS).find(|seed| fails(&store, effect, *seed, every_fault));
+    // Plans damage at most a minority of disks, so the other two faults take the place of lying syncs.
+    let flip: Replace = |fault| Some(DiskFault::BitFlip { target: *fault.targets().first()? }.into());
+    let wipe: Replace = |fault| Some(DiskFault::Wipe { target: *fault.targets().first()? }.into());
+    for (effect, replace) in [("lying-sync", every_fault as Replace), ("bit-flip", flip), ("wipe", wipe)] {
+        let found = (0..SAMPLE_SEEDS).find(|seed| fails(&store, "lying-sync", *seed, replace));
         let seed = found.unwrap_or_else(|| panic!("{effect} did not harm the store"));
-        assert!(!fails(&store, effect, seed, |_| None), "seed {seed} fails without {effect}");
+        assert!(!fails(&store, "lying-sync", seed, |_| None), "seed {seed} fails without {effect}");
     }
 }
 
@@ -240,8 +253,11 @@ fn a_clock_is_wrong() {
     check_leases(LeaseMistake::ComparesClocks, "clock", without);
 }
 
+/// Under all faults, large errors of the rate are too rare: 300 seeds do not find this mistake.
 #[test]
 fn a_clock_runs_at_a_wrong_rate() {
     let without: Replace = |fault| unless(fault.name() == "clock-drift", fault);
-    check_leases(LeaseMistake::AssumesEqualRates, "clock-drift", without);
+    let system = |mistake| move || LeasedCopies::new(mistake);
+    let flawed = system(Some(LeaseMistake::AssumesEqualRates));
+    check_sample("AssumesEqualRates", "clock-drift", flawed, system(None), without);
 }
