@@ -5,14 +5,32 @@ use std::path::{Path, PathBuf};
 
 use super::schemata::{Mutant, with_mutants};
 
-/// The module with the switches. `SQUALL_MUTANT` has the number of the mutant that is on.
+/// The module with the switches. `SQUALL_MUTANT` has the number of the mutant that is on. With 0, none is on, and the numbers of
+/// all switches that the tests reach are appended to the file that `SQUALL_REACHED` names.
 const SWITCH: &str = r#"
 /// Mutants.
 pub mod mutation {
+    use std::io::Write;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
     static ON: std::sync::OnceLock<usize> = std::sync::OnceLock::new();
+    static IS_REACHED: [AtomicBool; 1 << 16] = [const { AtomicBool::new(false) }; 1 << 16];
+
     /// Returns true if the mutant with this number is on.
     pub fn on(number: usize) -> bool {
-        *ON.get_or_init(|| std::env::var("SQUALL_MUTANT").map_or(0, |text| text.parse().unwrap())) == number
+        let on = *ON.get_or_init(|| std::env::var("SQUALL_MUTANT").map_or(0, |text| text.parse().unwrap()));
+        if on == 0 && !IS_REACHED[number].load(Ordering::Relaxed) {
+            note(number);
+        }
+        on == number
+    }
+
+    #[cold]
+    fn note(number: usize) {
+        IS_REACHED[number].store(true, Ordering::Relaxed);
+        let Some(path) = std::env::var_os("SQUALL_REACHED") else { return };
+        let mut file = std::fs::File::options().append(true).open(path).unwrap();
+        file.write_all(format!("{number}\n").as_bytes()).unwrap();
     }
 }
 "#;

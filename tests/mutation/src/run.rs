@@ -1,6 +1,8 @@
-//! Builds the tests of the copy once, and runs them for every mutant until one fails.
+//! Builds the tests of the copy once, and runs them for every mutant until one fails. A module of tests that never reaches a
+//! mutant cannot notice it, and is left out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -62,6 +64,13 @@ struct TestRun {
     cases: u64,
 }
 
+/// A [`TestRun`] without a mutant.
+struct Baseline {
+    time: Duration,
+    /// The numbers of the mutants whose code the tests execute.
+    reached: BTreeSet<usize>,
+}
+
 impl Suite {
     /// Builds the tests.
     pub(crate) fn build(copy: &Copy) -> Self {
@@ -106,21 +115,31 @@ impl Suite {
 
     /// Runs the tests with each mutant, several at a time. First checks that they pass without one.
     pub(crate) fn try_all(&self, mutants: &[&Mutant]) -> Vec<Fate> {
-        let times = side_by_side(&self.runs, |run| {
-            let began = Instant::now();
-            let fate = self.fate_in(run, 0, TIME_MAX);
-            assert_eq!(fate, Fate::Survived, "a test of {:?} fails without a mutant", run.module);
-            began.elapsed()
-        });
+        let baselines = side_by_side(&self.runs, |run| self.baseline(run));
         let fate = |mutant: &&Mutant| {
-            let mut fates = self
-                .runs
-                .iter()
-                .zip(&times)
-                .map(|(run, time)| self.fate_in(run, mutant.number, *time * SLOWER_MAX + SLOWER_BY_MAX));
+            let runs = self.runs.iter().zip(&baselines);
+            let reaching = runs.filter(|(_, baseline)| baseline.reached.contains(&mutant.number));
+            let mut fates = reaching.map(|(run, baseline)| {
+                self.fate_in(run, mutant.number, baseline.time * SLOWER_MAX + SLOWER_BY_MAX)
+            });
             fates.find(|fate| *fate != Fate::Survived).unwrap_or(Fate::Survived)
         };
         side_by_side(mutants, fate)
+    }
+
+    fn baseline(&self, run: &TestRun) -> Baseline {
+        fs::write(self.reached_file(run), "").expect("the copy is written");
+        let began = Instant::now();
+        let fate = self.fate_in(run, 0, TIME_MAX);
+        assert_eq!(fate, Fate::Survived, "a test of {:?} fails without a mutant", run.module);
+        let time = began.elapsed();
+        let numbers = fs::read_to_string(self.reached_file(run)).expect("it was written");
+        Baseline { time, reached: numbers.lines().map(|number| number.parse().expect("a number")).collect() }
+    }
+
+    /// Returns the file in which the tests of a module list the mutants that they reach.
+    fn reached_file(&self, run: &TestRun) -> PathBuf {
+        self.folder.join(format!("reached-by-{}", run.module.trim_end_matches(':')))
     }
 
     fn fate_in(&self, run: &TestRun, mutant: usize, time_max: Duration) -> Fate {
@@ -128,6 +147,7 @@ impl Suite {
             .arg(&run.module)
             .current_dir(&self.folder)
             .env("SQUALL_MUTANT", mutant.to_string())
+            .env("SQUALL_REACHED", self.reached_file(run))
             .env("SQUALL_ORACLE_CASES", run.cases.to_string())
             .env("PROPTEST_CASES", "64")
             .env("RUST_TEST_THREADS", "1")
