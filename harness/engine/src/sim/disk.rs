@@ -92,6 +92,20 @@ impl Disk {
         Ok(())
     }
 
+    /// Syncs the disk, except for this number of last records, which were written after the sync had begun.
+    pub(crate) fn sync_all_but(&mut self, records: u64) -> Result<(), DiskFailed> {
+        let covered = self.unsynced_ends.len().saturating_sub(index(records));
+        let later_ends = self.unsynced_ends.split_off(covered);
+        let later = self.bytes.split_off(self.unsynced_ends.last().copied().unwrap_or(self.synced));
+        let covered_bytes = self.bytes.len();
+        let synced = self.sync();
+        // The marker of the sync stands before the later records.
+        let marker_bytes = self.bytes.len() - covered_bytes;
+        self.unsynced_ends.extend(later_ends.iter().map(|end| end + marker_bytes));
+        self.bytes.extend(later);
+        synced
+    }
+
     /// Marks all bytes on the disk as durable, so that they survive a crash.
     fn keep_all(&mut self) {
         self.synced = self.bytes.len();
@@ -273,6 +287,16 @@ mod tests {
                 format!("{}{}", s.record.as_ref().map_or("?".into(), text), if s.intact { "" } else { "!" })
             })
             .collect()
+    }
+
+    #[test]
+    fn a_sync_does_not_keep_later_records() {
+        for (kept, expected) in [(0, &["a"][..]), (1, &["a", "b"]), (2, &["a", "b", "c"])] {
+            let mut disk = disk(&[b"a", b"b", b"c"]);
+            disk.sync_all_but(2).unwrap();
+            disk.crash(DiskLoss::Unsynced, |_| kept);
+            assert_eq!(texts(&disk.open()), expected);
+        }
     }
 
     #[test]

@@ -97,6 +97,9 @@ pub(crate) struct HostedNode<N: HostableNode> {
     durable_writes: u64,
     /// The number of writes that are durable when the current sync ends.
     syncing_writes: Option<u64>,
+    /// True if the node requests its syncs by itself. A sync then keeps only the writes before its request, so that a node
+    /// which relies on more can lose data. The outputs of other nodes always wait for all their writes.
+    requests_syncs: bool,
     /// The timers that fire when this number of writes is durable.
     timers_after_sync: Vec<(u64, N::Timer)>,
     /// The number of inputs that were dropped because the inbox was full.
@@ -136,6 +139,7 @@ impl<N: HostableNode> HostedNode<N> {
             awaited_writes: 0,
             durable_writes: 0,
             syncing_writes: None,
+            requests_syncs: false,
             timers_after_sync: Vec::new(),
             dropped_inputs: 0,
             disk_failures: 0,
@@ -285,7 +289,8 @@ impl<N: HostableNode> HostedNode<N> {
             return Vec::new();
         }
         let synced_writes = self.syncing_writes.take().expect("a sync that ends was started");
-        if self.disk.sync().is_err() {
+        let later_writes = if self.requests_syncs { self.writes - synced_writes } else { 0 };
+        if self.disk.sync_all_but(later_writes).is_err() {
             self.disk_failed(context);
             return Vec::new();
         }
@@ -413,6 +418,7 @@ impl<N: HostableNode> HostedNode<N> {
                 0
             }
             SyncRequest::Explicit { writes, early_outputs, blocks, then } => {
+                self.requests_syncs = true;
                 if let Some(writes) = writes {
                     self.requested_writes = earlier_writes + writes as u64;
                     assert!(self.requested_writes <= self.writes, "a sync covers writes that exist");
@@ -440,7 +446,7 @@ impl<N: HostableNode> HostedNode<N> {
         if outputs.is_empty() {
             return;
         }
-        if self.durable_writes < writes {
+        if !self.is_durable() {
             let fired = fire_trigger(self.endpoint, Moment::BeforeSync, &outputs, context);
             self.halted_by = self.halted_by.or(fired);
         }
