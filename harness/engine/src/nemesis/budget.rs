@@ -114,6 +114,5 @@ fn is_stopped(faults: &[&PlannedFault], losing_voters: u32, topology: &Topology,
 
 /// Returns true if the fault costs a server its vote for the rest of the run.
 fn is_damaging(planned: &PlannedFault, topology: &Topology) -> bool {
-    let tolerance = planned.fault.definition().tolerance(topology.mode, topology.clock_error_ppm_max);
-    tolerance == Tolerance::Minority
+    planned.fault.definition().tolerance(topology.promises()) == Tolerance::Minority
 }

@@ -73,7 +73,7 @@ impl FaultKind {
 
     /// Returns how far a cluster of this topology promises to survive the fault.
     pub(super) fn tolerance(&self, topology: &Topology) -> Tolerance {
-        self.fault.definition().tolerance(topology.mode, topology.clock_error_ppm_max)
+        self.fault.definition().tolerance(topology.promises())
     }
 }
 
@@ -223,7 +223,11 @@ impl Selection {
     pub fn kinds(&self, topology: &Topology) -> Vec<&'static FaultKind> {
         let is_expected = |kind: &FaultKind| match kind.tolerance(topology) {
             Tolerance::Always => topology.system != SystemKind::Program || !kind.fault.restarts_servers(),
-            Tolerance::Minority => topology.minority() > 0 && topology.system == SystemKind::BuiltIn,
+            Tolerance::Minority => {
+                let is_promised =
+                    topology.system == SystemKind::BuiltIn || topology.survives.contains(kind.name);
+                is_promised && topology.minority() > 0
+            }
             Tolerance::Never(_) => false,
         };
         let is_selected = |kind: &&FaultKind| match self {

@@ -10,6 +10,7 @@ use squall_workloads::decide::{Decide, Draw};
 use super::budget::{cost_ms, stopped_ms};
 use super::catalogue::{FaultKind, Selection};
 use super::draw::{FaultStyle, draw_fault, draw_trigger, length_ms};
+use super::faults::clock::ClockFault;
 use super::faults::partition::PartitionFault;
 use super::faults::process::{DiskLoss, ProcessFault};
 use super::faults::{Family, Fault};
@@ -28,8 +29,11 @@ const FAULTS_PER_TEN_SECONDS_MAX: u64 = 15;
 const TRIGGERED_PPM: u32 = 350_000;
 /// The most faults with triggers in a generated plan.
 const TRIGGERED_MAX: u64 = 3;
-/// The time for which the last fault takes the leader of a user's system away, in milliseconds.
-const LEADERLESS_MS: std::ops::RangeInclusive<u64> = 800..=1_500;
+/// The time for which the last fault takes the leader of a user's system away, in per cent of its time for recovery.
+const LEADERLESS_PERCENT: (u64, u64) = (40, 75);
+/// The probability that all clocks of a user's system are wrong for the whole run, if the seed has faults of clocks, in
+/// parts per million.
+const WRONG_CLOCKS_PPM: u32 = 500_000;
 /// The number of times that a fault is drawn again if it does not fit into the plan.
 const ATTEMPTS: u64 = 8;
 
@@ -63,6 +67,7 @@ fn build<'topology>(
     let mut plan = PlanBuilder::new(profile, topology);
     plan.add_lasting_fault(decide);
     plan.add_changes(decide);
+    plan.add_damage(decide);
     for episode in 0..plan.profile.episodes {
         plan.add_episode(episode, decide);
     }
@@ -71,6 +76,7 @@ fn build<'topology>(
     if *selection == Selection::All {
         plan.end_without_leader(decide);
     }
+    plan.add_wrong_clocks(decide);
     plan.replace_roles(decide);
     Some(plan)
 }
@@ -264,6 +270,21 @@ impl<'topology> PlanBuilder<'topology> {
         }
     }
 
+    /// Damages a disk of a user's system, if the seed has a kind of damage that the system promises to survive. Among all
+    /// other kinds, these few would be too rare.
+    fn add_damage(&mut self, decide: &Decide) {
+        let is_survived = |kind: &&FaultKind| self.topology.survives.contains(kind.name);
+        let kinds: Vec<&FaultKind> = self.profile.kinds.iter().copied().filter(is_survived).collect();
+        if kinds.is_empty() {
+            return;
+        }
+        let mut draw = decide.at("nemesis.damage", &[]);
+        let kind = *draw.pick(&kinds);
+        let (fault, for_ms) = draw_fault(kind, &mut draw, &self.profile.style, self.topology);
+        let at_ms = draw.range(0..=self.topology.horizon_ms - for_ms);
+        self.offer(at_ms, vec![(0, for_ms, fault)], None);
+    }
+
     /// Adds faults that begin at events of the protocol, for some seeds.
     fn add_triggered(&mut self, decide: &Decide) {
         let mut draw = decide.at("nemesis.triggers", &[]);
@@ -358,13 +379,13 @@ impl<'topology> PlanBuilder<'topology> {
         }
     }
 
-    /// Lets the chaos phase of a user's system end with a fault that takes the leader away for longer than an election, if the
-    /// plan has room for it.
+    /// Lets the chaos phase of a user's system end with a fault that takes the leader away for longer than an election. The
+    /// faults that were added last make room for it.
     ///
     /// A leader often answers from its own state, and hides that the other replicas have lost data. The final reads then show
     /// the data of its successor.
     fn end_without_leader(&mut self, decide: &Decide) {
-        let horizon_ms = self.topology.horizon_ms;
+        let Topology { horizon_ms, recovery_ms, .. } = *self.topology;
         if self.topology.system == SystemKind::BuiltIn || self.topology.servers < 3 {
             return;
         }
@@ -375,11 +396,42 @@ impl<'topology> PlanBuilder<'topology> {
         let fault = draw.pick(&[Fault::from(crash), Fault::from(cut.clone())]).clone();
         // Programs crash only if a user selects that.
         let fault = if self.topology.system == SystemKind::Program { cut.into() } else { fault };
-        let for_ms = draw.range(LEADERLESS_MS).min((horizon_ms / 3).max(1));
+        let (least, most) = LEADERLESS_PERCENT;
+        let for_ms =
+            draw.range(recovery_ms * least / 100..=recovery_ms * most / 100).min(horizon_ms / 3).max(1);
         let planned = PlannedFault { id: 0, at_ms: horizon_ms - for_ms, for_ms, on: None, fault };
-        if self.keeps_service(std::slice::from_ref(&planned)) {
-            self.faults.push(planned);
+        while !self.keeps_service(std::slice::from_ref(&planned)) {
+            // A chaos phase of one millisecond has no room at all.
+            if self.faults.pop().is_none() {
+                return;
+            }
         }
+        self.faults.push(planned);
+    }
+
+    /// Makes every clock of a user's system wrong for the whole run, for some seeds.
+    ///
+    /// A wrong clock does harm only together with another event, such as the end of a lease, and a wrong rate needs time to add
+    /// up. Short faults of one clock seldom meet both conditions. The built-in cluster has scenarios for its leases instead.
+    fn add_wrong_clocks(&mut self, decide: &Decide) {
+        let mut draw = decide.at("nemesis.clocks", &[]);
+        let of_clocks = |kind: &&'static FaultKind| match &kind.fault {
+            Fault::Clock(fault) => Some(fault),
+            _ => None,
+        };
+        let kinds: Vec<&ClockFault> = self.profile.kinds.iter().filter_map(of_clocks).collect();
+        if self.topology.system == SystemKind::BuiltIn || kinds.is_empty() || !draw.chance(WRONG_CLOCKS_PPM) {
+            return;
+        }
+        let (kind, for_ms) = (*draw.pick(&kinds), self.topology.horizon_ms);
+        let faults = (0..self.topology.servers).filter_map(|server| kind.draw_lasting(server, &mut draw));
+        self.faults.extend(faults.map(|fault| PlannedFault {
+            id: 0,
+            at_ms: 0,
+            for_ms,
+            on: None,
+            fault: fault.into(),
+        }));
     }
 
     /// Aims the faults at servers by their numbers if the roles of the servers are unknown. The whole plan treats the same server as

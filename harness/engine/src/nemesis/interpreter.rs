@@ -375,6 +375,8 @@ impl Nemesis {
             SurfaceCall::Disk { server, effect } => {
                 if matches!(effect, DiskEffect::BitFlip | DiskEffect::Truncate { .. } | DiskEffect::Wipe) {
                     assert!(!surface.is_up(server), "n{} is down while its disk is damaged", server + 1);
+                }
+                if effect.takes_synced_data() {
                     self.damaged.insert(server);
                 }
                 surface.disk(id, server, effect);
@@ -431,8 +433,8 @@ impl Nemesis {
         {
             return Err(format!("{} is down already", Endpoint::Server(server)));
         }
-        let Limits { mode, may_leave, clock_error_ppm_max } = self.limits;
-        let promise = match definition.tolerance(mode, clock_error_ppm_max) {
+        let Limits { mode, may_leave, .. } = self.limits;
+        let promise = match definition.tolerance(self.limits.promises()) {
             Tolerance::Always => Ok(()),
             Tolerance::Minority => self.check_minority(&resolved, surface.servers()),
             Tolerance::Never(reason) => Err(reason.to_owned()),

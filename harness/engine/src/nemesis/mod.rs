@@ -35,7 +35,7 @@ pub use faults::process::{DiskLoss, ProcessFault};
 pub use faults::{Family, Fault};
 pub use generate::generate;
 pub use interpreter::{Nemesis, NemesisEvent};
-pub use model::{Limits, Mode, REPORTED, SHARD_GROUPS, SystemKind, Tolerance, Topology};
+pub use model::{Limits, Mode, REPORTED, SHARD_GROUPS, SurvivedDamage, SystemKind, Tolerance, Topology};
 pub use model::{PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN};
 pub use planned::{FaultId, PlannedFault, in_words};
 pub use read::{ParsedPlan, ReadError, read};

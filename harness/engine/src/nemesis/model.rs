@@ -85,8 +85,8 @@ pub enum SystemKind {
     /// The built-in cluster.
     #[default]
     BuiltIn,
-    /// Nodes of a user in the simulated world. They suffer every fault, but are not expected to survive the loss of records
-    /// that they have synced.
+    /// Nodes of a user in the simulated world. They suffer every fault, but lose records that they have synced only if they
+    /// promise to survive that: see [`SurvivedDamage`].
     Driven,
     /// A user's own system on Squall's own hosts. It suffers every fault that names no part of a protocol: see
     /// [`Fault::suits_any_software`](super::Fault::suits_any_software).
@@ -112,10 +112,15 @@ pub struct Topology {
     pub clients: u32,
     /// The length of the chaos phase, in milliseconds.
     pub horizon_ms: u64,
+    /// The time in which the cluster must serve again after a fault, in milliseconds. An election fits into it.
+    pub recovery_ms: u64,
     /// The greatest error of a clock's rate that the cluster tolerates, in parts per million; clocks must not jump. `None`:
     /// the cluster does not rely on clocks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_error_ppm_max: Option<u32>,
+    /// The damage to disks that a user's system promises to survive.
+    #[serde(default, skip_serializing_if = "SurvivedDamage::is_none")]
+    pub survives: SurvivedDamage,
     /// The kind of the system under test.
     #[serde(default)]
     pub system: SystemKind,
@@ -142,11 +147,73 @@ impl Topology {
     pub fn minority(&self) -> u32 {
         minority(self.mode, self.servers)
     }
+
+    /// Returns the promises of the cluster.
+    pub(super) fn promises(&self) -> Promises {
+        Promises { mode: self.mode, clock_error_ppm_max: self.clock_error_ppm_max, survives: self.survives }
+    }
 }
 
 /// The number of servers that a cluster can lose for good. See [`Topology::minority`].
 pub(super) fn minority(mode: Mode, servers: u32) -> u32 {
     if mode == Mode::Sharded { 1 } else { (servers - 1) / 2 }
+}
+
+/// The faults that take synced data from a disk, and that a user's system promises to survive on a minority of its servers.
+///
+/// Most consensus libraries assume that synced data stays, so by default `all` has none of these faults.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+pub struct SurvivedDamage {
+    /// Syncs report success and keep nothing.
+    pub lying_sync: bool,
+    /// A bit of synced data flips.
+    pub bit_flip: bool,
+    /// Everything on a disk is gone.
+    pub wipe: bool,
+}
+
+impl SurvivedDamage {
+    /// Returns true if the system promises to survive none of the faults.
+    pub fn is_none(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Returns true if the system promises to survive the fault with this name.
+    pub(super) fn contains(mut self, name: &str) -> bool {
+        self.promise(name).is_some_and(|is_promised| *is_promised)
+    }
+
+    fn promise(&mut self, name: &str) -> Option<&mut bool> {
+        match name {
+            "lying-sync" => Some(&mut self.lying_sync),
+            "bit-flip" => Some(&mut self.bit_flip),
+            "wipe" => Some(&mut self.wipe),
+            _ => None,
+        }
+    }
+}
+
+impl std::str::FromStr for SurvivedDamage {
+    type Err = String;
+
+    /// Parses names of faults, separated by commas.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut damage = Self::default();
+        for name in text.split(',').map(str::trim) {
+            let unknown = || format!("{name:?} is no damage to a disk: use lying-sync, bit-flip or wipe");
+            *damage.promise(name).ok_or_else(unknown)? = true;
+        }
+        Ok(damage)
+    }
+}
+
+/// The properties of a cluster that decide which faults are inside its fault model. [`Topology`] describes each.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Promises {
+    pub(super) mode: Mode,
+    pub(super) clock_error_ppm_max: Option<u32>,
+    pub(super) survives: SurvivedDamage,
 }
 
 /// How far a protocol promises to survive a fault.
@@ -174,17 +241,25 @@ pub struct Limits {
     /// See [`Topology::clock_error_ppm_max`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_error_ppm_max: Option<u32>,
+    /// See [`Topology::survives`].
+    #[serde(default, skip_serializing_if = "SurvivedDamage::is_none")]
+    pub survives: SurvivedDamage,
 }
 
 impl Limits {
     /// Limits within which only those faults fire that the mode promises to survive.
     pub fn inside(mode: Mode) -> Self {
-        Self { mode, may_leave: false, clock_error_ppm_max: None }
+        Self { mode, may_leave: false, clock_error_ppm_max: None, survives: SurvivedDamage::default() }
     }
 
     /// Limits within which every fault fires. [`Nemesis::outside_model`](super::Nemesis::outside_model) then tells if a
     /// fault outside the model did.
     pub fn none(mode: Mode) -> Self {
-        Self { mode, may_leave: true, clock_error_ppm_max: None }
+        Self { may_leave: true, ..Self::inside(mode) }
+    }
+
+    /// Returns the promises of the cluster.
+    pub(super) fn promises(&self) -> Promises {
+        Promises { mode: self.mode, clock_error_ppm_max: self.clock_error_ppm_max, survives: self.survives }
     }
 }

@@ -96,6 +96,16 @@ pub enum DiskEffect {
     Wipe,
 }
 
+impl DiskEffect {
+    /// Returns true if the server may lose data after its sync has reported success.
+    pub fn takes_synced_data(self) -> bool {
+        match self {
+            Self::LyingSync | Self::BitFlip | Self::Truncate { .. } | Self::Wipe => true,
+            Self::SlowSync { .. } | Self::FailedSync | Self::Full => false,
+        }
+    }
+}
+
 /// The system under test, as the nemesis observes and changes it.
 ///
 /// Calls take no simulated time. A second call of the same method, for the same fault and the same link or server, replaces

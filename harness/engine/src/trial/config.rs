@@ -5,7 +5,9 @@
 use serde::{Deserialize, Serialize};
 use squall_cluster::paxos::{self, ReadPath, Timing};
 
-use crate::nemesis::{self, Mode, PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN, SystemKind, Topology};
+use crate::nemesis::{
+    self, Mode, PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN, SurvivedDamage, SystemKind, Topology,
+};
 
 use super::plan::SCHEMA;
 
@@ -35,7 +37,7 @@ pub mod limits {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RunConfig {
-    /// The mode of the built-in cluster; `own` for a user's system.
+    /// The mode of the built-in cluster, or the way in which a user's system runs, such as [`HOSTED_MODE`].
     pub mode: String,
     /// The name of the workload.
     pub workload: String,
@@ -79,6 +81,9 @@ pub struct RunConfig {
     /// True if each group of mode sharded has one replica instead of three. Shrinking tries this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unreplicated: bool,
+    /// The damage to disks that a user's system promises to survive.
+    #[serde(default, skip_serializing_if = "SurvivedDamage::is_none")]
+    pub survives: SurvivedDamage,
     /// The names of the planted bugs that are switched on in the servers.
     pub bugs: Vec<String>,
 }
@@ -118,6 +123,7 @@ impl Default for RunConfig {
             batch_entries: default_batch_entries(),
             in_flight: default_in_flight(),
             unreplicated: false,
+            survives: SurvivedDamage::default(),
             bugs: Vec::new(),
         }
     }
@@ -218,6 +224,11 @@ impl RunConfig {
                     .into(),
             );
         }
+        if !self.survives.is_none() && ![HOSTED_MODE, DRIVEN_MODE].contains(&mode.as_str()) {
+            return Some(format!(
+                "survives is for driven nodes and for systems on Squall's hosts, not for mode {mode}: remove it"
+            ));
+        }
         if is(Mode::Single) && nodes != 1 {
             return Some(format!("mode single has one server, not {nodes}: use --nodes 1"));
         }
@@ -248,7 +259,9 @@ impl RunConfig {
             servers: self.nodes,
             clients: self.clients,
             horizon_ms: self.duration_ms,
+            recovery_ms: self.recovery_ms,
             clock_error_ppm_max: self.clock_error_ppm_max(),
+            survives: self.survives,
             system: match self.mode.as_str() {
                 OWN_MODE => SystemKind::Own,
                 HOSTED_MODE => SystemKind::Hosted,

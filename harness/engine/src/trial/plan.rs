@@ -201,6 +201,7 @@ impl<T> Plan<T> {
             mode: config.fault_model(),
             may_leave: settings.nemesis.leaves_model(&config.topology()),
             clock_error_ppm_max: config.clock_error_ppm_max(),
+            survives: config.survives,
         };
         let minima = Minima {
             ok: (steps * u64::from(config.clients) / 2).min(100),

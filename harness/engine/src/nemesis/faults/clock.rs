@@ -3,13 +3,14 @@
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
+use squall_workloads::decide::Draw;
 use strum::{EnumIter, IntoStaticStr};
 
 use super::{Fault, FaultDefinition};
 use crate::nemesis::budget::ServiceImpact;
 use crate::nemesis::catalogue::FaultKind;
-use crate::nemesis::draw::FaultDraw;
-use crate::nemesis::model::{Mode, Tolerance, Topology};
+use crate::nemesis::draw::{FaultDraw, length_ms};
+use crate::nemesis::model::{Mode, Promises, Tolerance, Topology};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall, alternate, at_once};
 use crate::nemesis::surface::ClockChange;
 use crate::nemesis::target::Target;
@@ -50,6 +51,31 @@ pub enum ClockFault {
 const LEASES: &str = "leases rest on clocks that are right within a bound and never jump";
 /// The shortest and longest time for which a generated fault makes a clock wrong, in milliseconds.
 const CLOCK_FAULT_MS: RangeInclusive<u64> = 200..=4_000;
+/// The largest error of a clock's rate that is drawn, in parts per million.
+const DRAWN_DRIFT_PPM_MAX: u64 = 100_000;
+/// The longest jump of a clock that is drawn, in milliseconds.
+const DRAWN_JUMP_MS_MAX: u64 = 20_000;
+
+impl ClockFault {
+    /// Draws a large error of the same kind for the clock of this server. `None` if the error cannot last for a whole run.
+    pub(in crate::nemesis) fn draw_lasting(&self, server: u32, random: &mut Draw) -> Option<Self> {
+        let (target, sign) = (Target::Server(server), draw_sign(random));
+        match self {
+            Self::ClockJump { .. } => {
+                Some(Self::ClockJump { target, by_ms: sign * draw_size(random, 10..=DRAWN_JUMP_MS_MAX) })
+            }
+            Self::ClockDrift { .. } => {
+                let sizes = DRAWN_DRIFT_PPM_MAX / 4..=DRAWN_DRIFT_PPM_MAX;
+                Some(Self::drift(target, sign * draw_size(random, sizes)))
+            }
+            Self::ClockStrobe { .. } => None,
+        }
+    }
+
+    fn drift(target: Target, ppm: i64) -> Self {
+        Self::ClockDrift { target, ppm: i32::try_from(ppm).expect("drifts are small") }
+    }
+}
 
 impl FaultDefinition for ClockFault {
     fn kinds(&self) -> Vec<FaultKind> {
@@ -58,21 +84,20 @@ impl FaultDefinition for ClockFault {
             Self::ClockJump { .. } => {
                 kind("clock-jump", "one server's clock is wrong by a fixed amount", |draw| {
                     let (target, sign) = draw_target_and_sign(draw);
-                    let by_ms = sign * draw_size(draw, 20_000);
+                    let by_ms = sign * draw_size(draw.random, 10..=DRAWN_JUMP_MS_MAX);
                     draw.lasting(Self::ClockJump { target, by_ms }, CLOCK_FAULT_MS)
                 })
             }
             Self::ClockDrift { .. } => kind("clock-drift", "one server's clock runs fast or slow", |draw| {
                 let (target, sign) = draw_target_and_sign(draw);
-                let ppm_max = draw.topology.clock_error_ppm_max.map_or(100_000, u64::from);
-                let ppm = sign * i64::try_from(draw.length_ms(100..=ppm_max)).expect("drifts are small");
-                let ppm = i32::try_from(ppm).expect("drifts are small");
-                draw.lasting(Self::ClockDrift { target, ppm }, CLOCK_FAULT_MS)
+                let ppm_max = draw.topology.clock_error_ppm_max.map_or(DRAWN_DRIFT_PPM_MAX, u64::from);
+                let ppm = sign * draw_size(draw.random, 100..=ppm_max);
+                draw.lasting(Self::drift(target, ppm), CLOCK_FAULT_MS)
             }),
             Self::ClockStrobe { .. } => kind("clock-strobe", "one server's clock jumps to and fro", |draw| {
                 let (target, sign) = draw_target_and_sign(draw);
                 let period_ms = draw.length_ms(5..=200);
-                let by_ms = sign * draw_size(draw, 2_000);
+                let by_ms = sign * draw_size(draw.random, 10..=2_000);
                 draw.lasting(Self::ClockStrobe { target, by_ms, period_ms }, CLOCK_FAULT_MS)
             }),
         }]
@@ -108,8 +133,8 @@ impl FaultDefinition for ClockFault {
         }
     }
 
-    fn tolerance(&self, _mode: Mode, clock_error_ppm_max: Option<u32>) -> Tolerance {
-        let Some(ppm_max) = clock_error_ppm_max else { return Tolerance::Always };
+    fn tolerance(&self, promises: Promises) -> Tolerance {
+        let Some(ppm_max) = promises.clock_error_ppm_max else { return Tolerance::Always };
         match self {
             Self::ClockDrift { ppm, .. } if ppm.unsigned_abs() <= ppm_max => Tolerance::Always,
             Self::ClockJump { .. } | Self::ClockDrift { .. } | Self::ClockStrobe { .. } => {
@@ -150,10 +175,14 @@ impl FaultDefinition for ClockFault {
 
 /// Draws a server and the direction in which its clock is wrong: 1 or -1.
 fn draw_target_and_sign(draw: &mut FaultDraw<'_>) -> (Target, i64) {
-    (draw.target(), if draw.random.chance(500_000) { -1 } else { 1 })
+    (draw.target(), draw_sign(draw.random))
 }
 
-/// Draws the size of a clock's jump, in milliseconds.
-fn draw_size(draw: &mut FaultDraw<'_>, max_ms: u64) -> i64 {
-    i64::try_from(draw.length_ms(10..=max_ms)).expect("clocks are off by little")
+fn draw_sign(random: &mut Draw) -> i64 {
+    if random.chance(500_000) { -1 } else { 1 }
+}
+
+/// Draws the size of a clock's error. Each octave of the range is equally likely.
+fn draw_size(random: &mut Draw, sizes: RangeInclusive<u64>) -> i64 {
+    i64::try_from(length_ms(random, sizes)).expect("clocks are off by little")
 }

@@ -12,7 +12,7 @@ use super::{Downtime, Fault, FaultDefinition};
 use crate::nemesis::budget::{ServiceImpact, cost_of_one_ms, cost_of_slowness_ms};
 use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{DrawnFault, FaultDraw, SHORTEST_MS, small};
-use crate::nemesis::model::{Mode, NOT_PROMISED, Tolerance, Topology};
+use crate::nemesis::model::{Mode, NOT_PROMISED, Promises, Tolerance, Topology};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall};
 use crate::nemesis::surface::DiskEffect;
 use crate::nemesis::target::Target;
@@ -166,9 +166,10 @@ impl FaultDefinition for DiskFault {
         }
     }
 
-    fn tolerance(&self, mode: Mode, _clock_error_ppm_max: Option<u32>) -> Tolerance {
-        match (self, mode) {
-            // Every proof of safety assumes that synced records are kept.
+    fn tolerance(&self, promises: Promises) -> Tolerance {
+        match (self, promises.mode) {
+            (Self::LyingSync { .. }, _) if promises.survives.lying_sync => Tolerance::Minority,
+            // The proofs of the built-in protocols assume that synced records are kept.
             (Self::LyingSync { .. } | Self::Truncate { .. }, _)
             | (Self::Wipe { .. } | Self::BitFlip { .. }, Mode::Single)
             // Only the view service has a disk that can be damaged.

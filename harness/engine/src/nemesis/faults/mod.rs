@@ -21,7 +21,7 @@ use strum::{IntoEnumIterator, IntoStaticStr};
 
 use super::budget::ServiceImpact;
 use super::catalogue::{FaultKind, unknown_fault};
-use super::model::{Mode, SystemKind, Tolerance, Topology};
+use super::model::{Limits, Mode, Promises, SystemKind, Tolerance, Topology};
 use super::steps::{Endpoints, FaultStep};
 use super::target::Target;
 use super::validate::{FaultCheck, PlanError};
@@ -111,9 +111,8 @@ pub(super) trait FaultDefinition {
     /// Lists the steps that carry out the fault over `for_ms` milliseconds. Its targets are servers, not roles.
     fn steps(&self, for_ms: u64, endpoints: &Endpoints) -> Vec<FaultStep>;
 
-    /// Returns how far a mode promises to survive the fault. A cluster that relies on clocks bounds their error, in parts
-    /// per million.
-    fn tolerance(&self, _mode: Mode, _clock_error_ppm_max: Option<u32>) -> Tolerance {
+    /// Returns how far a cluster promises to survive the fault.
+    fn tolerance(&self, _promises: Promises) -> Tolerance {
         Tolerance::Always
     }
 
@@ -272,7 +271,7 @@ impl Fault {
 
     /// Returns true if a group survives this fault only because its other replicas have the data.
     pub fn needs_replication(&self) -> bool {
-        self.definition().tolerance(Mode::Sharded, None) == Tolerance::Minority
+        self.definition().tolerance(Limits::inside(Mode::Sharded).promises()) == Tolerance::Minority
     }
 
     /// Milder faults that shrinking tries in place of this one, the mildest first.

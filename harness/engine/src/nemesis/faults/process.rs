@@ -7,7 +7,7 @@ use super::{Downtime, Fault, FaultDefinition};
 use crate::nemesis::budget::{ELECTION_MS, ServiceImpact, cost_of_one_ms};
 use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{DrawnFault, FaultDraw, SHORTEST_MS, small};
-use crate::nemesis::model::{Mode, NOT_PROMISED, Tolerance, Topology};
+use crate::nemesis::model::{Mode, NOT_PROMISED, Promises, Tolerance, Topology};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall, alternate, at_once};
 use crate::nemesis::target::Target;
 use crate::nemesis::validate::{COST_US_MAX, FaultCheck, PlanError, SPAN_MS_MAX};
@@ -163,9 +163,9 @@ impl FaultDefinition for ProcessFault {
         }
     }
 
-    fn tolerance(&self, mode: Mode, _clock_error_ppm_max: Option<u32>) -> Tolerance {
+    fn tolerance(&self, promises: Promises) -> Tolerance {
         // The primary and the backup keep their state in memory: it is lost when both are down.
-        let loses_state = mode == Mode::PrimaryBackup && matches!(self, Self::CrashAll { .. });
+        let loses_state = promises.mode == Mode::PrimaryBackup && matches!(self, Self::CrashAll { .. });
         if loses_state { Tolerance::Never(NOT_PROMISED) } else { Tolerance::Always }
     }
 

@@ -37,7 +37,7 @@ fn ten_seconds() -> Topology {
 
 /// Returns true if the mode does not promise to survive the fault.
 fn is_outside(fault: &Fault, topology: &Topology) -> bool {
-    matches!(fault.definition().tolerance(topology.mode, None), Tolerance::Never(_))
+    matches!(fault.definition().tolerance(topology.promises()), Tolerance::Never(_))
 }
 
 #[test]
@@ -86,22 +86,44 @@ fn the_service_is_spared_also_by_the_naive_count() {
     }
 }
 
+fn of_a_user() -> Topology {
+    Topology { system: SystemKind::Driven, ..topology(Mode::Paxos, 3, 10, 10_000) }
+}
+
 #[test]
-fn users_nodes_lose_their_leader_in_the_end_but_never_their_synced_records() {
-    let topology = Topology { system: SystemKind::Driven, ..topology(Mode::Paxos, 3, 10, 10_000) };
-    let mut without_leader = 0;
-    for seed in 0..200 {
-        let faults = plan("all", seed, &topology);
-        for planned in &faults {
-            let name = planned.fault.name();
-            assert!(!["wipe", "bit-flip", "truncate", "lying-sync", "filter"].contains(&name), "{planned}");
+fn users_nodes_lose_their_leader_in_the_end_for_longer_than_an_election() {
+    for (recovery_ms, least_ms) in [(2_000, 800), (6_000, 2_400)] {
+        for seed in 0..200 {
+            let takes_leader = |planned: &PlannedFault| {
+                planned.end_ms() == 10_000
+                    && planned.for_ms >= least_ms
+                    && planned.fault.targets() == [Target::Leader]
+            };
+            assert!(
+                plan("all", seed, &Topology { recovery_ms, ..of_a_user() }).iter().any(takes_leader),
+                "seed {seed}"
+            );
         }
-        let takes_leader = |planned: &&PlannedFault| {
-            planned.end_ms() == 10_000 && planned.for_ms >= 800 && planned.fault.targets() == [Target::Leader]
-        };
-        without_leader += usize::from(faults.iter().any(|planned| takes_leader(&planned)));
     }
-    assert!(without_leader > 150, "{without_leader}");
+}
+
+#[test]
+fn users_nodes_lose_synced_records_only_as_they_promise_to_survive() {
+    let damage = |survives| {
+        let topology = Topology { survives, ..of_a_user() };
+        assert!(!Selection::All.leaves_model(&topology));
+        let names =
+            (0..300).flat_map(|seed| plan("all", seed, &topology)).map(|planned| planned.fault.name());
+        let names: Vec<&str> = names.collect();
+        let rare = ["wipe", "bit-flip", "truncate", "lying-sync", "filter"];
+        rare.into_iter().filter(|name| names.contains(name)).collect::<Vec<_>>()
+    };
+    assert_eq!(damage(SurvivedDamage::default()), [""; 0]);
+    for name in ["wipe", "bit-flip", "lying-sync"] {
+        assert_eq!(damage(name.parse().expect("known")), [name]);
+    }
+    let error = "wipe, crash".parse::<SurvivedDamage>().expect_err("every system must survive a crash");
+    assert_eq!(error, "\"crash\" is no damage to a disk: use lying-sync, bit-flip or wipe");
 }
 
 #[test]

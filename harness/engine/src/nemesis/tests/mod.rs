@@ -77,5 +77,15 @@ pub(super) fn five() -> Topology {
 
 /// A cluster that does not rely on clocks.
 pub(super) fn topology(mode: Mode, servers: u32, clients: u32, horizon_ms: u64) -> Topology {
-    Topology { mode, servers, clients, horizon_ms, clock_error_ppm_max: None, system: SystemKind::BuiltIn }
+    let (survives, system) = (SurvivedDamage::default(), SystemKind::BuiltIn);
+    Topology {
+        mode,
+        servers,
+        clients,
+        horizon_ms,
+        recovery_ms: 2_000,
+        clock_error_ppm_max: None,
+        survives,
+        system,
+    }
 }
