@@ -27,10 +27,18 @@ struct LogState {
     /// The index of the server whose software runs; `None` while clients run.
     server: Option<usize>,
     lines: Vec<NodeEvent>,
-    /// The text of each open span, and the number of its handles.
-    spans: BTreeMap<u64, (String, usize)>,
+    spans: BTreeMap<u64, OpenSpan>,
     last_span: u64,
     entered: Vec<u64>,
+}
+
+/// A span that software has created and not closed yet.
+#[derive(Debug)]
+struct OpenSpan {
+    name: &'static str,
+    /// The fields that have a value, each as ` name=value`.
+    fields: String,
+    handles: usize,
 }
 
 /// Collects the log of the current thread's run until it is dropped.
@@ -140,16 +148,20 @@ impl Subscriber for LogSubscriber {
     fn new_span(&self, attributes: &Attributes<'_>) -> Id {
         let mut fields = FieldText::default();
         attributes.record(&mut fields);
-        let text = format!("{}{{{}}}", attributes.metadata().name(), fields.others.trim_start());
+        let span = OpenSpan { name: attributes.metadata().name(), fields: fields.others, handles: 1 };
         let id = with_log(|log| {
             log.last_span += 1;
-            log.spans.insert(log.last_span, (text, 1));
+            log.spans.insert(log.last_span, span);
             log.last_span
         });
         Id::from_u64(id.unwrap_or(1))
     }
 
-    fn record(&self, _: &Id, _: &Record<'_>) {}
+    fn record(&self, span: &Id, values: &Record<'_>) {
+        let mut fields = FieldText::default();
+        values.record(&mut fields);
+        with_log(|log| log.spans.get_mut(&span.into_u64()).map(|span| span.fields.push_str(&fields.others)));
+    }
 
     fn record_follows_from(&self, _: &Id, _: &Id) {}
 
@@ -157,7 +169,8 @@ impl Subscriber for LogSubscriber {
         let mut fields = FieldText::default();
         event.record(&mut fields);
         let spans = with_log(|log| {
-            let text = |id| log.spans.get(id).map(|(text, _)| format!("{text}: "));
+            let text =
+                |id| log.spans.get(id).map(|span| format!("{}{{{}}}: ", span.name, span.fields.trim_start()));
             log.entered.iter().filter_map(text).collect::<String>()
         });
         let (metadata, spans) = (event.metadata(), spans.unwrap_or_default());
@@ -179,8 +192,8 @@ impl Subscriber for LogSubscriber {
 
     fn clone_span(&self, span: &Id) -> Id {
         with_log(|log| {
-            if let Some((_, handles)) = log.spans.get_mut(&span.into_u64()) {
-                *handles += 1;
+            if let Some(open) = log.spans.get_mut(&span.into_u64()) {
+                open.handles += 1;
             }
         });
         span.clone()
@@ -188,9 +201,9 @@ impl Subscriber for LogSubscriber {
 
     fn try_close(&self, span: Id) -> bool {
         let is_last = with_log(|log| {
-            let (_, handles) = log.spans.get_mut(&span.into_u64())?;
-            *handles -= 1;
-            (*handles == 0).then(|| log.spans.remove(&span.into_u64()))
+            let open = log.spans.get_mut(&span.into_u64())?;
+            open.handles -= 1;
+            (open.handles == 0).then(|| log.spans.remove(&span.into_u64()))
         });
         is_last.flatten().is_some()
     }
