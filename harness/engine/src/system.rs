@@ -85,7 +85,7 @@ pub trait System: 'static {
 
     /// Runs the software of one node. Squall calls it at the start of the node and after every crash.
     ///
-    /// An error ends the run as invalid.
+    /// An error or a panic ends the run as invalid, unless a fault of the node's disk explains it: see [`squall_host`].
     fn serve(
         self: Rc<Self>,
         context: NodeContext,
@@ -107,7 +107,7 @@ pub trait System: 'static {
     }
 
     /// Describes the data on a node that all replicas must have in common in the end. Squall compares the descriptions when all
-    /// faults have ended and all operations are complete.
+    /// faults have ended and all operations are complete. It leaves out nodes that have ended because of a damaged disk.
     fn contents(&self, _node: &NodeName) -> Option<String> {
         None
     }

@@ -33,6 +33,10 @@
 //! data is lost even if the next sync succeeds, so the software should end, and read its files anew. Writes fail on a full disk.
 //! Software that ends after such an error is started again.
 //!
+//! Three faults take data that was synced. After a `lying-sync`, a loss of power undoes changes whose sync had succeeded. After a
+//! `bit-flip`, one bit of a file is wrong. After a `wipe`, the disk is empty. Software may then end, and stays down. These faults
+//! occur only if a trial names them, or declares with `Trial::survives` that a minority of its servers may suffer them.
+//!
 //! A thread has one simulation at a time. This crate knows no faults: it asks [`links::Links`] about every message.
 
 mod disk;

@@ -42,16 +42,21 @@ pub(super) struct Aims {
 }
 
 impl Aims {
-    /// Lists the steps of the protocol of a cluster. They include the start of a server, where recovery begins.
+    /// Lists the steps of the protocol of a cluster. They include the start of a server, where recovery begins. Software
+    /// that reports no events has no steps.
     pub(super) fn new(topology: &Topology) -> Self {
         let moments = [Moment::After, Moment::BeforeSync, Moment::BeforeSend];
-        let events = topology.events().iter().copied().chain([("booted", true)]);
+        let start = (!topology.events().is_empty()).then_some(("booted", true));
+        let events = topology.events().iter().copied().chain(start);
         let steps_of = |(event, is_rare)| moments.map(|moment| (event, is_rare, moment));
         Self { steps: events.flat_map(steps_of).collect(), left: Vec::new() }
     }
 
     /// Draws one or two faults at one of the steps with the fewest faults so far.
     pub(super) fn faults(&mut self, topology: &Topology, draw: &mut Draw) -> Vec<PlannedFault> {
+        if self.steps.is_empty() {
+            return Vec::new();
+        }
         if self.left.is_empty() {
             self.left.extend(&self.steps);
         }

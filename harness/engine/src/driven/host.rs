@@ -15,7 +15,7 @@ use squall_cluster::vec_map::VecMap;
 use squall_workloads::Decide;
 
 use crate::nemesis::REPORTED;
-use crate::sim::{EventMonitors, HostableNode, NodeLog, ReportedEvent, Server, TraceEntry};
+use crate::sim::{Clock, EventMonitors, HostableNode, NodeLog, ReportedEvent, Server, TraceEntry};
 
 use super::client::Requester;
 use super::message::{DrivenMessage, KeptRecords, MessageNumber};
@@ -179,7 +179,12 @@ impl<N: DrivenNode> Host<N> {
         let state = std::mem::take(&mut self.state);
         let mut io = Io::new(now, config.id, config.decide, state, std::mem::take(effects));
         NodeLog::select(Some(config.id.0 as usize - 1));
+        // A library may read `SystemTime` by itself.
+        let elapsed = squall_still::elapsed();
+        let true_time = Micros(u64::try_from(elapsed.as_micros()).expect("simulated time fits"));
+        squall_still::set_time(elapsed, Clock::error_of(now, true_time));
         act(&mut self.node, &mut io);
+        squall_still::set_time(elapsed, 0);
         let is_leader = self.node.is_leader();
         if is_leader != self.was_leader {
             self.was_leader = is_leader;
@@ -294,6 +299,10 @@ impl<N: DrivenNode> HostableNode for Host<N> {
 impl<N: DrivenNode> Server for Host<N> {
     type Client = Requester<N>;
     type Monitors = FailureMonitor;
+
+    fn contents(&self) -> Option<String> {
+        self.node.contents()
+    }
 }
 
 /// The monitor of driven nodes, which check their invariants themselves: it passes on the failures that they report.

@@ -29,8 +29,8 @@ pub type ResultOf<N> = <<N as DrivenNode>::Spec as Spec>::Ret;
 /// Squall calls the functions of a node one after the other. A node answers by its [`Io`]: it sends messages, replies to
 /// clients, writes records to its disk. Nodes have numbers from 1, as in the names `n1` and `n2`.
 ///
-/// A node must not share state with other nodes or runs. It may use `rand`, `HashMap` and `Instant`: on Linux, they get the
-/// random numbers and the time of the run.
+/// A node must not share state with other nodes or runs. It may use `rand`, `HashMap`, `Instant` and `SystemTime`: on Linux, they
+/// get the random numbers and the time of the run. Faults of clocks change `SystemTime`, the ticks and [`Io::now`], but not `Instant`.
 pub trait DrivenNode: Sized + 'static {
     /// The specification of the operations that clients request, such as [`KvSpec`](squall_checker::kv::KvSpec).
     type Spec: Spec<State: 'static> + 'static;

@@ -156,7 +156,7 @@ impl<C: ClientOfServers> HostedSystem for RunningCluster<C> {
         self.world.borrow().probe()
     }
 
-    fn settled(&self) -> Result<(), Violation> {
+    fn settled(&self, _is_up: &dyn Fn(usize) -> bool) -> Result<(), Violation> {
         self.world.borrow().settled()
     }
 

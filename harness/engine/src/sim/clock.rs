@@ -64,7 +64,12 @@ impl Clock {
 
     /// Returns the difference of the node's clock from the true time, in microseconds.
     pub(crate) fn error_us(&self, now: Micros) -> i64 {
-        let error = i128::from(self.node_time(now).0) - EPOCH_US - i128::from(now.0);
+        Self::error_of(self.node_time(now), now)
+    }
+
+    /// Returns the difference of a clock that shows `node_time` from the true time, in microseconds.
+    pub(crate) fn error_of(node_time: Micros, now: Micros) -> i64 {
+        let error = i128::from(node_time.0) - EPOCH_US - i128::from(now.0);
         i64::try_from(error).expect("errors of clocks are small")
     }
 

@@ -7,6 +7,7 @@
 
 mod armed_triggers;
 mod clock;
+mod contents;
 mod coverage;
 mod disk;
 mod event_loop;
@@ -32,6 +33,8 @@ mod trace;
 mod turmoil_surface;
 mod world;
 
+pub(crate) use clock::Clock;
+pub(crate) use contents::first_difference;
 pub use coverage::{Coverage, CoverageCell};
 pub(crate) use event_loop::{AnyEventLoop, EventLoop};
 pub use lost_message::LostMessage;

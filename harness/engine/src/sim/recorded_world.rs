@@ -16,7 +16,7 @@ pub(crate) trait RecordedWorld: Surface {
     /// Takes away a single message from one node to another.
     fn lose_message(&mut self, from: Endpoint, to: Endpoint, message: &LostMessage);
     /// Sets the families that have an active fault from now on.
-    fn set_active_families(&mut self, _families: Vec<Family>) {}
+    fn set_active_families(&mut self, families: Vec<Family>);
     /// Returns the digest of everything that has happened in the simulated world so far.
     fn digest(&self) -> u128;
     /// Returns the events of nodes that the history shows.
@@ -24,9 +24,7 @@ pub(crate) trait RecordedWorld: Surface {
     /// Returns how many messages of each kind were sent, lost, delayed and duplicated.
     fn message_counts(&self) -> Vec<(String, MessageCounts)>;
     /// Returns the events and states that occurred in the run, and forgets them.
-    fn take_coverage(&mut self) -> Coverage {
-        Coverage::default()
-    }
+    fn take_coverage(&mut self) -> Coverage;
     /// Takes the trace, which is empty unless the run records one.
     fn take_trace(&mut self) -> Vec<TraceEntry>;
     /// Returns a sentence for each limit of the simulation that the run reached, such as a full trace.

@@ -114,4 +114,9 @@ pub(crate) trait Server: HostableNode<Message: Payload> + ServerView {
     type Client: ClientOfServers<Message = Self::Message>;
     /// The checks of the events of all servers.
     type Monitors: EventMonitors<Self::Event>;
+
+    /// Describes the data that the replicas of a user must have in common.
+    fn contents(&self) -> Option<String> {
+        None
+    }
 }

@@ -13,7 +13,7 @@ use squall_checker::{ProcessId, Violation};
 use squall_cluster::node::Micros;
 use squall_workloads::OpError;
 
-use crate::sim::{HostFuture, SimulatedWorld};
+use crate::sim::{HostFuture, SimulatedWorld, first_difference};
 use crate::system::{NodeContext, NodeName, System};
 
 /// The servers of the system under test, as a run controls them.
@@ -27,8 +27,8 @@ pub(crate) trait HostedSystem {
     /// Checks invariants inside the system. The error is the first that is broken.
     fn probe(&self) -> Result<(), Violation>;
 
-    /// Checks the final state of the system, for example that all replicas are equal.
-    fn settled(&self) -> Result<(), Violation>;
+    /// Checks the final state of the system, for example that all replicas are equal. `is_up` tells by its index if a server runs.
+    fn settled(&self, is_up: &dyn Fn(usize) -> bool) -> Result<(), Violation>;
 
     /// Returns the role of a server of a user's own system, such as `leader`.
     fn role(&self, _node: &NodeName) -> Option<Cow<'static, str>> {
@@ -82,14 +82,14 @@ impl<S: System> HostedSystem for S {
         System::probe(self)
     }
 
-    fn settled(&self) -> Result<(), Violation> {
+    fn settled(&self, is_up: &dyn Fn(usize) -> bool) -> Result<(), Violation> {
         System::settled(self)?;
         let nodes = System::nodes(self);
-        let contents: Vec<_> = nodes.iter().filter_map(|node| Some((node, self.contents(node)?))).collect();
-        if contents.windows(2).all(|pair| pair[0].1 == pair[1].1) {
-            return Ok(());
-        }
-        let message = "after healing and with no client active, the replicas' contents do not become equal";
+        let running = nodes.iter().enumerate().filter(|(index, _)| is_up(*index));
+        let contents: Vec<_> =
+            running.filter_map(|(_, node)| Some((node.to_string(), self.contents(node)?))).collect();
+        let Some(difference) = first_difference(&contents) else { return Ok(()) };
+        let message = format!("after all faults had ended and all clients had stopped, {difference}");
         let steps = contents.iter().map(|(node, contents)| format!("{node}: {contents}")).collect();
         Err(Violation { steps, ..Violation::new("settled", "replicas-differ", message) })
     }

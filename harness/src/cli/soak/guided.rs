@@ -34,7 +34,7 @@ struct GuidedSummary<'a> {
     corpus: usize,
     states: usize,
     #[serde(flatten)]
-    covered: &'a CoverageTable,
+    covered: Option<&'a CoverageTable>,
     failures: &'a [String],
 }
 
@@ -105,7 +105,7 @@ pub(super) fn run(mut job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
             }
         }
     }
-    finish(&job, folder, upload, &tally)
+    finish(&job, folder, upload, &tally, experiment.is_own())
 }
 
 /// Runs a failing plan again with full recording, stores and prints it, and returns its folder. An earlier process may have
@@ -135,6 +135,7 @@ fn finish(
     folder: SoakFolder,
     upload: PeriodicUpload<'_>,
     tally: &GuidedTally,
+    is_own: bool,
 ) -> anyhow::Result<Exit> {
     let (search, verdict) = (&tally.search, tally.verdict());
     let (runs, corpus, states) = (tally.runs, search.corpus(), search.states());
@@ -142,7 +143,11 @@ fn finish(
         "{verdict}: {runs} runs reached {states} states of the cluster; {corpus} plans in the corpus"
     );
     job.console.verdict(verdict, &text);
-    job.console.say(search.covered().text().trim_end());
+    // The table has the events of the built-in protocols.
+    let covered = (!is_own).then(|| search.covered());
+    if let Some(table) = covered {
+        job.console.say(table.text().trim_end());
+    }
     job.console.say(format!("  results:   {}", folder.path().display()));
     let summary = GuidedSummary {
         schema: SCHEMA,
@@ -151,7 +156,7 @@ fn finish(
         runs,
         corpus,
         states,
-        covered: search.covered(),
+        covered,
         failures: &tally.failures,
     };
     let text = serde_json::to_string_pretty(&summary).expect("a summary is plain data") + "\n";

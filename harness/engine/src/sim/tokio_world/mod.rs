@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 use crate::nemesis::{DiskEffect, FaultId, Surface};
 
 use super::clock::Clock;
+use super::coverage::{CoverageRecorder, ServerSnapshot};
 use super::network::{Latency, Network};
 use super::node_log::NodeLog;
 use super::panics::PanicRecorder;
@@ -30,6 +31,8 @@ use links::{SharedLinks, SimulatedLinks};
 
 /// The time from the failure of a disk to the restart of the server that it stopped.
 const RESTART_AFTER: Micros = Micros::from_millis(700);
+/// The number of steps between two samples of the cluster's state, for coverage.
+const SAMPLE_STEPS: u64 = 10;
 
 /// Returns the current role of a server, if the system names one.
 type RoleOfServer = Box<dyn Fn(usize) -> Option<Cow<'static, str>>>;
@@ -61,6 +64,10 @@ struct ServerState {
     disk_faults: Vec<(FaultId, DiskEffect)>,
     /// The time at which the server starts again after an error of its disk has stopped it.
     restart_at: Option<Micros>,
+    /// True if a fault may have taken synced data from the disk.
+    is_damaged: bool,
+    /// True if the server was the leader at the last sample.
+    was_leader: bool,
 }
 
 /// The simulated world of a user's own system.
@@ -73,6 +80,7 @@ pub(crate) struct TokioWorld {
     role: RoleOfServer,
     crash_signals: Vec<Rc<Notify>>,
     node_events: Vec<NodeEvent>,
+    coverage: CoverageRecorder,
     /// The number of times that each fault has changed something beside messages.
     effects: VecMap<FaultId, u64>,
 }
@@ -107,6 +115,7 @@ impl TokioWorld {
             role,
             crash_signals,
             node_events: Vec::new(),
+            coverage: CoverageRecorder::default(),
             effects: VecMap::new(),
         }
     }
@@ -151,7 +160,34 @@ impl TokioWorld {
         }
         squall_still::set_time(elapsed, 0);
         NodeLog::select(None);
+        if step.is_multiple_of(SAMPLE_STEPS) {
+            self.sample_state();
+        }
         self.hosts.run(self.servers.len(), step + 1)
+    }
+
+    /// Returns true if a server runs and the system names it as a leader. The system may still name the role that a server had
+    /// before its crash.
+    fn is_leader(&self, index: usize) -> bool {
+        self.hosts.is_up(index) && (self.role)(index).is_some_and(|role| role == "leader")
+    }
+
+    /// Adds the state of the cluster and its changes of leaders to the coverage.
+    fn sample_state(&mut self) {
+        let servers = self.servers.len();
+        let snapshot = |index| {
+            let (is_up, is_leader) = (self.hosts.is_up(index), self.is_leader(index));
+            let server: &mut ServerState = &mut self.servers[index];
+            if std::mem::replace(&mut server.was_leader, is_leader) != is_leader && is_up {
+                self.coverage.event(if is_leader { "leader-elected" } else { "step-down" });
+            }
+            let (is_paused, role) =
+                (!server.paused_by.is_empty(), if is_leader { "leader" } else { "follower" });
+            // Squall does not know the ballots and logs of this software.
+            ServerSnapshot { is_up, is_paused, role, is_ahead: true, missing: 0, unapplied: 0 }
+        };
+        let snapshots = (0..servers).map(snapshot).collect();
+        self.coverage.state(snapshots);
     }
 
     /// Adds the role of a server to the trace, if the run has one and the role has changed.
@@ -166,7 +202,10 @@ impl TokioWorld {
         self.servers[index].role = role;
     }
 
-    /// Runs a server until its clock shows `until_ms`. Software may end if its disk has failed: it starts again later.
+    /// Runs a server until its clock shows `until_ms`.
+    ///
+    /// Software may end after an error of its disk, and then starts again later. It may also end if its data is damaged, and then
+    /// stays down.
     fn run_server(&mut self, index: usize, until_ms: u64) -> Result<(), String> {
         let panics = PanicRecorder::count();
         NodeLog::select(Some(index));
@@ -179,13 +218,20 @@ impl TokioWorld {
             }
         }
         let has_stopped = result.is_err() || PanicRecorder::count() > panics || self.hosts.has_ended(index);
-        if !has_stopped || !self.hosts.has_failed_disk(index) {
+        if !has_stopped {
             return result;
         }
+        let detail = if self.hosts.has_failed_disk(index) {
+            self.servers[index].restart_at = Some(Micros(self.now.0 + RESTART_AFTER.0));
+            "an error of the disk stopped the server"
+        } else if self.servers[index].is_damaged {
+            "the server ends, and its disk was damaged"
+        } else {
+            return result;
+        };
         PanicRecorder::excuse_from(panics);
         self.hosts.crash(index, Crash::Process);
-        self.servers[index].restart_at = Some(Micros(self.now.0 + RESTART_AFTER.0));
-        self.add_node_event(index, "disk-failed", "an error of the disk stopped the server".into());
+        self.add_node_event(index, "disk-failed", detail.into());
         Ok(())
     }
 }

@@ -7,8 +7,9 @@ use squall_host::hosts::{Crash, DiskDamage};
 use squall_host::{DiskFaults, Loss};
 
 use crate::nemesis::{
-    ClockChange, DiskEffect, DiskLoss, Endpoint, Fault, FaultId, LinkEffect, Surface, Target,
+    ClockChange, DiskEffect, DiskLoss, Endpoint, Family, Fault, FaultId, LinkEffect, Surface, Target,
 };
+use crate::sim::coverage::Coverage;
 use crate::sim::lost_message::LostMessage;
 use crate::sim::message_counts::MessageCounts;
 use crate::sim::recorded_world::RecordedWorld;
@@ -63,9 +64,7 @@ impl Surface for TokioWorld {
     }
 
     fn leader(&self) -> Option<usize> {
-        // The system may still name the role that a server had before its crash.
-        (0..self.servers())
-            .find(|server| self.is_up(*server) && (self.role)(*server).is_some_and(|role| role == "leader"))
+        (0..self.servers()).find(|server| self.is_leader(*server))
     }
 
     /// A system that names no leader has one all the same, often its first server.
@@ -120,6 +119,7 @@ impl Surface for TokioWorld {
             let clock = &self.servers[server].clock;
             squall_still::set_time(std::time::Duration::from_micros(self.now.0), clock.error_us(self.now));
             self.hosts.start(server, clock.elapsed(self.now).0 / 1_000);
+            self.coverage.event("booted");
             self.add_node_event(server, "boot", String::new());
         }
     }
@@ -149,6 +149,7 @@ impl Surface for TokioWorld {
     }
 
     fn disk(&mut self, fault: FaultId, server: usize, effect: DiskEffect) {
+        self.servers[server].is_damaged |= effect.takes_synced_data();
         let damage = match effect {
             DiskEffect::BitFlip => DiskDamage::BitFlip,
             DiskEffect::Wipe => DiskDamage::Wipe,
@@ -196,6 +197,14 @@ impl Surface for TokioWorld {
 impl RecordedWorld for TokioWorld {
     fn lose_message(&mut self, from: Endpoint, to: Endpoint, message: &LostMessage) {
         self.links.borrow_mut().network.lose(from, to, message);
+    }
+
+    fn set_active_families(&mut self, families: Vec<Family>) {
+        self.coverage.set_active_families(families);
+    }
+
+    fn take_coverage(&mut self) -> Coverage {
+        self.coverage.take()
     }
 
     fn digest(&self) -> u128 {

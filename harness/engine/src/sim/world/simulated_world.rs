@@ -10,6 +10,7 @@ use squall_cluster::node::{Micros, Node};
 use tokio::sync::oneshot;
 
 use crate::nemesis::{DiskLoss, Endpoint, Family, Surface};
+use crate::sim::contents::first_difference;
 use crate::sim::coverage::Coverage;
 use crate::sim::frame::Datagram;
 use crate::sim::hosted_node::HostedNode;
@@ -136,6 +137,10 @@ impl<N: Server> SimulatedWorld for World<N> {
             return Ok(());
         }
         let message = "after all faults had ended and all clients had stopped, the servers did not reach the same state";
+        let contents =
+            |server: &HostedNode<N>| Some((server.id.to_string(), server.node.as_ref()?.contents()?));
+        let difference = first_difference(&self.servers.iter().filter_map(contents).collect::<Vec<_>>());
+        let message = difference.map_or(message.into(), |difference| format!("{message}: {difference}"));
         Err(Violation { steps: self.node_states(), ..Violation::new("settled", "replicas-differ", message) })
     }
 }

@@ -370,7 +370,8 @@ impl Run {
     fn settle(&mut self, bound: Micros) -> Result<(), Vec<Violation>> {
         let began = self.now();
         loop {
-            let Err(violation) = self.system.settled() else { return Ok(()) };
+            let is_up = |server| self.world.as_ref().is_none_or(|world| world.borrow().is_up(server));
+            let Err(violation) = self.system.settled(&is_up) else { return Ok(()) };
             if self.now().0 - began.0 > bound.0 {
                 return Err(vec![violation]);
             }
