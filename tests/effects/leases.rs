@@ -16,6 +16,8 @@ use squall::{NodeContext, NodeName, System};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::checksums::{sealed, unsealed};
+
 /// The time for which `n2` may use its copy, from the moment at which it asked for it.
 const LEASE: Duration = Duration::from_millis(200);
 /// The time for which `n1` changes nothing after it granted a lease. Clocks may be wrong by a tenth.
@@ -92,8 +94,7 @@ impl Server {
             let copy = |(key, list): (&String, &Vec<i64>)| format!(" {key}={}", show(list));
             let text: String = self.lists.borrow().iter().map(copy).collect();
             let text = format!("{request} {}{text}", time_of_day_ms() + LEASE.as_millis());
-            let text = format!("{:08x} {text}", crc32fast::hash(text.as_bytes()));
-            socket.send_to(text.as_bytes(), peer).await?;
+            socket.send_to(sealed(&text).as_bytes(), peer).await?;
         }
     }
 
@@ -108,9 +109,9 @@ impl Server {
             sleep(Duration::from_millis(15)).await;
             let Ok(Ok((length, _))) = answer else { continue };
             let text = String::from_utf8_lossy(&buffer[..length]).into_owned();
-            let Some((sum, text)) = text.split_once(' ') else { continue };
+            let Some(text) = unsealed(&text, false) else { continue };
             let words: Vec<&str> = text.split(' ').collect();
-            if sum != format!("{:08x}", crc32fast::hash(text.as_bytes())) || words[0] != number.to_string() {
+            if words[0] != number.to_string() {
                 continue;
             }
             let lists = words[2..].iter().filter_map(|word| word.split_once('='));

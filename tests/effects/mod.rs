@@ -10,15 +10,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use squall::checker::Verdict;
 use squall::checker::kv::KvSpec;
-use squall::nemesis::{DiskFault, DiskLoss, Fault, ProcessFault};
+use squall::nemesis::{DiskLoss, Fault, ProcessFault};
 use squall::trial::{RunOptions, Simulator, SystemUnderTest};
 use squall::workloads::{Client, append};
 use squall::{System, trial};
 
+mod checksums;
 mod leases;
+mod mirrors;
 mod store;
 
 use leases::{LeaseMistake, LeasedCopies};
+use mirrors::{Mirrors, RecoveryMistake};
 use store::{Mistake, Store};
 
 /// The number of seeds of a sample in which a mistake must be found.
@@ -32,7 +35,8 @@ fn every_fault(fault: &Fault) -> Option<Fault> {
     Some(fault.clone())
 }
 
-/// Returns true if a run is invalid. `replace` changes the faults of its plan.
+/// Returns true if a run is invalid. `replace` changes the faults of its plan. A system of three servers must also survive
+/// the damage of one disk.
 fn fails<S>(
     system: &(impl Fn() -> S + Clone + Send + Sync + 'static),
     nemesis: &str,
@@ -44,7 +48,10 @@ where
     S::Client: Client<KvSpec>,
 {
     let duration_ms = if nemesis == "all" { 6_000 } else { 3_000 };
-    let trial = trial(system.clone(), append(2)).nemesis(nemesis).duration_ms(duration_ms);
+    let mut trial = trial(system.clone(), append(2)).nemesis(nemesis).duration_ms(duration_ms);
+    if system().nodes().len() >= 3 {
+        trial = trial.survives("lying-sync,bit-flip,wipe");
+    }
     let mut plan = trial.plan(seed);
     plan.faults.retain_mut(|planned| {
         let replaced = replace(&planned.fault);
@@ -93,16 +100,6 @@ where
         assert_eq!(count(&format!("{name}, without its effect"), flawed, 0..seeds, without), 0);
         return;
     }
-    check_sample(name, effect, flawed, correct, without);
-}
-
-/// Does the same as [`check`] with few seeds, and only under the faults that `effect` names.
-fn check_sample<S, F>(name: &str, effect: &str, flawed: F, correct: F, without: Replace)
-where
-    F: Fn() -> S + Clone + Send + Sync + 'static,
-    S: System,
-    S::Client: Client<KvSpec>,
-{
     let found = (0..SAMPLE_SEEDS).find(|seed| fails(&flawed, effect, *seed, every_fault));
     let seed = found.unwrap_or_else(|| panic!("{name} was not found under {effect}"));
     assert!(!fails(&flawed, effect, seed, without), "{name} is found without {effect}");
@@ -149,6 +146,11 @@ fn check_leases(mistake: LeaseMistake, effect: &str, without: Replace) {
     check(&format!("{mistake:?}"), effect, system(Some(mistake)), system(None), without);
 }
 
+fn check_mirrors(mistake: RecoveryMistake, effect: &str, without: Replace) {
+    let system = |mistake| move || Mirrors { mistake };
+    check(&format!("{mistake:?}"), effect, system(Some(mistake)), system(None), without);
+}
+
 #[test]
 fn software_without_mistakes_survives_all_faults() {
     let seeds = std::env::var("SQUALL_EFFECT_SEEDS").ok().and_then(|count| count.parse().ok()).unwrap_or(6);
@@ -156,8 +158,14 @@ fn software_without_mistakes_survives_all_faults() {
         count("a correct store, by UDP", || Store { mistake: None, tcp: false }, 0..seeds, every_fault),
         count("a correct store, by TCP", || Store { mistake: None, tcp: true }, 0..seeds, every_fault),
         count("correct leases", || LeasedCopies::new(None), 0..seeds, every_fault),
+        count("correct mirrors", || Mirrors { mistake: None }, 0..seeds, every_fault),
     ];
-    assert_eq!(found, [0; 3]);
+    assert_eq!(found, [0; 4]);
+}
+
+#[test]
+fn the_runs_of_a_single_server_are_not_vacuous() {
+    trial(|| Store { mistake: None, tcp: true }, append(2)).duration_ms(4_000).seeds(0..20).assert_valid();
 }
 
 #[test]
@@ -223,18 +231,23 @@ fn a_disk_is_full() {
     check_store(Mistake::IgnoresFullDisk, false, "disk-full,crash", without);
 }
 
-/// No single server survives these faults, so `all` leaves them out, and they need no mistake.
 #[test]
-fn a_disk_loses_what_was_synced() {
-    let store = || Store { mistake: None, tcp: false };
-    // Plans damage at most a minority of disks, so the other two faults take the place of lying syncs.
-    let flip: Replace = |fault| Some(DiskFault::BitFlip { target: *fault.targets().first()? }.into());
-    let wipe: Replace = |fault| Some(DiskFault::Wipe { target: *fault.targets().first()? }.into());
-    for (effect, replace) in [("lying-sync", every_fault as Replace), ("bit-flip", flip), ("wipe", wipe)] {
-        let found = (0..SAMPLE_SEEDS).find(|seed| fails(&store, "lying-sync", *seed, replace));
-        let seed = found.unwrap_or_else(|| panic!("{effect} did not harm the store"));
-        assert!(!fails(&store, "lying-sync", seed, |_| None), "seed {seed} fails without {effect}");
-    }
+fn a_sync_lies() {
+    check_mirrors(RecoveryMistake::TrustsIntactLog, "lying-sync", |fault| {
+        unless(fault.name() == "lying-sync", fault)
+    });
+}
+
+#[test]
+fn a_bit_on_a_disk_flips() {
+    check_mirrors(RecoveryMistake::TrustsOldRecords, "bit-flip", |fault| {
+        unless(fault.name() == "bit-flip", fault)
+    });
+}
+
+#[test]
+fn a_disk_is_wiped() {
+    check_mirrors(RecoveryMistake::TrustsEmptyDisk, "wipe", |fault| unless(fault.name() == "wipe", fault));
 }
 
 #[test]
@@ -253,11 +266,9 @@ fn a_clock_is_wrong() {
     check_leases(LeaseMistake::ComparesClocks, "clock", without);
 }
 
-/// Under all faults, large errors of the rate are too rare: 300 seeds do not find this mistake.
 #[test]
 fn a_clock_runs_at_a_wrong_rate() {
-    let without: Replace = |fault| unless(fault.name() == "clock-drift", fault);
-    let system = |mistake| move || LeasedCopies::new(mistake);
-    let flawed = system(Some(LeaseMistake::AssumesEqualRates));
-    check_sample("AssumesEqualRates", "clock-drift", flawed, system(None), without);
+    check_leases(LeaseMistake::AssumesEqualRates, "clock-drift", |fault| {
+        unless(fault.name() == "clock-drift", fault)
+    });
 }

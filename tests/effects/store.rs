@@ -17,6 +17,8 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
+use super::checksums::{sealed, unsealed};
+
 /// The time after which a client repeats its request.
 const PATIENCE: Duration = Duration::from_millis(60);
 
@@ -77,17 +79,6 @@ struct State {
     /// The number of earlier starts.
     boot: u64,
     mistake: Option<Mistake>,
-}
-
-/// Returns a text with its checksum in front.
-fn sealed(text: &str) -> String {
-    format!("{:08x} {text}", crc32fast::hash(text.as_bytes()))
-}
-
-/// Returns the text behind a checksum; `None` if they do not match.
-fn unsealed(line: &str, is_trusted: bool) -> Option<&str> {
-    let (sum, text) = line.split_once(' ')?;
-    (is_trusted || sum == format!("{:08x}", crc32fast::hash(text.as_bytes()))).then_some(text)
 }
 
 impl State {
