@@ -3,23 +3,24 @@
 #![expect(clippy::disallowed_methods, reason = "the software under test reads wall clocks")]
 #![expect(clippy::disallowed_types, reason = "the software under test iterates over a hash map")]
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::process::Command;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use squall::checker::kv::{KvOp, KvRet, KvSpec};
 use squall::checker::{ProcessId, Value};
+use squall::host::fs;
 use squall::rand::Rng;
-use squall::trial::Simulator;
+use squall::trial::{Simulator, SystemUnderTest};
 use squall::workloads::{Client, KeyValue, OpError, append};
 use squall::{NodeContext, NodeName, System, Trial, trial};
 
-use crate::common::command;
+use crate::common::{command, page};
 
 /// The lists of all keys.
 type Data = Rc<RefCell<BTreeMap<String, Vec<i64>>>>;
@@ -60,8 +61,8 @@ impl System for Store {
             turmoil::net::TcpListener::bind("0.0.0.0:7000").await?;
         }
         if self.logs {
-            tracing::info_span!("start", boot = context.boot)
-                .in_scope(|| tracing::info!(port = 7, "listens"));
+            let span = tracing::info_span!("start", boot = context.boot, term = tracing::field::Empty);
+            span.record("term", 2).in_scope(|| tracing::info!(port = 7, "listens"));
             tracing::debug!("not recorded");
             context.show("lot", context.rng().random_range(0..1_000));
         }
@@ -145,10 +146,8 @@ fn the_offered_command_repeats_a_failure() {
     let offered = line(&message, "replay:");
     let (run, test) = offered.split_once(" cargo test ").expect(offered);
     let run = run.strip_prefix("SQUALL_REPLAY=").expect(offered);
-    let arguments = test.split(' ').filter(|word| *word != "--");
-    let program = std::env::current_exe().expect("this program");
-    let output = Command::new(program).args(arguments).env("SQUALL_REPLAY", run).output().expect("it runs");
-    let text = String::from_utf8(output.stdout).expect("a text");
+    let name = test.strip_suffix(" -- --exact").expect(offered);
+    let text = command::stdout(&command::run_test(name, "SQUALL_REPLAY", run));
     assert!(text.contains("1 failed") && text.contains("same run as stored: digest"), "{text}");
     // The command does not know the system, so it offers the test as well.
     let refused = command::done(folder.path(), &format!("replay {run}"));
@@ -194,7 +193,7 @@ fn an_empty_list_may_stand_for_an_absent_key() {
 
 #[test]
 fn a_correct_system_of_one_server_survives_all_faults() {
-    // This store has no sockets and files, on which most faults of Squall's hosts act. The example axum has them.
+    // This store has no sockets and files, on which most faults of Squall's hosts act. The tests of effects have them.
     short_trial(Store::default)
         .simulator(Simulator::Turmoil)
         .nemesis("all")
@@ -249,11 +248,118 @@ fn the_log_and_the_state_of_a_node_are_recorded() {
         outcome.node_events.into_iter().map(|event| (event.kind, event.detail)).collect::<Vec<_>>()
     };
     let first = events(1);
-    assert_eq!(first[0], ("log", "INFO all::own_systems: start{boot=0}: listens port=7".into()));
+    assert_eq!(first[0], ("log", "INFO all::own_systems: start{boot=0 term=2}: listens port=7".into()));
     assert!(first[1].0 == "show" && first[1].1.starts_with("lot = "), "{first:?}");
     assert_eq!(first.len(), 2, "{first:?}");
     assert_eq!(events(1), first);
     assert_ne!(events(2), first);
     let digest = |logs| short_trial(move || Store { logs, ..Store::default() }).run().digest;
     assert_eq!(digest(true), digest(false), "a new log statement changes no run");
+}
+
+/// Three nodes that each keep their name in a file. Clients use a [`Store`].
+#[derive(Debug, Default)]
+struct Replicas {
+    store: Store,
+    /// True if a node ends when its file is wrong. Otherwise it goes on.
+    checks_its_file: bool,
+    /// The content of each node's file at its last start.
+    files: RefCell<BTreeMap<NodeName, Vec<u8>>>,
+}
+
+impl System for Replicas {
+    type Client = Store;
+
+    fn nodes(&self) -> Vec<NodeName> {
+        NodeName::numbered(3)
+    }
+
+    async fn serve(self: Rc<Self>, context: NodeContext) -> Result<(), Box<dyn std::error::Error>> {
+        if context.boot == 0 {
+            fs::write("file", "the same").await?;
+            fs::File::open("file").await?.sync_all().await?;
+            fs::File::open(".").await?.sync_all().await?;
+        }
+        let file = fs::read("file").await?;
+        let is_wrong = file != b"the same";
+        tracing::info!(is_wrong, "has read its file");
+        self.files.borrow_mut().insert(context.node, file);
+        if is_wrong && self.checks_its_file {
+            return Err("the file is damaged".into());
+        }
+        std::future::pending().await
+    }
+
+    async fn connect(self: Rc<Self>, _: NodeName, _: ProcessId) -> Result<Store, OpError> {
+        Ok(self.store.clone())
+    }
+
+    fn role(&self, node: &NodeName) -> Option<Cow<'static, str>> {
+        Some(if node.as_str() == "n1" { "leader" } else { "witness" }.into())
+    }
+
+    fn contents(&self, node: &NodeName) -> Option<String> {
+        Some(self.files.borrow().get(node)?.escape_ascii().to_string())
+    }
+}
+
+fn damaged_replicas(checks_its_file: bool) -> Trial<impl SystemUnderTest<KeyValue>, KeyValue> {
+    let replicas = move || Replicas { checks_its_file, ..Replicas::default() };
+    trial(replicas, append(1)).nemesis("bit-flip").duration_ms(1_500).seeds(0..8).shrink_s(0)
+}
+
+#[test]
+fn a_server_with_damaged_data_may_end() {
+    damaged_replicas(true).assert_valid();
+    let events = damaged_replicas(true).run().node_events;
+    assert!(events.iter().any(|event| event.detail.contains("its disk was damaged")), "{events:?}");
+}
+
+#[test]
+fn the_contents_of_replicas_are_compared_and_the_report_has_their_logs_and_roles() {
+    let folder = command::folder();
+    let message = failure(|| damaged_replicas(false).results(folder.path()).assert_valid());
+    assert!(
+        message.contains("leaves the replicas different") && message.contains(" has `the same`"),
+        "{message}"
+    );
+    let page = std::fs::read_to_string(line(&message, "report:")).expect("a stored report");
+    let report = page::embedded(&page).to_string();
+    assert!(
+        report.contains("has read its file is_wrong=true") && report.contains("becomes witness"),
+        "{report}"
+    );
+}
+
+#[test]
+fn only_replicated_systems_of_users_can_survive_damage() {
+    let message = failure(|| drop(short_trial(Store::default).survives("wipe")));
+    assert_eq!(message, "only three servers or more can survive wipe");
+    let message = failure(|| drop(trial(squall::paxos(3), append(1)).survives("wipe")));
+    assert!(message.ends_with("not for mode paxos: remove it"), "{message}");
+}
+
+#[test]
+fn commands_search_shrink_and_explain_on_hosts() {
+    const NAME: &str = "own_systems::commands_search_shrink_and_explain_on_hosts";
+    if std::env::var_os("SQUALL_COMMAND").is_some() {
+        return damaged_replicas(false).assert_valid();
+    }
+    let folder = command::folder();
+    let results = folder.path().display();
+    let execute = |command: String| {
+        let output = command::run_test(NAME, "SQUALL_COMMAND", &command);
+        command::stderr(&output) + &command::stdout(&output)
+    };
+    let searched = execute(format!("soak --guided --nemesis process --seeds 0..24 --results {results}"));
+    assert!(
+        searched.contains("24 runs reached") && !searched.contains(" 0 plans in the corpus"),
+        "{searched}"
+    );
+    assert!(!searched.contains("promise-sent"), "only the built-in cluster has such events: {searched}");
+    execute(format!("run --seed 0 --shrink 0s --results {results}"));
+    let shrunk = execute(format!("shrink {results}/latest"));
+    assert!(shrunk.contains("1 fault"), "{shrunk}");
+    let explained = execute(format!("explain {results}/latest"));
+    assert!(explained.contains("bit-flip") || explained.contains("flips"), "{explained}");
 }

@@ -20,10 +20,20 @@ pub(crate) fn done(folder: &Path, arguments: &str) -> Output {
     squall(folder, arguments).output().expect("it runs")
 }
 
+pub(crate) fn stdout(output: &Output) -> String {
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
 pub(crate) fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).expect("text")
 }
 
 pub(crate) fn folder() -> TempDir {
     tempfile::tempdir().expect("a folder")
+}
+
+/// Runs one test of this program with an environment variable.
+pub(crate) fn run_test(name: &str, variable: &str, value: &str) -> Output {
+    let program = std::env::current_exe().expect("this program");
+    Command::new(program).args([name, "--exact"]).env(variable, value).output().expect("it runs")
 }
