@@ -76,6 +76,10 @@ impl DrivenNode for Replica {
         self.log.paxos.get_promise().n.into()
     }
 
+    fn kind(message: &Self::Message) -> &'static str {
+        if matches!(message, Message::BLE(_)) { "election" } else { "replication" }
+    }
+
     fn contents(&self) -> Option<String> {
         Some(format!("{:?}", self.data.iter().filter(|(_, list)| **list != Value::Nil).collect::<Vec<_>>()))
     }

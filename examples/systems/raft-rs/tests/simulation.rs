@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use protobuf::ProtobufEnum;
 use raft::eraftpb::Message;
 use raft::storage::MemStorage;
 use raft::{RawNode, StateRole};
@@ -72,6 +73,10 @@ impl DrivenNode for Replica {
 
     fn term(&self) -> u64 {
         self.node.raft.term
+    }
+
+    fn kind(message: &Message) -> &'static str {
+        message.msg_type.descriptor().name()
     }
 
     fn contents(&self) -> Option<String> {
