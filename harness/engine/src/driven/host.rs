@@ -276,10 +276,9 @@ impl<N: DrivenNode> ServerView for Host<N> {
         Ballot { round: self.node.term(), node: NodeId(0) }
     }
 
+    /// The simulated world compares the [contents](Server::contents) of the nodes.
     fn are_settled(servers: &[Option<&Self>]) -> bool {
-        let contents = |server: &Option<&Self>| server.map(|host| host.node.contents());
         servers.iter().all(Option::is_some)
-            && servers.windows(2).all(|pair| contents(&pair[0]) == contents(&pair[1]))
     }
 
     fn describe(&self) -> String {

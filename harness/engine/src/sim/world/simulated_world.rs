@@ -133,13 +133,13 @@ impl<N: Server> SimulatedWorld for World<N> {
     }
 
     fn settled(&self) -> Result<(), Violation> {
-        if N::are_settled(&self.nodes()) {
-            return Ok(());
-        }
-        let message = "after all faults had ended and all clients had stopped, the servers did not reach the same state";
         let contents =
             |server: &HostedNode<N>| Some((server.id.to_string(), server.node.as_ref()?.contents()?));
         let difference = first_difference(&self.servers.iter().filter_map(contents).collect::<Vec<_>>());
+        if difference.is_none() && N::are_settled(&self.nodes()) {
+            return Ok(());
+        }
+        let message = "after all faults had ended and all clients had stopped, the servers did not reach the same state";
         let message = difference.map_or(message.into(), |difference| format!("{message}: {difference}"));
         Err(Violation { steps: self.node_states(), ..Violation::new("settled", "replicas-differ", message) })
     }
