@@ -29,7 +29,7 @@ pub(crate) enum RecoveryMistake {
     /// The server asks only if its log is missing or damaged. A log that has lost its last records looks intact.
     TrustsIntactLog,
     /// The server checks that the last record is complete, but it checks no checksums.
-    TrustsOldRecords,
+    SkipsChecksums,
     /// A server without a log believes that the cluster is new.
     TrustsEmptyDisk,
 }
@@ -137,7 +137,7 @@ struct Session {
 impl Session {
     /// Gives all three servers the longest of their logs.
     async fn recover(mistake: Option<RecoveryMistake>) -> io::Result<Self> {
-        let (mut records, found) = read_log(mistake == Some(RecoveryMistake::TrustsOldRecords)).await;
+        let (mut records, found) = read_log(mistake == Some(RecoveryMistake::SkipsChecksums)).await;
         let ignores_mirrors = matches!(
             (mistake, found),
             (Some(RecoveryMistake::TrustsIntactLog), Found::Intact)

@@ -240,7 +240,7 @@ fn a_sync_lies() {
 
 #[test]
 fn a_bit_on_a_disk_flips() {
-    check_mirrors(RecoveryMistake::TrustsOldRecords, "bit-flip", |fault| {
+    check_mirrors(RecoveryMistake::SkipsChecksums, "bit-flip", |fault| {
         unless(fault.name() == "bit-flip", fault)
     });
 }

@@ -1,7 +1,8 @@
 //! A user's own system as the subject of experiments, so that it is shrunk, soaked and searched by the same code as the
 //! built-in cluster.
 //!
-//! The commands of squall find the system under its mode, such as `own-hosts` or `driven`, once a trial has made it known to the process.
+//! The commands of squall find the system under its mode, such as `own-hosts` or `driven`, once a trial has made it known
+//! to the process.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
