@@ -82,7 +82,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
     ),
     ("harness/engine", &["nemesis", "sim", "system", "trial", "node", "driven"]),
     (
-        "harness",
+        "harness/squall",
         &[
             "clocks determinism store story",
             "experiment patched_tokio",

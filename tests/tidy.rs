@@ -56,7 +56,7 @@ fn no_debug_assertion_is_switched_off() {
         manifest.lines().any(|line| is_about(line) && line.contains("debug-assertions = false"))
     };
     let package = |name: &str| match name.split('/').collect::<Vec<_>>()[..] {
-        ["harness", "src", ..] | ["tests" | "examples", ..] => "squall".to_owned(),
+        ["harness", "squall", ..] | ["tests" | "examples", ..] => "squall".to_owned(),
         ["harness", folder, ..] | [folder, ..] => format!("squall-{folder}"),
         [] => unreachable!("a path has a name"),
     };
@@ -106,8 +106,8 @@ fn only_the_command_prints() {
         only_in(
             needle,
             &[
-                "harness/src/cli/",
-                "harness/src/main.rs",
+                "harness/squall/src/cli/",
+                "harness/squall/src/main.rs",
                 "harness/engine/benches/",
                 "examples/",
                 "tests/",
@@ -127,7 +127,7 @@ fn only_the_command_prints() {
 fn only_the_store_writes_files() {
     // Servers under test have folders for their data.
     let data = ["examples/systems/", "harness/conductor/", "harness/programs/src/machine.rs"];
-    let stores = ["harness/src/store", "harness/host/src/fs", "tests/", "checker/tests/"];
+    let stores = ["harness/squall/src/store", "harness/host/src/fs", "tests/", "checker/tests/"];
     for needle in ["fs::write", "File::create", "fs::rename", "create_dir", "OpenOptions"] {
         only_in(needle, &[stores.as_slice(), &data].concat());
     }

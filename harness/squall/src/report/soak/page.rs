@@ -19,7 +19,7 @@ use super::{command, confidence_words, fault_words, seed_list, two_digits};
 pub(in crate::report) const SOAK_STYLE: &str = include_str!("../page/soak.css");
 
 #[derive(Template)]
-#[template(path = "soak.html", config = "harness/src/report/askama.toml")]
+#[template(path = "soak.html", config = "harness/squall/src/report/askama.toml")]
 struct SoakPage<'a> {
     style: &'a str,
     style_hash: &'a str,

@@ -42,7 +42,7 @@ const SCRIPT: &str = concat!(
 );
 
 #[derive(Template)]
-#[template(path = "report.html", config = "harness/src/report/askama.toml")]
+#[template(path = "report.html", config = "harness/squall/src/report/askama.toml")]
 struct ReportPage<'a> {
     verdict: Verdict,
     script_hash: &'a str,

@@ -10,7 +10,7 @@ use super::html::{STYLE, hash};
 use super::soak::SOAK_STYLE;
 
 #[derive(Template)]
-#[template(path = "mutants.html", config = "harness/src/report/askama.toml")]
+#[template(path = "mutants.html", config = "harness/squall/src/report/askama.toml")]
 struct MutantsPage<'a> {
     style: &'a str,
     style_hash: &'a str,

@@ -8,7 +8,7 @@ use super::html::{STYLE, hash};
 use super::soak::SOAK_STYLE;
 
 #[derive(Template)]
-#[template(path = "bugs.html", config = "harness/src/report/askama.toml")]
+#[template(path = "bugs.html", config = "harness/squall/src/report/askama.toml")]
 struct BugsPage<'a> {
     style: &'a str,
     style_hash: &'a str,
