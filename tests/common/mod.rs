@@ -3,5 +3,6 @@
 #[cfg(feature = "object-store")]
 pub(crate) mod bucket;
 pub(crate) mod command;
+pub(crate) mod needs;
 pub(crate) mod page;
 pub(crate) mod written;

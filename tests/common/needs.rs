@@ -1,0 +1,28 @@
+//! Skips a test whose prerequisite is missing, visibly. Under `CI`, nothing is skipped: the test fails.
+
+use std::env;
+use std::io::{self, Write};
+use std::thread;
+
+/// Says that the current test is skipped, or fails it under `CI`.
+pub(crate) fn skip(reason: &str) {
+    assert!(env::var_os("CI").is_none(), "CI skips no test: {reason}");
+    // The test runner hides what the macros print in a test that passes.
+    let test = thread::current().name().unwrap_or("a test").to_owned();
+    writeln!(io::stderr(), "SKIPPED {test}: {reason}").expect("the standard error");
+}
+
+/// Returns true if a program is in `PATH`, and skips the test otherwise.
+pub(crate) fn has_program(name: &str) -> bool {
+    let path = env::var_os("PATH").unwrap_or_default();
+    let is_installed = env::split_paths(&path).any(|directory| directory.join(name).is_file());
+    if !is_installed {
+        skip(&format!("{name} is not installed"));
+    }
+    is_installed
+}
+
+/// Returns true if programs can run in simulated time on this machine, and skips the test otherwise.
+pub(crate) fn can_simulate_programs() -> bool {
+    squall_conductor::self_check().inspect_err(|reason| skip(&reason.to_string())).is_ok()
+}
