@@ -96,7 +96,7 @@ fn only_in(needle: &str, homes: &[&str]) {
 fn only_the_simulation_uses_turmoil() {
     only_in(
         "turmoil::",
-        &["harness/engine/src/sim/", "harness/engine/src/node/", "harness/engine/benches/", "tests/"],
+        &["harness/engine/src/sim/", "harness/engine/src/built_in/", "harness/engine/benches/", "tests/"],
     );
 }
 

@@ -3,11 +3,13 @@
 //! This is the part of Squall that every run executes, compiled for speed. The crate `squall` builds on it: it chooses
 //! runs, shrinks and stores failures, writes reports, and is the command.
 
+pub mod built_in;
 pub mod driven;
 pub mod nemesis;
-pub mod node;
 pub mod sim;
 pub mod system;
 pub mod trial;
 
+#[doc(hidden)]
+pub use built_in as node;
 pub use rand;

@@ -5,6 +5,7 @@
 
 use std::fmt;
 
+use squall_checker::Verdict;
 use squall_workloads::Workload;
 
 use crate::sim::TraceEntry;
@@ -94,6 +95,27 @@ pub fn rerun<S: SystemUnderTest<W>, W: Workload>(
     options: RunOptions,
 ) -> Result<Outcome, Box<NotDeterministic>> {
     rerun_with(&|options| system.run(workload, plan, options), first, options)
+}
+
+/// The outcome of a plan, and the difference from its second run if there is one.
+pub(crate) type ConfirmedRun = (Outcome, Option<Box<NotDeterministic>>);
+
+/// Runs a plan a second time if its first run has failed, with every message and event recorded, or if `is_repeated`. Returns
+/// the second outcome if both runs are equal, and otherwise the first one.
+pub(crate) fn confirm(
+    run: &dyn Fn(RunOptions) -> Outcome,
+    options: RunOptions,
+    first: Outcome,
+    is_repeated: bool,
+) -> ConfirmedRun {
+    let has_failed = first.verdict == Verdict::Invalid;
+    if !has_failed && !is_repeated {
+        return (first, None);
+    }
+    match rerun_with(run, &first, if has_failed { options.traced() } else { options }) {
+        Ok(second) => (second, None),
+        Err(difference) => (first, Some(difference)),
+    }
 }
 
 /// Repeats a run by calling `run`, and compares both runs like [`rerun`]. Runs that are not repeatable are not compared.

@@ -185,22 +185,23 @@ pub mod determinism;
 pub mod experiment;
 pub mod explore;
 pub mod guided;
+mod invocation;
 pub mod mutants;
 mod patched_tokio;
+mod pipeline;
 pub mod programs;
 pub mod replay;
 pub mod report;
-mod results;
 pub mod shrink;
 pub mod soak;
 pub mod store;
 pub mod story;
 pub mod testing;
 
-pub use squall_engine::{driven, nemesis, node, rand, sim, system, trial};
+pub use squall_engine::{built_in, driven, nemesis, node, rand, sim, system, trial};
 
+pub use built_in::{paxos, primary_backup, sharded, single};
 pub use driven::{DrivenNode, driven};
-pub use node::{paxos, primary_backup, sharded, single};
 pub use squall_checker as checker;
 pub use squall_explore::explore;
 pub use squall_host as host;

@@ -9,10 +9,10 @@ use squall_conductor::{Command, LaunchError, gain_network_rights, isolate_networ
 pub use squall_programs::{ClusterFile, ClusterFileError, MaelstromSystem, ServerSystem};
 use squall_workloads::{MaelstromWorkload, Workload, register};
 
-use crate::experiment::{Experiment, TrialSubject, UnknownName};
+use crate::experiment::{Experiment, TestedSystem, TrialSubject, UnknownName};
+use crate::invocation::Invocation;
 use crate::nemesis::Selection;
-use crate::store::identify_program;
-use crate::trial::run_summary::{OwnSystem, offer_commands_by, shell_quote};
+use crate::trial::run_summary::{self, shell_quote};
 use crate::trial::{
     MAELSTROM_MODE, PlanSettings, RunConfig, RunOptions, SERVERS_MODE, Simulator, SystemUnderTest,
 };
@@ -75,7 +75,7 @@ pub enum Programs<'a> {
     Servers(&'a Path),
 }
 
-/// A cluster of programs as an experiment, with what this process must know about them.
+/// A cluster of programs as an experiment, with the names by which results refer to them.
 struct TestedPrograms {
     experiment: Experiment,
     /// The files that make a build of the programs.
@@ -171,12 +171,19 @@ impl TestedPrograms {
         Ok(Self { experiment, files, options })
     }
 
-    /// Lets the commands of this process test the programs.
-    fn command(self) -> Result<(), ProgramError> {
-        identify_program(self.files);
-        offer_commands_by(OwnSystem::Programs(self.options));
-        if self.experiment.command() { Ok(()) } else { Err(ProgramError::Occupied) }
+    /// Returns the programs as the system under test of a command.
+    fn into_system(self) -> TestedSystem {
+        self.experiment.system().clone().named(Invocation::by_options(self.options), &self.files)
     }
+}
+
+/// Returns a cluster of programs as a system under test, in simulated time or in that of the world.
+pub(crate) fn tested_system(
+    programs: Programs<'_>,
+    workload: Option<&str>,
+    is_in_real_time: bool,
+) -> Result<TestedSystem, ProgramError> {
+    TestedPrograms::new(programs, workload, is_in_real_time).map(TestedPrograms::into_system)
 }
 
 /// Lets the commands of this process test a cluster of programs, in simulated time or in that of the world.
@@ -185,12 +192,17 @@ impl TestedPrograms {
 ///
 /// If a program or its file cannot be used, if the workload does not fit them, or if this machine cannot run programs in simulated
 /// time.
+#[doc(hidden)]
+#[deprecated(note = "name the programs in the arguments of `cli::main`, or test them with `trial`")]
 pub fn test_programs(
     programs: Programs<'_>,
     workload: Option<&str>,
     is_in_real_time: bool,
 ) -> Result<(), ProgramError> {
-    TestedPrograms::new(programs, workload, is_in_real_time)?.command()
+    let system = tested_system(programs, workload, is_in_real_time)?;
+    #[expect(deprecated, reason = "both are deprecated for the same reason")]
+    system.invocation().own_system().cloned().into_iter().for_each(run_summary::offer_commands_by);
+    if system.imply() { Ok(()) } else { Err(ProgramError::Occupied) }
 }
 
 /// Returns the experiment of another build of the programs in a stored run, whose mode and workload are given. `build` is a command,
@@ -198,7 +210,7 @@ pub fn test_programs(
 ///
 /// # Errors
 ///
-/// If the run is not one of programs, or as for [`test_programs`].
+/// If the run is not one of programs, if a program or its file cannot be used, or if this machine cannot run it.
 pub fn experiment_with(build: &str, mode: &str, workload: &str) -> Result<Experiment, ProgramError> {
     let programs = match mode {
         SERVERS_MODE => TestedPrograms::new(Programs::Servers(Path::new(build)), Some(workload), false),

@@ -8,14 +8,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use squall_checker::Verdict;
-use squall_workloads::Workload;
 
-use crate::experiment::{ClusterPlan, Experiment, ExperimentError};
-use crate::node::with_steps_of;
-use crate::store::{StoreError, below, build_id};
+use crate::experiment::{ClusterPlan, Experiment, ExperimentError, TestedSystem};
+use crate::store::{StoreError, below};
 use crate::trial::record::RunRecord;
 use crate::trial::run_summary::RunSummary;
-use crate::trial::{DRIVEN_MODE, HOSTED_MODE, OWN_MODE, Outcome, Plan};
+use crate::trial::{DRIVEN_MODE, HOSTED_MODE, OWN_MODE, Outcome};
 
 /// The largest accepted size of a file with a plan or with the record of a run.
 pub(crate) const BYTES_MAX: u64 = 256 << 20;
@@ -33,6 +31,13 @@ pub struct StoredPlan {
     pub record: Option<RunRecord>,
     /// The folder of the plan and its record; `None` for a plan alone.
     pub folder: Option<PathBuf>,
+}
+
+impl StoredPlan {
+    /// Compares a new run of the plan with the stored one.
+    pub(crate) fn compare(&self, outcome: &Outcome) -> Comparison {
+        compare_for(self.experiment.system(), self.record.as_ref(), outcome)
+    }
 }
 
 /// The reason why a stored plan or its record cannot be used.
@@ -110,13 +115,18 @@ pub enum Comparison {
 ///
 /// Returns an error if the plan cannot be read, parsed or run.
 pub fn read(path: &Path) -> Result<StoredPlan, ReplayError> {
+    read_for(&TestedSystem::implied(), path)
+}
+
+/// Does the same as [`read`] for a run of this system, or of the built-in cluster.
+pub(crate) fn read_for(system: &TestedSystem, path: &Path) -> Result<StoredPlan, ReplayError> {
     let (path, plan, record) = read_files(path)?;
     let folder = record.as_ref().and(path.parent()).map(Path::to_owned);
-    let is_own = [OWN_MODE, HOSTED_MODE, DRIVEN_MODE].contains(&plan.config.mode.as_str());
-    match Experiment::from_plan(&plan) {
+    let is_of_a_test = [OWN_MODE, HOSTED_MODE, DRIVEN_MODE].contains(&plan.config.mode.as_str());
+    match system.experiment_of(&plan) {
         Ok(experiment) => Ok(StoredPlan { path, plan, experiment, record, folder }),
         // Only the test of the system knows it.
-        Err(_) if is_own => {
+        Err(_) if is_of_a_test => {
             let command = match record {
                 Some(record) => record.run.replay,
                 None => format!("SQUALL_REPLAY={} cargo test NAME", path.display()),
@@ -135,16 +145,6 @@ pub fn read(path: &Path) -> Result<StoredPlan, ReplayError> {
 pub(crate) fn read_mode(path: &Path) -> Result<(String, String), ReplayError> {
     let (_, plan, _) = read_files(path)?;
     Ok((plan.config.mode, plan.config.workload))
-}
-
-/// Reads a stored plan with the steps of this workload, and the record of its run if there is one.
-pub(crate) fn read_steps<W: Workload>(
-    path: &Path,
-    workload: &W,
-) -> Result<(Plan<W::Step>, Option<RunRecord>), ReplayError> {
-    let (path, plan, record) = read_files(path)?;
-    let plan = plan.check().map_err(ExperimentError::from).and_then(|()| Ok(with_steps_of(workload, &plan)?));
-    plan.map(|plan| (plan, record)).map_err(|source| ReplayError::Impossible { path, source })
 }
 
 /// Reads a plan and the record beside it. Also returns the path of the file with the plan.
@@ -221,6 +221,15 @@ fn malformed(path: &Path, error: &serde_json::Error, what: &'static str) -> Repl
 
 /// Compares a run with the stored record of the same plan.
 pub fn compare(record: Option<&RunRecord>, outcome: &Outcome) -> Comparison {
+    compare_for(&TestedSystem::implied(), record, outcome)
+}
+
+/// Does the same as [`compare`] for a run of this system.
+pub(crate) fn compare_for(
+    system: &TestedSystem,
+    record: Option<&RunRecord>,
+    outcome: &Outcome,
+) -> Comparison {
     let Some(record) = record else { return Comparison::NothingStored };
     let stored = &record.run;
     if stored.digest == outcome.digest && stored.verdict == outcome.verdict {
@@ -233,7 +242,7 @@ pub fn compare(record: Option<&RunRecord>, outcome: &Outcome) -> Comparison {
         (same, _) => format!("the verdict is still {same}"),
     };
     let difference = format!("{verdicts}; the digest is {}, not {}", outcome.digest, stored.digest);
-    if record.build == build_id() {
+    if record.build == system.build() {
         let text =
             format!("not deterministic: the run differs from the stored one of the same build; {difference}");
         return Comparison::NotDeterministic(text);

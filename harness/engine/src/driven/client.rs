@@ -12,7 +12,7 @@ use squall_cluster::configuration::Change;
 use squall_cluster::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
 use squall_workloads::{Client, OpError};
 
-use crate::node::RunningCluster;
+use crate::built_in::RunningCluster;
 use crate::sim::{ClientOfServers, HostableNode, SerializedRecords};
 use crate::system::NodeName;
 use crate::trial::ConnectClient;

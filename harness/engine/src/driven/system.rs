@@ -7,7 +7,7 @@ use std::sync::Arc;
 use squall_cluster::node::{Micros, NodeId};
 use squall_workloads::{Decide, Workload};
 
-use crate::node::RunningCluster;
+use crate::built_in::RunningCluster;
 use crate::sim::{Latency, World, WorldConfig};
 use crate::trial::{
     DRIVEN_MODE, Outcome, Plan, RunOptions, Simulator, SystemUnderTest, in_simulated_thread, run,

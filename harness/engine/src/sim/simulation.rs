@@ -10,15 +10,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Waker};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use squall_cluster::node::Micros;
 
 use super::panics::{Panic, PanicRecorder};
 use super::tokio_world::TokioWorld;
-
-/// The simulated time of one step. Turmoil is exact only at one millisecond.
-const TICK: Duration = Duration::from_millis(1);
+use super::turmoil_hosts;
 
 /// The name of the host on which all clients of a run execute.
 pub(crate) const CLIENTS: &str = "clients";
@@ -47,18 +45,7 @@ enum Engine {
 impl Simulation {
     /// Returns a turmoil simulation without hosts. `latency_ms` is the shortest and longest latency of a message.
     pub(crate) fn turmoil(key: u64, latency_ms: (u64, u64)) -> Self {
-        let mut builder = turmoil::Builder::new();
-        builder
-            .tick_duration(TICK)
-            .epoch(UNIX_EPOCH + Duration::from_secs(1_700_000_000))
-            .rng_seed(key)
-            .min_message_latency(Duration::from_millis(latency_ms.0))
-            .max_message_latency(Duration::from_millis(latency_ms.1))
-            .fail_rate(0.0)
-            .udp_capacity(1 << 16)
-            .tcp_capacity(1 << 10)
-            .simulation_duration(Duration::from_secs(1 << 24));
-        Self::new(Engine::Turmoil(Box::new(builder.build())))
+        Self::new(Engine::Turmoil(Box::new(turmoil_hosts::new(key, latency_ms))))
     }
 
     /// Returns a simulation that calls `servers` and then polls `clients` in every step.

@@ -15,6 +15,7 @@ mod planted_bug;
 pub mod record;
 mod recorder;
 mod recovery;
+mod released;
 mod run;
 pub mod run_summary;
 mod story;

@@ -3,13 +3,16 @@
 //! Snapshot tests check the format. Scripts should read the JSON of a run instead.
 
 use std::fmt::{self, Display, Formatter};
-use std::sync::OnceLock;
 
 use squall_checker::Verdict;
 
 use super::config::RunConfig;
 use super::outcome::Outcome;
+use super::released::offered_system;
 use super::story::Story;
+
+#[expect(deprecated, reason = "its released path")]
+pub use super::released::offer_commands_by;
 
 /// The maximum number of sentences in a summary. Further ones are only counted.
 const SENTENCES_MAX: usize = 3;
@@ -55,22 +58,19 @@ pub enum OwnSystem {
     Programs(String),
 }
 
-/// The user's own system, if this process executes commands for one.
-static OWN_SYSTEM: OnceLock<OwnSystem> = OnceLock::new();
-
-/// Offers all further commands of squall together with a user's own system.
-pub fn offer_commands_by(system: OwnSystem) {
-    // A process executes one command, so a second system changes nothing.
-    let _ = OWN_SYSTEM.set(system);
+impl OwnSystem {
+    /// Returns the shell command that executes a command of squall on this system, such as `run --seed 7`.
+    pub fn command(&self, words: &str) -> String {
+        match self {
+            Self::Test(test) => format!("SQUALL_COMMAND={} {test}", shell_quote(words)),
+            Self::Programs(options) => format!("squall {words} {options}"),
+        }
+    }
 }
 
 /// Returns the shell command that executes a command of squall, such as `run --seed 7`.
 pub fn squall_command(words: &str) -> String {
-    match OWN_SYSTEM.get() {
-        Some(OwnSystem::Test(test)) => format!("SQUALL_COMMAND={} {test}", shell_quote(words)),
-        Some(OwnSystem::Programs(options)) => format!("squall {words} {options}"),
-        None => format!("squall {words}"),
-    }
+    offered_system().map_or_else(|| format!("squall {words}"), |system| system.command(words))
 }
 
 /// Returns the command that repeats a stored run. `path` is its results folder or its plan.

@@ -23,8 +23,8 @@ const STACK_BYTES: usize = 8 << 20;
 /// A system that can run plans, any number of times and on any thread.
 ///
 /// Every closure that returns a [`System`] is one: each run calls the closure and gets a new instance. The functions
-/// [`paxos`](crate::node::paxos), [`single`](crate::node::single), [`primary_backup`](crate::node::primary_backup) and
-/// [`sharded`](crate::node::sharded) return the built-in cluster, and [`driven`](crate::driven::driven) a system of nodes
+/// [`paxos`](crate::built_in::paxos), [`single`](crate::built_in::single), [`primary_backup`](crate::built_in::primary_backup) and
+/// [`sharded`](crate::built_in::sharded) return the built-in cluster, and [`driven`](crate::driven::driven) a system of nodes
 /// without tasks.
 pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
     /// Returns the name of the mode in plans; `own-hosts` for a user's system.

@@ -5,6 +5,7 @@ use std::ops::Range;
 use clap::Args;
 
 use crate::clocks::saturated;
+use crate::experiment::TestedSystem;
 use crate::soak::{SimulatorSpeed, measure_simulators};
 use crate::trial::Simulator;
 
@@ -47,14 +48,14 @@ struct BenchJson {
 }
 
 impl BenchCommand {
-    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
         let requested = self.experiment.requested();
         anyhow::ensure!(
             requested.simulator.is_none(),
             "`squall bench` always measures all simulators; remove --simulator"
         );
-        let experiment = requested.experiment()?;
+        let experiment = system.experiment(&requested)?;
         let mut progress = ProgressMeter::new(&console, "seeds", self.seeds.end - self.seeds.start);
         let speeds = measure_simulators(&experiment, self.seeds.clone(), &mut || {
             progress.step(|| "in each simulator".into());

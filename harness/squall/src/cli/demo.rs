@@ -2,21 +2,20 @@
 //!
 //! It finds a planted bug and tells its story. Without the bug, the same cluster survives a soak under all faults.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::clocks::{Stopwatch, Timestamp};
-use crate::experiment::{ExperimentConfig, parse_bug};
+use crate::experiment::{ExperimentConfig, TestedSystem, parse_bug};
+use crate::pipeline::FinishedRun;
 use crate::report::soak::duration;
-use crate::results::{ShrunkRun, store_run};
-use crate::soak::{KnownCauses, Seeds, SoakSummary};
+use crate::soak::{KnownCauses, Seeds, SoakSummary, processors};
 use crate::store::Store;
 
 use super::console::{Console, print_error};
 use super::exit::Exit;
-use super::flags::processors;
-use super::run::run_recorded;
-use super::run_output::print_run;
+use super::run::print_not_deterministic;
+use super::run_output::print_kept_run;
+use super::shrunk_run::with_shrink_budget;
 use super::soak::{SoakJob, exit_code};
 
 /// The number of seeds that the demonstration runs without a bug.
@@ -65,6 +64,7 @@ pub(super) fn run_demo() -> anyhow::Result<Exit> {
 fn soak(store: &Store) -> anyhow::Result<SoakSummary> {
     let job = SoakJob {
         console: &Console::new(true, false),
+        system: &TestedSystem::built_in(),
         requested: ExperimentConfig::default(),
         known: KnownCauses::default(),
         seeds: Seeds::all(0..SEEDS),
@@ -87,26 +87,18 @@ fn find_bug(console: &Console, store: &Store) -> anyhow::Result<bool> {
         bugs: vec![BUG.into()],
         ..ExperimentConfig::default()
     };
-    let experiment = requested.experiment()?;
+    let experiment = TestedSystem::built_in().experiment(&requested)?;
     console.heading(&format!("1. Find a planted bug, {BUG}: {}", parse_bug(BUG)?.summary()));
     for seed in 0..BUG_SEEDS {
-        let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
-        let plan = experiment.plan(seed);
-        let (outcome, differs) = run_recorded(&experiment, &plan, false);
+        let run = FinishedRun::execute(&experiment, experiment.plan(seed), false);
         // Monitors inside the cluster name no operations. The demonstration shows a violation that clients notice.
-        if outcome.violations.first().is_none_or(|first| first.operations.is_empty()) {
+        if run.outcome.violations.first().is_none_or(|first| first.operations.is_empty()) {
             continue;
         }
-        let (_, record) = store_run(store, &plan, &outcome, stopwatch.wall_ms(), &began)?;
-        let folder = record.run.results.as_deref();
-        let shrunk = folder.and_then(|folder| {
-            ShrunkRun::try_create(console, &plan, Path::new(folder), processors(), SHRINK_BUDGET)
-        });
-        print_run(console, &plan, &outcome, folder, shrunk.as_ref());
-        if let Some(differs) = &differs {
-            print_error(&differs.to_string());
-        }
-        return Ok(differs.is_none());
+        let kept =
+            with_shrink_budget(console, processors(), SHRINK_BUDGET, |budget| run.keep(store, budget))?;
+        print_kept_run(console, &run, &kept);
+        return Ok(print_not_deterministic(&run).is_none());
     }
     print_error(&format!("the bug was not found in {BUG_SEEDS} seeds"));
     Ok(false)

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use crate::experiment::TestedSystem;
 use crate::story::difference;
 
 use super::exit::Exit;
@@ -30,10 +31,10 @@ pub(super) struct DiffCommand {
 }
 
 impl DiffCommand {
-    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        self.program.test_stored(&self.first)?;
-        let (first, second) = (TracedRun::new(&self.first)?, TracedRun::new(&self.second)?);
+        let system = self.program.system_of(system, &self.first)?;
+        let (first, second) = (TracedRun::new(&system, &self.first)?, TracedRun::new(&system, &self.second)?);
         if let Some(exit) = first.print_difference().or_else(|| second.print_difference()) {
             return Ok(exit);
         }

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use crate::experiment::TestedSystem;
+
 use super::console::print_error;
 use super::exit::Exit;
 use super::flags::OutputFlags;
@@ -28,11 +30,11 @@ pub(super) struct ExplainCommand {
 }
 
 impl ExplainCommand {
-    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
         let path = shrunk_or_original(&self.path)?;
-        self.program.test_stored(&path)?;
-        let run = TracedRun::new(&path)?;
+        let system = self.program.system_of(system, &path)?;
+        let run = TracedRun::new(&system, &path)?;
         if let Some(exit) = run.print_difference() {
             return Ok(exit);
         }

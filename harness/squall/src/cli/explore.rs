@@ -13,15 +13,16 @@ use squall_explore::{
     ClusterSettings, End, FaultKinds, FaultLevel, Goal, Limits, OPEN_OPERATIONS_MAX, Story,
 };
 
-use crate::clocks::{Stopwatch, Timestamp, process_cpu_time, saturated};
-use crate::experiment::{UnknownName, parse_mode};
+use crate::clocks::{Stopwatch, process_cpu_time, saturated};
+use crate::experiment::{TestedSystem, UnknownName, parse_mode};
 use crate::explore::{
     Exploration, ExploreProgress, ExploreSettings, Origin, RecordedRun, RunMoment, SmallCluster, confirm,
     earliest_failing, explore,
 };
+use crate::pipeline::FinishedRun;
 use crate::replay;
-use crate::results::store_run;
-use crate::trial::run_summary::{pluralize, replay_command};
+use crate::store::RunPlace;
+use crate::trial::run_summary::pluralize;
 
 use super::check::bytes;
 use super::console::{Console, table};
@@ -127,7 +128,10 @@ impl ExploreCommand {
             "{open} operations could be open at once, and {OPEN_OPERATIONS_MAX} can be judged; use fewer clients or --connections"
         );
         if let Some(path) = &self.from {
-            let run = RecordedRun::new(replay::read(path)?.plan, self.ops.as_deref())?;
+            let run = RecordedRun::new(
+                replay::read_for(&TestedSystem::built_in(), path)?.plan,
+                self.ops.as_deref(),
+            )?;
             if let Some(moment) = &self.at {
                 return Ok(run.at(moment)?);
             }
@@ -229,7 +233,7 @@ impl ExploreCommand {
         origin: &Origin,
         story: &Story,
     ) -> anyhow::Result<Option<String>> {
-        let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
+        let stopwatch = Stopwatch::start();
         let Some(confirmed) = confirm(origin, story) else {
             console.say(
                 "  unconfirmed: no simulated run shows the same. This is a mistake of `squall explore`; please report it.",
@@ -237,15 +241,16 @@ impl ExploreCommand {
             return Ok(None);
         };
         let store = self.results.store()?;
-        let (folder, _) =
-            store_run(&store, &confirmed.plan, &confirmed.outcome, stopwatch.wall_ms(), &began)?;
+        let (system, outcome) = (TestedSystem::built_in(), (confirmed.outcome, None));
+        let run = FinishedRun::new(&system, confirmed.plan, outcome, stopwatch.wall_ms());
+        let (folder, record) = run.store(RunPlace::Results(&store))?;
         let folder = folder.display().to_string();
         if !confirmed.impossible_timers.is_empty() {
             let timers = confirmed.impossible_timers.join(", ");
             console.say(format!("  needs clocks beyond their bounds, or a pause: {timers}"));
         }
         console.say(format!("  report:    {folder}/report.html"));
-        console.say(format!("  replay:    {}", replay_command(&folder)));
+        console.say(format!("  replay:    {}", record.run.replay));
         Ok(Some(folder))
     }
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
+use crate::experiment::TestedSystem;
 use crate::report::perfetto;
 use crate::store::{ensure_different, write_file};
 
@@ -38,9 +39,9 @@ enum ExportFormat {
 }
 
 impl ExportCommand {
-    pub(super) fn execute(self) -> anyhow::Result<Exit> {
-        self.program.test_stored(&self.path)?;
-        let run = TracedRun::new(&self.path)?;
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+        let system = self.program.system_of(system, &self.path)?;
+        let run = TracedRun::new(&system, &self.path)?;
         if let Some(exit) = run.print_difference() {
             return Ok(exit);
         }

@@ -8,7 +8,7 @@ use clap::Args;
 
 use crate::experiment::{ExperimentConfig, PlanText, UnknownName, parse_simulator};
 use crate::replay;
-use crate::soak::{JOBS_MAX, parse_seed, parse_seeds};
+use crate::soak::{JOBS_MAX, parse_seed, parse_seeds, processors};
 use crate::store::Store;
 use crate::trial::Simulator;
 
@@ -98,16 +98,15 @@ impl ExperimentFlags {
 /// The flag that selects the simulator.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SimulatorFlag {
-    /// The simulator: turmoil, or event-loop, which gives the same runs several times faster [default: turmoil; event-loop
-    /// for soak and mutants]
+    /// The simulator: event-loop, or turmoil, which gives the same runs more slowly [default: event-loop]
     #[arg(long, value_name = "NAME")]
     simulator: Option<String>,
 }
 
 impl SimulatorFlag {
-    /// Returns the selected simulator.
-    pub(crate) fn simulator(&self) -> Result<Simulator, UnknownName> {
-        self.simulator.as_deref().map_or(Ok(Simulator::default()), parse_simulator)
+    /// Returns the selected simulator, if the flag is given.
+    pub(crate) fn simulator(&self) -> Result<Option<Simulator>, UnknownName> {
+        self.simulator.as_deref().map(parse_simulator).transpose()
     }
 }
 
@@ -146,11 +145,6 @@ impl JobsFlag {
     pub(crate) fn threads(&self) -> usize {
         self.jobs.unwrap_or_else(processors)
     }
-}
-
-/// Returns the number of threads that this machine can run at the same time.
-pub(crate) fn processors() -> usize {
-    std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get).min(JOBS_MAX)
 }
 
 /// The flag that sets the folder of the results.

@@ -5,6 +5,8 @@ use std::fmt::Write as _;
 use clap::Args;
 use squall_workloads::MaelstromWorkload;
 
+use crate::experiment::TestedSystem;
+
 use super::console::Console;
 use super::exit::Exit;
 use super::soak::SoakCommand;
@@ -28,7 +30,7 @@ pub(super) struct MaelstromCommand {
 }
 
 impl MaelstromCommand {
-    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let Some(workload) = self.soak.workload().filter(|_| !self.tutorial) else {
             Console::new(false, false).data(&exercises())?;
             return Ok(Exit::Valid);
@@ -39,8 +41,8 @@ impl MaelstromCommand {
             );
         }
         match self.soak.into_run() {
-            Ok(run) => run.execute(),
-            Err(soak) => soak.execute(),
+            Ok(run) => run.execute(system),
+            Err(soak) => soak.execute(system),
         }
     }
 }

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::clocks::Timestamp;
-use crate::soak::{KnownCauses, merge, merged_config};
+use crate::experiment::TestedSystem;
+use crate::soak::{KnownCauses, merge_for, merged_config};
 use crate::store::{DownloadedSoaks, MergedFolder, SoakSource};
 use crate::trial::run_summary::pluralize;
 
@@ -33,7 +34,7 @@ pub(super) struct MergeCommand {
 }
 
 impl MergeCommand {
-    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
         // Downloaded soaks are deleted when this goes out of scope.
         let mut downloads = Vec::new();
@@ -57,7 +58,7 @@ impl MergeCommand {
             None => self.results.store()?.merged_folder(&Timestamp::now().stamp)?,
         };
         let mut folder = MergedFolder::begin(&into, &config.text())?;
-        let merged = merge(&sources, &config, &mut folder)?;
+        let merged = merge_for(system, &sources, &config, &mut folder)?;
         for path in &merged.torn {
             console.say(format!("{}: the last line is incomplete and was left out", path.display()));
         }

@@ -43,6 +43,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use clap::{Parser, Subcommand};
 
+use crate::experiment::TestedSystem;
 use crate::soak::{Panicked, panic_message};
 
 pub use check::watchdog::report_refused_memory;
@@ -50,8 +51,8 @@ pub use exit::Exit;
 
 /// Chaos testing and linearizability checking of distributed systems, in a deterministic simulation.
 ///
-/// Without a command, squall runs a demonstration of less than a minute: it tests the built-in cluster under all faults,
-/// then plants a bug, finds it and explains it.
+/// Without a command, squall runs a demonstration of less than a minute: it finds and explains a bug that is planted in the
+/// built-in cluster, and tests the cluster without the bug under all faults.
 #[derive(Debug, Parser)]
 #[command(name = "squall", version, max_term_width = 100, subcommand_help_heading = "Commands")]
 #[command(after_help = "Examples:\n  \
@@ -103,6 +104,11 @@ enum Command {
 
 /// Runs the command and returns its exit code. The first argument is the name of the program.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
+    main_for(&TestedSystem::implied(), arguments)
+}
+
+/// Runs the command on a system, unless the arguments name programs to test.
+pub(crate) fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsString>) -> Exit {
     let line: Vec<OsString> = arguments.into_iter().collect();
     let cli = match Cli::try_parse_from(&line) {
         Ok(cli) => cli,
@@ -114,23 +120,23 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
     };
     exit_code(|| match cli.command {
         None => demo::run_demo(),
-        Some(Command::Run(command)) => command.execute(),
-        Some(Command::Soak(command)) => command.execute(),
+        Some(Command::Run(command)) => command.execute(system),
+        Some(Command::Soak(command)) => command.execute(system),
         Some(Command::Test(command)) => command.execute(&line),
-        Some(Command::Maelstrom(command)) => command.execute(),
+        Some(Command::Maelstrom(command)) => command.execute(system),
         Some(Command::Explore(command)) => command.execute(),
-        Some(Command::Merge(command)) => command.execute(),
+        Some(Command::Merge(command)) => command.execute(system),
         Some(Command::Check(command)) => command.execute(),
         Some(Command::Verify(command)) => command.execute(),
-        Some(Command::Replay(command)) => command.execute(),
-        Some(Command::Shrink(command)) => command.execute(),
-        Some(Command::Explain(command)) => command.execute(),
-        Some(Command::Report(command)) => command.execute(),
+        Some(Command::Replay(command)) => command.execute(system),
+        Some(Command::Shrink(command)) => command.execute(system),
+        Some(Command::Explain(command)) => command.execute(system),
+        Some(Command::Report(command)) => command.execute(system),
         Some(Command::Open(command)) => command.execute(),
-        Some(Command::Diff(command)) => command.execute(),
-        Some(Command::Export(command)) => command.execute(),
-        Some(Command::Mutants(command)) => command.execute(),
-        Some(Command::Bench(command)) => command.execute(),
+        Some(Command::Diff(command)) => command.execute(system),
+        Some(Command::Export(command)) => command.execute(system),
+        Some(Command::Mutants(command)) => command.execute(system),
+        Some(Command::Bench(command)) => command.execute(system),
         Some(Command::BenchCheck(command)) => command.execute(),
         Some(Command::Doctor(command)) => command.execute(),
         Some(Command::List(command)) => command.execute(),

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::programs::{Programs, test_programs};
+use crate::experiment::TestedSystem;
+use crate::programs::{Programs, tested_system};
 use crate::replay;
 use crate::trial::{MAELSTROM_MODE, SERVERS_MODE};
 
@@ -29,28 +30,32 @@ impl ProgramFlag {
         !self.program.is_empty()
     }
 
-    /// Lets this process test the program under a workload, if a program was given.
-    pub(super) fn test(&self, workload: Option<&str>) -> anyhow::Result<()> {
+    /// Returns the given programs under a workload, or else the `default` system.
+    pub(super) fn system(
+        &self,
+        default: &TestedSystem,
+        workload: Option<&str>,
+    ) -> anyhow::Result<TestedSystem> {
         if let Some(servers) = &self.programs {
-            return Ok(test_programs(Programs::Servers(servers), workload, self.real_time)?);
+            return Ok(tested_system(Programs::Servers(servers), workload, self.real_time)?);
         }
         if self.program.is_empty() {
             anyhow::ensure!(
                 !self.real_time,
                 "--real-time is for programs: name one behind --, or servers by --programs"
             );
-            return Ok(());
+            return Ok(default.clone());
         }
         let Some(workload) = workload else {
             anyhow::bail!(
                 "a program needs a workload, such as --workload lin-kv; `squall maelstrom` lists them"
             );
         };
-        Ok(test_programs(Programs::Maelstrom(&self.program), Some(workload), self.real_time)?)
+        Ok(tested_system(Programs::Maelstrom(&self.program), Some(workload), self.real_time)?)
     }
 
-    /// Lets this process test the program under the workload of a stored run.
-    pub(super) fn test_stored(&self, path: &Path) -> anyhow::Result<()> {
+    /// Returns the given programs under the workload of a stored run, or else the `default` system.
+    pub(super) fn system_of(&self, default: &TestedSystem, path: &Path) -> anyhow::Result<TestedSystem> {
         let (mode, workload) = replay::read_mode(path)?;
         let (is_program, are_servers) = (mode == MAELSTROM_MODE, mode == SERVERS_MODE);
         let path = path.display();
@@ -67,6 +72,6 @@ impl ProgramFlag {
         if (!is_program && self.is_given()) || (!are_servers && self.programs.is_some()) {
             anyhow::bail!("{path} is a run of mode {mode}, which needs no such program");
         }
-        self.test(Some(&workload))
+        self.system(default, Some(&workload))
     }
 }

@@ -6,21 +6,20 @@ use anyhow::Context;
 use clap::Args;
 use squall_checker::Verdict;
 
-use crate::clocks::{Stopwatch, Timestamp};
+use crate::experiment::TestedSystem;
+use crate::pipeline::FinishedRun;
 use crate::programs::experiment_with;
 use crate::replay::{self, Comparison, StoredPlan};
-use crate::results::store_run;
 use crate::shrink::Cause;
-use crate::store::{Store, has_program_changed, plan_text};
+use crate::store::{RunPlace, Store, have_other_files, plan_text};
 use crate::trial::Outcome;
 use crate::trial::record::RunLine;
-use crate::trial::run_summary::replay_command;
 
 use super::console::{Console, print_error};
 use super::exit::Exit;
 use super::flags::{OutputFlags, ResultsFlag, SimulatorFlag};
 use super::program_flag::ProgramFlag;
-use super::run::run_recorded;
+use super::run::print_not_deterministic;
 use super::run_output::print_run;
 
 /// Run a stored plan again and compare the result with the stored one
@@ -47,37 +46,36 @@ pub(super) struct ReplayCommand {
 }
 
 impl ReplayCommand {
-    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
         if !self.builds.is_empty() {
             return self.compare_builds(&console);
         }
-        self.program.test_stored(&self.path)?;
+        let system = self.program.system_of(system, &self.path)?;
         let simulator = self.simulator.simulator()?;
-        let mut stored = replay::read(&self.path)?;
-        stored.experiment = stored.experiment.with_simulator(simulator);
-        let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
-        let (outcome, differs) = run_recorded(&stored.experiment, &stored.plan, false);
-        let line = self.line(&stored, &outcome, stopwatch.wall_ms(), &began)?;
-        print_run(&console, &stored.plan, &outcome, line.results.as_deref(), None);
+        let stored = replay::read_for(&system, &self.path)?;
+        let simulator = simulator.unwrap_or(stored.experiment.options().simulator);
+        let experiment = stored.experiment.clone().with_simulator(simulator);
+        let run = FinishedRun::execute(&experiment, stored.plan.clone(), false);
+        let line = self.line(&stored, &run)?;
+        print_run(&console, &run, line.results.as_deref(), None);
         if self.output.json {
             console.json(&line)?;
         }
         if let Some(folder) = &self.save {
-            save(&console, folder, &stored, &outcome)?;
+            save(&console, folder, &stored, &run.outcome)?;
         }
-        if let Some(differs) = differs {
-            print_error(&differs.to_string());
-            return Ok(Exit::NotDeterministic);
+        if let Some(exit) = print_not_deterministic(&run) {
+            return Ok(exit);
         }
-        if stored.record.as_ref().is_some_and(|record| has_program_changed(&record.build)) {
+        if stored.record.as_ref().is_some_and(|record| have_other_files(&record.build, &run.system.build())) {
             console.say("  the files of the program have changed since the run was stored");
         }
-        let comparison = replay::compare(stored.record.as_ref(), &outcome);
+        let comparison = stored.compare(&run.outcome);
         if comparison == Comparison::Same {
-            console.say(format!("  same run as stored: digest {}", outcome.digest));
+            console.say(format!("  same run as stored: digest {}", run.outcome.digest));
         }
-        Ok(print_difference(comparison).unwrap_or(outcome.verdict.into()))
+        Ok(print_difference(comparison).unwrap_or(run.outcome.verdict.into()))
     }
 
     /// Runs the plan with other builds of the program, and prints for each whether it fails like the stored run.
@@ -103,21 +101,13 @@ impl ReplayCommand {
     }
 
     /// Returns the line of the run. A plan without stored results gets its own folder.
-    fn line(
-        &self,
-        stored: &StoredPlan,
-        outcome: &Outcome,
-        elapsed_ms: u64,
-        began: &Timestamp,
-    ) -> anyhow::Result<RunLine> {
-        let plan = &stored.plan;
+    fn line(&self, stored: &StoredPlan, run: &FinishedRun) -> anyhow::Result<RunLine> {
         if let Some(folder) = &stored.folder {
             let folder = folder.display().to_string();
-            let replay = replay_command(&folder);
-            let line = RunLine::new(&plan.config, plan.seed, outcome, elapsed_ms, replay);
+            let line = run.line(run.system.invocation().replay(&folder));
             return Ok(RunLine { results: Some(folder), ..line });
         }
-        let (_, record) = store_run(&self.results.store()?, plan, outcome, elapsed_ms, began)?;
+        let (_, record) = run.store(RunPlace::Results(&self.results.store()?))?;
         Ok(record.run)
     }
 }

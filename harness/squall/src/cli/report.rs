@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use crate::experiment::TestedSystem;
 use crate::report::{Shrinking, report_page};
 use crate::store::{below, ensure_different, write_file};
-use crate::trial::run_summary::replay_command;
 
 use super::console::print_line;
 use super::exit::Exit;
@@ -33,10 +33,10 @@ pub(super) struct ReportCommand {
 }
 
 impl ReportCommand {
-    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        self.program.test_stored(&self.path)?;
-        let run = TracedRun::new(&self.path)?;
+        let system = self.program.system_of(system, &self.path)?;
+        let run = TracedRun::new(&system, &self.path)?;
         let stored = &run.stored;
         let folder = stored.path.parent().unwrap_or(Path::new(""));
         let path = self.output_file.map_or_else(|| below(folder, "report.html"), Ok)?;
@@ -45,7 +45,7 @@ impl ReportCommand {
             print_line("the report was not written, because it would show another run");
             return Ok(exit);
         }
-        let replay = replay_command(&self.path.display().to_string());
+        let replay = stored.experiment.system().invocation().replay(&self.path.display().to_string());
         let has_shrunk_run = stored.folder.is_some() && below(folder, "shrunk")?.is_dir();
         let shrinking = if has_shrunk_run { Shrinking::Original } else { Shrinking::None };
         write_file(

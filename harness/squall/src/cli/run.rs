@@ -5,20 +5,18 @@ use std::path::Path;
 use clap::Args;
 use squall_checker::Verdict;
 
-use crate::clocks::{Stopwatch, Timestamp};
-use crate::determinism::NotDeterministic;
-use crate::experiment::{ClusterPlan, Experiment, ExperimentConfig, PlanText};
+use crate::experiment::{ClusterPlan, Experiment, ExperimentConfig, PlanText, TestedSystem};
+use crate::pipeline::FinishedRun;
 use crate::replay;
-use crate::results::{ShrunkRun, store_run};
-use crate::trial::Outcome;
+use crate::soak::processors;
 
 use super::console::print_error;
 use super::exit::Exit;
-use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag, processors};
+use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag};
 use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
-use super::run_output::print_run;
-use super::shrunk_run::ShrinkFlag;
+use super::run_output::{print_kept_run, print_run};
+use super::shrunk_run::{ShrinkFlag, with_shrink_budget};
 
 /// Run the cluster once under faults and check what its clients saw
 #[derive(Args, Debug)]
@@ -67,7 +65,7 @@ impl RunCommand {
     }
 
     /// Returns the plan of the seed, or the plan that `--plan` gives completely.
-    fn plan(&self) -> anyhow::Result<(Experiment, ClusterPlan)> {
+    fn plan(&self, system: &TestedSystem) -> anyhow::Result<(Experiment, ClusterPlan)> {
         let requested = self.experiment.requested();
         if let Some(plan) = requested.plan.clone().filter(PlanText::is_whole) {
             let options = ExperimentConfig {
@@ -81,65 +79,46 @@ impl RunCommand {
                     "{path} is a complete plan and cannot be combined with other flags; remove them, or change the file"
                 );
             }
-            let stored = replay::read(Path::new(&plan.path))?;
-            let experiment = stored.experiment.with_options(options.experiment()?.options());
+            let stored = replay::read_for(system, Path::new(&plan.path))?;
+            let options = stored.experiment.system().experiment(&options)?.options();
+            let experiment = stored.experiment.with_options(options);
             return Ok((experiment, stored.plan));
         }
-        let experiment = requested.experiment()?;
+        let experiment = system.experiment(&requested)?;
         let plan = experiment.plan(self.seed);
         Ok((experiment, plan))
     }
 
-    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        self.program.test(self.experiment.workload())?;
-        let (experiment, plan) = self.plan()?;
+        let (experiment, plan) = self.plan(&self.program.system(system, self.experiment.workload())?)?;
         let store = self.results.store()?;
-        let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
-        let (outcome, differs) = run_recorded(&experiment, &plan, self.check_determinism);
-        let stored = store_run(&store, &plan, &outcome, stopwatch.wall_ms(), &began);
-        let results = stored.as_ref().ok().and_then(|(_, record)| record.run.results.as_deref());
-        let folder = results.filter(|_| outcome.verdict == Verdict::Invalid && differs.is_none());
-        let shrunk = folder.and_then(|folder| {
-            ShrunkRun::try_create(&console, &plan, Path::new(folder), processors(), self.shrink.shrink)
-        });
-        print_run(&console, &plan, &outcome, results, shrunk.as_ref());
-        results.iter().for_each(|folder| self.open.show(folder));
-        let exit = match stored {
-            Ok((_, record)) => {
+        let run = FinishedRun::execute(&experiment, plan, self.check_determinism);
+        match with_shrink_budget(&console, processors(), self.shrink.shrink, |budget| {
+            run.keep(&store, budget)
+        }) {
+            Ok(kept) => {
+                print_kept_run(&console, &run, &kept);
+                kept.record.run.results.iter().for_each(|folder| self.open.show(folder));
                 if self.output.json {
-                    console.json(&record.run)?;
+                    console.json(&kept.record.run)?;
                 }
-                Exit::from(outcome.verdict)
             }
-            // A violation decides the exit code even if the run cannot be stored.
-            Err(error) if outcome.verdict == Verdict::Invalid => {
+            Err(error) => {
+                print_run(&console, &run, None, None);
+                // A violation decides the exit code even if the run cannot be stored.
+                if run.outcome.verdict != Verdict::Invalid {
+                    return Err(error.into());
+                }
                 print_error(&error.to_string());
-                Exit::Invalid
             }
-            Err(error) => return Err(error.into()),
-        };
-        if let Some(differs) = differs {
-            print_error(&differs.to_string());
-            return Ok(Exit::NotDeterministic);
         }
-        Ok(exit)
+        Ok(print_not_deterministic(&run).unwrap_or(run.outcome.verdict.into()))
     }
 }
 
-/// Runs a plan. A failing plan runs a second time with full recording; the second result is an error if the two runs differ.
-pub(super) fn run_recorded(
-    experiment: &Experiment,
-    plan: &ClusterPlan,
-    check_determinism: bool,
-) -> (Outcome, Option<Box<NotDeterministic>>) {
-    let first = experiment.run(plan);
-    let failed = first.verdict == Verdict::Invalid;
-    if !failed && !check_determinism {
-        return (first, None);
-    }
-    match experiment.rerun(plan, &first, failed) {
-        Ok(second) => (second, None),
-        Err(differs) => (first, Some(differs)),
-    }
+/// Prints the difference between two runs of a plan. Returns its exit code, or `None` if there is no difference.
+pub(super) fn print_not_deterministic(run: &FinishedRun) -> Option<Exit> {
+    print_error(&run.difference.as_ref()?.to_string());
+    Some(Exit::NotDeterministic)
 }

@@ -3,31 +3,35 @@
 use squall_checker::{Verdict, Violation};
 
 use crate::experiment::ClusterPlan;
-use crate::results::ShrunkRun;
-use crate::shrink::PlanSize;
-use crate::story::{fault_in_words, log_text, tell};
+use crate::pipeline::{FinishedRun, KeptRun, ShrunkRun};
+use crate::story::{fault_in_words, log_text};
 use crate::trial::Outcome;
-use crate::trial::run_summary::RunSummary;
+use crate::trial::run_summary::shell_quote;
 
 use super::console::Console;
+use super::shrunk_run::print_not_stored;
 
-/// Prints the result of a run, and the shrunk run if there is one. `results` is the folder of the run.
+/// Prints the result of a run that is stored in the results.
+pub(super) fn print_kept_run(console: &Console, run: &FinishedRun, kept: &KeptRun) {
+    kept.shrunk.as_ref().err().into_iter().for_each(print_not_stored);
+    print_run(console, run, Some(kept.shown_folder()), kept.shrunk());
+}
+
+/// Prints the result of a run, and the shrunk run if there is one. `results` is the folder to look at.
 pub(super) fn print_run(
     console: &Console,
-    plan: &ClusterPlan,
-    outcome: &Outcome,
+    run: &FinishedRun,
     results: Option<&str>,
     shrunk: Option<&ShrunkRun>,
 ) {
-    let size = shrunk.map(|run| PlanSize::from(&run.shrunk.plan).to_string());
-    let (config, seed, shrunk_to) = (&plan.config, plan.seed, size.as_deref());
-    // The shrunk run has the shorter story.
-    let story = shrunk.and_then(|run| run.record.story.clone()).or_else(|| tell(config, outcome));
-    // Its report links to that of the original run.
-    let shown = shrunk.and_then(|run| run.record.run.results.as_deref()).or(results);
-    let account =
-        RunSummary { config, seed, outcome, results: shown, shrunk: shrunk_to, story: story.as_ref() };
-    console.verdict(outcome.verdict, &account.to_string());
+    let FinishedRun { system, plan, outcome, .. } = run;
+    let mut text = run.summary(shrunk);
+    if let Some(folder) = results.filter(|_| outcome.verdict != Verdict::Valid) {
+        let keep =
+            system.invocation().command(&format!("replay {} --save tests/regressions", shell_quote(folder)));
+        text += &format!("{}\n  keep it:   {keep}", system.invocation().links(folder));
+    }
+    console.verdict(outcome.verdict, &text);
     if outcome.verdict == Verdict::Valid {
         if let Some(results) = results {
             console.say(format!("  report:    {results}/report.html"));

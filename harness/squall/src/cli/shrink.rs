@@ -6,17 +6,19 @@ use std::time::Duration;
 use clap::Args;
 use squall_checker::Verdict;
 
-use crate::clocks::{Stopwatch, Timestamp};
+use crate::experiment::TestedSystem;
+use crate::pipeline::{FinishedRun, ShrinkBudget, ShrunkRun};
 use crate::replay;
-use crate::results::{ShrunkRun, store_run};
+use crate::store::RunPlace;
 
 use super::console::print_error;
 use super::exit::Exit;
 use super::flags::{self, JobsFlag, OutputFlags, ResultsFlag};
 use super::program_flag::ProgramFlag;
 use super::replay::print_difference;
-use super::run::run_recorded;
+use super::run::print_not_deterministic;
 use super::run_output::print_run;
+use super::shrunk_run::with_shrink_budget;
 
 /// Find the smallest plan that fails in the same way as a stored one
 #[derive(Args, Debug)]
@@ -38,18 +40,16 @@ pub(super) struct ShrinkCommand {
 }
 
 impl ShrinkCommand {
-    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        self.program.test_stored(&self.path)?;
-        let stored = replay::read(&self.path)?;
-        let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
-        let (outcome, differs) = run_recorded(&stored.experiment, &stored.plan, false);
-        if let Some(differs) = differs {
-            print_error(&differs.to_string());
-            return Ok(Exit::NotDeterministic);
+        let stored = replay::read_for(&self.program.system_of(system, &self.path)?, &self.path)?;
+        let run = FinishedRun::execute(&stored.experiment, stored.plan.clone(), false);
+        if let Some(exit) = print_not_deterministic(&run) {
+            return Ok(exit);
         }
+        let outcome = &run.outcome;
         if outcome.verdict != Verdict::Invalid {
-            if let Some(exit) = print_difference(replay::compare(stored.record.as_ref(), &outcome)) {
+            if let Some(exit) = print_difference(stored.compare(outcome)) {
                 return Ok(exit);
             }
             print_error(&format!(
@@ -62,14 +62,12 @@ impl ShrinkCommand {
         // The shrunk plan is stored below the original run, so a plan without stored results is stored first.
         let folder = match &stored.folder {
             Some(folder) => folder.clone(),
-            None => {
-                let store = self.results.store()?;
-                store_run(&store, &stored.plan, &outcome, stopwatch.wall_ms(), &began)?.0
-            }
+            None => run.store(RunPlace::Results(&self.results.store()?))?.0,
         };
-        let shrunk = ShrunkRun::create(&console, &stored.plan, &folder, self.jobs.threads(), self.budget)?;
-        let results = folder.display().to_string();
-        print_run(&console, &stored.plan, &outcome, Some(&results), shrunk.as_ref());
+        let shrink = |budget: ShrinkBudget<'_>| ShrunkRun::new(&run.system, &run.plan, &folder, budget);
+        let shrunk = with_shrink_budget(&console, self.jobs.threads(), self.budget, shrink)?;
+        let shown = shrunk.as_ref().map_or(&folder, |shrunk| &shrunk.folder).display().to_string();
+        print_run(&console, &run, Some(&shown), shrunk.as_ref());
         if let Some(shrunk) = shrunk.filter(|_| self.output.json) {
             console.json(&shrunk.record.run)?;
         }

@@ -1,13 +1,9 @@
-//! Shrinks a failing run and stores the result in the folder `shrunk/` of the original run.
+//! Shrinks failures with a progress bar, until a time limit or a signal, and prints the shrunk run.
 
 use std::cell::RefCell;
-use std::path::Path;
 use std::time::Duration;
 
-use crate::clocks::Stopwatch;
-use crate::experiment::{ClusterPlan, Experiment};
-use crate::results::ShrunkRun;
-use crate::shrink::{RUNS_MAX, ShrinkOptions};
+use crate::pipeline::{ShrinkBudget, ShrunkRun};
 use crate::store::StoreError;
 
 use super::console::{Console, print_error};
@@ -22,49 +18,35 @@ pub(super) struct ShrinkFlag {
     pub(super) shrink: Duration,
 }
 
+/// Calls `work` with a budget for shrinking, and shows the progress.
+pub(super) fn with_shrink_budget<T>(
+    console: &Console,
+    jobs: usize,
+    time: Duration,
+    work: impl FnOnce(ShrinkBudget<'_>) -> T,
+) -> T {
+    let progress = RefCell::new(None);
+    let result = work(ShrinkBudget {
+        jobs,
+        time,
+        is_interrupted: &|| signals::caught().is_some(),
+        on_progress: &|size, runs| {
+            let mut progress = progress.borrow_mut();
+            let progress =
+                progress.get_or_insert_with(|| ProgressMeter::new(console, "smaller plans found", 0));
+            progress.step(|| format!("{size} after {runs} runs"));
+        },
+    });
+    progress.into_inner().into_iter().for_each(ProgressMeter::finish);
+    result
+}
+
+/// Prints why a shrunk run is not stored. The verdict of the original run stays.
+pub(super) fn print_not_stored(error: &StoreError) {
+    print_error(&format!("cannot store the shrunk failure: {error}"));
+}
+
 impl ShrunkRun {
-    /// Shrinks a failing plan and stores the result below `folder`. Returns `None` if the plan does not fail, or `budget` is
-    /// zero, or a signal ended the shrinking.
-    pub(super) fn create(
-        console: &Console,
-        plan: &ClusterPlan,
-        folder: &Path,
-        jobs: usize,
-        budget: Duration,
-    ) -> Result<Option<Self>, StoreError> {
-        if budget.is_zero() {
-            return Ok(None);
-        }
-        let stopwatch = Stopwatch::start();
-        let progress = RefCell::new(ProgressMeter::new(console, "smaller plans found", 0));
-        let options = ShrinkOptions {
-            jobs,
-            runs_max: RUNS_MAX,
-            should_stop: &|| stopwatch.wall() >= budget || signals::caught().is_some(),
-            on_progress: &|size, runs| {
-                progress.borrow_mut().step(|| format!("{size} after {runs} runs"));
-            },
-        };
-        let experiment = Experiment::from_plan(plan).expect("the plan has been run");
-        let shrunk = Self::new(&experiment, plan, folder, "", &options);
-        progress.into_inner().finish();
-        Ok(shrunk?.filter(|_| signals::caught().is_none()))
-    }
-
-    /// Does the same as [`Self::create`], but only prints an error, so that the verdict of the original run stays.
-    pub(super) fn try_create(
-        console: &Console,
-        plan: &ClusterPlan,
-        folder: &Path,
-        jobs: usize,
-        budget: Duration,
-    ) -> Option<Self> {
-        Self::create(console, plan, folder, jobs, budget).unwrap_or_else(|error| {
-            print_error(&format!("cannot store the shrunk failure: {error}"));
-            None
-        })
-    }
-
     /// Says if a limit ended the shrinking; in verbose output also prints the test, the faults and the history.
     pub(super) fn print(&self, console: &Console) {
         let runs = self.shrunk.runs;
@@ -73,7 +55,7 @@ impl ShrunkRun {
                 "  shrinking reached its limit after {runs} runs; `squall shrink` may find a smaller plan"
             ));
         }
-        if !self.shrunk.is_own {
+        if self.has_test {
             console.detail(format!("  as a test: {}/replay.rs", self.folder.display()));
         }
         for fault in &self.shrunk.plan.faults {

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use crate::experiment::TestedSystem;
 use crate::replay::{self, StoredPlan};
 use crate::story::{RunEvent, events, tell};
-use crate::trial::{Outcome, Simulator, Story};
+use crate::trial::{Outcome, Story};
 
 use super::exit::Exit;
 use super::replay::print_difference;
@@ -17,17 +18,14 @@ pub(super) struct TracedRun {
 
 impl TracedRun {
     /// Reads a plan and runs it.
-    pub(super) fn new(path: &Path) -> anyhow::Result<Self> {
-        let stored = replay::read(path)?;
-        let experiment = stored.experiment.clone();
-        let fastest =
-            if experiment.is_own() { experiment } else { experiment.with_simulator(Simulator::EventLoop) };
-        Ok(Self { outcome: fastest.run_traced(&stored.plan), stored })
+    pub(super) fn new(system: &TestedSystem, path: &Path) -> anyhow::Result<Self> {
+        let stored = replay::read_for(system, path)?;
+        Ok(Self { outcome: stored.experiment.run_traced(&stored.plan), stored })
     }
 
     /// Prints an error and returns its exit code if the run differs from the stored one.
     pub(super) fn print_difference(&self) -> Option<Exit> {
-        print_difference(replay::compare(self.stored.record.as_ref(), &self.outcome))
+        print_difference(self.stored.compare(&self.outcome))
     }
 
     /// Returns the story of the failure. A stored story also says what the failure needs.

@@ -1,23 +1,11 @@
 //! The configuration of an experiment, as flags or a soak's settings give it.
-//!
-//! Every name and size is checked here, so that an [`Experiment`] can always run.
 
 use serde::{Deserialize, Serialize};
-use squall_cluster::bugs::Mode;
 
-use crate::nemesis::{self, PlannedFault, Selection};
-use crate::trial::limits;
-use crate::trial::{InvalidPlan, PlanSettings, RunConfig, RunOptions};
+use crate::nemesis::{self, PlannedFault};
+use crate::trial::{RunConfig, limits};
 
 use super::error::ExperimentError;
-use super::names::{
-    UnknownName, create_workload, find_scenario, parse_bug, parse_mode, parse_read_path, parse_simulator,
-};
-use super::scenarios::Scenario;
-use super::{Experiment, cluster_and_workload, own_system};
-
-/// The longest time that a client needs for one operation without faults, with the pause before it, in milliseconds.
-const STEP_MS_MAX: u64 = 400;
 
 /// The configuration of an experiment. A field that is `None` has its default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,70 +75,6 @@ impl PlanText {
 }
 
 impl ExperimentConfig {
-    /// Checks the configuration and creates its experiment.
-    ///
-    /// # Errors
-    ///
-    /// The first unknown name or impossible value.
-    pub fn experiment(&self) -> Result<Experiment, ExperimentError> {
-        let is_commanded =
-            |own: &&Experiment| self.mode.as_ref().is_none_or(|mode| *mode == own.config().mode);
-        if let Some(own) = own_system::commanded().filter(is_commanded) {
-            return own.configured(self);
-        }
-        let default = RunConfig::default();
-        let scenario = self.scenario.as_deref().map(find_scenario).transpose()?;
-        let mode_of_scenario = scenario.map(|scenario| scenario.mode.name().to_owned());
-        let mode_name = self.mode.clone().or(mode_of_scenario).unwrap_or(default.mode);
-        let mode = parse_mode(&mode_name)?;
-        let workload_name = self.workload.clone().unwrap_or(default.workload);
-        create_workload(&workload_name, 1)?;
-        let selection = scenario.map(|scenario| scenario.nemesis.to_owned()).or_else(|| self.nemesis.clone());
-        let selection =
-            selection.unwrap_or(if self.plan.is_some() { "none".into() } else { default.nemesis });
-        let nemesis: Selection = selection.parse()?;
-        let reads = scenario.map_or(default.reads, |scenario| scenario.reads);
-        let clients = self.clients.unwrap_or(default.clients);
-        let steps_per_client = self.operations.map(|total| steps_per_client(total, clients)).transpose()?;
-        let duration_of_steps = steps_per_client.map(|steps| (u64::from(steps) + 1) * STEP_MS_MAX);
-        let recovery_ms = if mode == Mode::Sharded { 5_000 } else { default.recovery_ms };
-        let bugs = self.bugs.iter().map(|name| Ok(parse_bug(name)?.name().to_owned()));
-        let config = RunConfig {
-            mode: mode_name,
-            workload: workload_name,
-            nemesis: match (&self.scenario, &self.plan) {
-                (Some(name), _) => format!("scenario {name}"),
-                (_, Some(plan)) => format!("plan {}", plan.file_name()),
-                _ => selection,
-            },
-            nodes: self.nodes.unwrap_or(default_nodes(mode)),
-            clients,
-            keys: self.keys.unwrap_or(default.keys),
-            duration_ms: self.duration_ms.or(duration_of_steps).unwrap_or(default.duration_ms),
-            gap_max_ms: scenario.map_or(0, |scenario| scenario.gap_max_ms),
-            reads: self.reads.as_deref().map(parse_read_path).transpose()?.unwrap_or(reads),
-            bugs: bugs.collect::<Result<_, UnknownName>>()?,
-            recovery_ms: self.recovery_ms.unwrap_or(recovery_ms),
-            ..RunConfig::default()
-        };
-        let subject = cluster_and_workload(&config, mode)?;
-        let mut faults = scenario.and_then(Scenario::faults);
-        if let Some(faults) = &faults {
-            nemesis::validate(faults, &config.topology()).map_err(InvalidPlan::from)?;
-        }
-        if let Some(plan) = &self.plan {
-            faults = Some(plan.faults(&config)?);
-        }
-        let simulator = self.simulator.as_deref().map(parse_simulator).transpose()?.unwrap_or_default();
-        Ok(Experiment {
-            subject,
-            settings: PlanSettings { config, nemesis, steps_per_client, swarm: true },
-            options: RunOptions { simulator, until_breach: self.until_breach, ..RunOptions::default() },
-            faults,
-            may_leave_model: self.plan.is_some(),
-        })
-    }
-
     /// Returns the command-line flags that give this configuration; empty for the default.
     pub fn flags(&self) -> String {
         let text = |flag: &str, value: &Option<String>| Some(format!(" --{flag} {}", value.as_ref()?));
@@ -182,12 +106,4 @@ pub(super) fn steps_per_client(operations: u64, clients: u32) -> Result<u32, Exp
         return Err(ExperimentError::Operations { operations });
     }
     Ok(u32::try_from(operations.div_ceil(u64::from(clients.max(1)))).expect("bounded"))
-}
-
-fn default_nodes(mode: Mode) -> u32 {
-    match mode {
-        Mode::Single => 1,
-        Mode::Paxos | Mode::PrimaryBackup => 5,
-        Mode::Sharded => 7,
-    }
 }

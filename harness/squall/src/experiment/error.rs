@@ -1,7 +1,7 @@
 //! The reasons for which an experiment cannot run.
 
+use crate::built_in::InvalidStep;
 use crate::nemesis::{ReadError, SelectionError};
-use crate::node::InvalidStep;
 use crate::trial::InvalidPlan;
 use crate::trial::limits;
 

@@ -1,33 +1,35 @@
-//! An experiment: the built-in cluster in one mode and size, or a user's own system, under one workload and a selection of
-//! faults.
+//! An experiment: a system under test in one mode and size, under one workload and a selection of faults.
 //!
 //! An experiment comes from command-line flags, from the settings of a soak, or from a plan. It is checked when it
 //! is created, so that it can always run. A seed or a plan decides everything else.
 
+mod built_in;
 mod config;
 mod error;
 mod names;
-mod own_system;
+mod released;
 mod scenarios;
+mod tested_system;
+mod user_system;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use squall_cluster::bugs::Mode;
 
-use crate::determinism::{NotDeterministic, rerun_with};
-use crate::nemesis::{PlannedFault, Selection};
-use crate::node::{BuiltInCluster, InvalidStep};
-use crate::trial::{Minima, Outcome, PlanSettings, PlantedBug, RunConfig, RunOptions, Simulator, limits};
+use crate::built_in::InvalidStep;
+use crate::determinism::{ConfirmedRun, NotDeterministic, confirm, rerun_with};
+use crate::nemesis::PlannedFault;
+use crate::trial::{Minima, Outcome, PlanSettings, RunConfig, RunOptions, Simulator, limits};
 
-pub use crate::node::{ClusterPlan, ClusterWorkload, WorkloadConstructor, cluster_workloads};
+pub use crate::built_in::{ClusterPlan, ClusterWorkload, WorkloadConstructor, cluster_workloads};
+pub(crate) use built_in::cluster_and_workload;
 pub use config::{ExperimentConfig, PlanText};
 pub use error::ExperimentError;
 pub use names::{UnknownName, create_workload, find_scenario, parse_bug, parse_mode, parse_simulator};
-pub use own_system::OwnSystem;
-pub(crate) use own_system::commanded;
-pub(crate) use own_system::{TrialSubject, with_json_steps};
 pub use scenarios::{SCENARIOS, Scenario};
+pub use tested_system::OwnSystem;
+pub(crate) use tested_system::TestedSystem;
+pub(crate) use user_system::{TrialSubject, with_json_steps};
 
 /// The modes of the built-in cluster, with their names and descriptions.
 pub const MODES: &[(Mode, &str, &str)] = &[
@@ -41,10 +43,10 @@ pub const MODES: &[(Mode, &str, &str)] = &[
     ),
 ];
 
-/// The cluster, the workload and the settings of a run: everything that decides it, except its seed.
+/// The system, the workload and the settings of a run: everything that decides it, except its seed.
 #[derive(Clone, Debug)]
 pub struct Experiment {
-    subject: Subject,
+    system: TestedSystem,
     settings: PlanSettings,
     options: RunOptions,
     /// The list of faults that every run has instead of random ones.
@@ -53,64 +55,10 @@ pub struct Experiment {
     may_leave_model: bool,
 }
 
-/// The system under test with its workload.
-#[derive(Clone, Debug)]
-enum Subject {
-    BuiltIn(BuiltInCluster, Arc<dyn ClusterWorkload>),
-    Own(Arc<dyn OwnSystem>),
-}
-
-/// Creates the cluster and the workload of a configuration, after checking that they fit each other and the bugs.
-fn cluster_and_workload(config: &RunConfig, mode: Mode) -> Result<Subject, ExperimentError> {
-    config.check()?;
-    for name in &config.bugs {
-        // In a plan, a bug may be switched off on one node.
-        let bug = PlantedBug::parse(name).map_or_else(|| parse_bug(name), |planted| Ok(planted.bug))?;
-        if !bug.modes().contains(&mode) {
-            let possible: Vec<_> = bug.modes().iter().map(|mode| mode.name()).collect();
-            return Err(ExperimentError::BugElsewhere {
-                bug: bug.name(),
-                mode: config.mode.clone(),
-                possible: possible.join(" or "),
-            });
-        }
-    }
-    let workload = create_workload(&config.workload, config.keys)?;
-    if !workload.suits(mode) {
-        let possible = MODES.iter().filter(|(mode, ..)| workload.suits(*mode)).map(|(_, name, _)| *name);
-        return Err(ExperimentError::WorkloadElsewhere {
-            workload: config.workload.clone(),
-            mode: config.mode.clone(),
-            possible: possible.collect::<Vec<_>>().join(" or "),
-        });
-    }
-    Ok(Subject::BuiltIn(BuiltInCluster::new(mode, config.nodes), workload))
-}
-
 impl Experiment {
-    /// Returns the experiment that can run a plan.
-    ///
-    /// # Errors
-    ///
-    /// The first reason for which the plan cannot run.
-    pub fn from_plan(plan: &ClusterPlan) -> Result<Self, ExperimentError> {
-        plan.check()?;
-        let config = plan.config.clone();
-        if let Some(own) = own_system::commanded().filter(|own| own.config().mode == config.mode) {
-            return own.for_plan(plan);
-        }
-        let subject = cluster_and_workload(&config, parse_mode(&config.mode)?)?;
-        check_steps(plan)?;
-        if let Subject::BuiltIn(_, workload) = &subject {
-            workload.check(plan)?;
-        }
-        Ok(Self {
-            subject,
-            settings: PlanSettings { config, nemesis: Selection::None, steps_per_client: None, swarm: false },
-            options: RunOptions::default(),
-            faults: None,
-            may_leave_model: false,
-        })
+    /// Returns the experiment with random faults and the system's usual options.
+    fn new(system: TestedSystem, settings: PlanSettings) -> Self {
+        Self { options: system.subject.options(), system, settings, faults: None, may_leave_model: false }
     }
 
     /// Returns the experiment that runs a plan on the same system, with the same options.
@@ -119,25 +67,14 @@ impl Experiment {
     ///
     /// The first reason for which the plan cannot run.
     pub fn for_plan(&self, plan: &ClusterPlan) -> Result<Self, ExperimentError> {
-        let Subject::Own(system) = &self.subject else {
-            return Ok(Self::from_plan(plan)?.with_options(self.options));
-        };
-        system.check(plan)?;
+        self.system.subject.runner().check(plan)?;
         let settings = PlanSettings { config: plan.config.clone(), ..self.settings.clone() };
         Ok(Self { settings, ..self.clone() })
     }
 
-    /// Returns true if the experiment tests a user's own system.
-    pub fn is_own(&self) -> bool {
-        matches!(self.subject, Subject::Own(_))
-    }
-
-    /// Returns the built-in cluster and its workload; `None` for a user's own system.
-    pub(crate) fn built_in(&self) -> Option<(&BuiltInCluster, &dyn ClusterWorkload)> {
-        match &self.subject {
-            Subject::BuiltIn(cluster, workload) => Some((cluster, &**workload)),
-            Subject::Own(_) => None,
-        }
+    /// Returns the system under test.
+    pub(crate) fn system(&self) -> &TestedSystem {
+        &self.system
     }
 
     /// Returns the configuration of the runs. A seed may vary some of its times.
@@ -152,10 +89,7 @@ impl Experiment {
 
     /// Returns the plan that a seed generates in this experiment.
     pub fn plan(&self, seed: u64) -> ClusterPlan {
-        let mut plan = match &self.subject {
-            Subject::BuiltIn(_, workload) => workload.plan(&self.settings, seed),
-            Subject::Own(system) => system.plan(&self.settings, seed),
-        };
+        let mut plan = self.system.subject.runner().plan(&self.settings, seed);
         if let Some(faults) = &self.faults {
             plan.faults.clone_from(faults);
             plan.limits.may_leave |= self.may_leave_model;
@@ -188,10 +122,7 @@ impl Experiment {
     }
 
     fn run_with(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
-        match &self.subject {
-            Subject::BuiltIn(cluster, workload) => workload.run(cluster, plan, options),
-            Subject::Own(system) => system.run(plan, options),
-        }
+        self.system.subject.runner().run(plan, options)
     }
 
     /// Runs a plan like [`run`](Self::run), and also records every message and event.
@@ -213,6 +144,11 @@ impl Experiment {
     ) -> Result<Outcome, Box<NotDeterministic>> {
         let options = if is_traced { self.options.traced() } else { self.options };
         rerun_with(&|options| self.run_with(plan, options), first, options)
+    }
+
+    /// Runs a plan again if it has failed or `is_repeated`: see [`confirm`].
+    pub(crate) fn confirm(&self, plan: &ClusterPlan, first: Outcome, is_repeated: bool) -> ConfirmedRun {
+        confirm(&|options| self.run_with(plan, options), self.options, first, is_repeated)
     }
 }
 

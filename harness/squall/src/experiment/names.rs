@@ -5,7 +5,7 @@ use std::sync::Arc;
 use squall_cluster::bugs::{Bug, Mode};
 use squall_cluster::paxos::ReadPath;
 
-use crate::node::{ClusterWorkload, cluster_workloads};
+use crate::built_in::{ClusterWorkload, cluster_workloads};
 use crate::trial::Simulator;
 
 use super::MODES;

@@ -57,7 +57,7 @@ pub(super) fn repeat(origin: &Origin, story: &Story) -> Option<(Experiment, Clus
     let has_damage = story.steps.iter().any(|step| step.cause == Cause::Crash(DiskAfterCrash::Damaged));
     (0..if story.is_hang() || has_damage { ATTEMPTS } else { 1 }).find_map(|attempt| {
         let plan = plan(origin, story, attempt);
-        let experiment = Experiment::from_plan(&plan).ok()?.with_simulator(Simulator::EventLoop);
+        let experiment = Experiment::from_plan(&plan).ok()?;
         let outcome = experiment.run(&plan);
         shows(&outcome, story.rule()).then_some((experiment, plan, outcome))
     })

@@ -13,9 +13,12 @@ use squall_cluster::situation::{RunningServers, Situation};
 use squall_explore::ClusterStart;
 use squall_workloads::ClientScript;
 
-use crate::experiment::{ClusterPlan, Experiment, ExperimentConfig, ExperimentError};
+use crate::experiment::{
+    ClusterPlan, Experiment, ExperimentConfig, ExperimentError, TestedSystem, cluster_and_workload,
+    parse_mode,
+};
 use crate::sim::PlannedSchedule;
-use crate::trial::{Actor, Outcome, RunConfig, RunPhase, Simulator};
+use crate::trial::{Actor, Outcome, RunConfig, RunPhase};
 
 use super::operations::{InvalidOperations, parse_operations};
 
@@ -110,7 +113,7 @@ impl SmallCluster {
             bugs: self.bugs.clone(),
             ..ExperimentConfig::default()
         };
-        let experiment = requested.experiment()?;
+        let experiment = TestedSystem::built_in().experiment(&requested)?;
         let (mut plan, usual) = (experiment.plan(0), experiment.config().clone());
         plan.config = RunConfig {
             compaction_slots: self.compaction_slots.unwrap_or(usual.compaction_slots),
@@ -136,11 +139,11 @@ impl SmallCluster {
 
 /// Returns the experiment of a plan, if a search can begin in its run.
 pub(super) fn explorable(plan: &ClusterPlan) -> Result<Experiment, OriginError> {
-    let (experiment, workload) = (Experiment::from_plan(plan)?, &*plan.config.workload);
     require(
-        !experiment.is_own(),
+        parse_mode(&plan.config.mode).is_ok(),
         "only the built-in cluster can be copied; for your own nodes, call squall::explore in a test",
     )?;
+    let (experiment, workload) = (TestedSystem::built_in().experiment_of(plan)?, &*plan.config.workload);
     require(
         plan.config.reads != ReadPath::Lease,
         "leases depend on time, which this search leaves out; use `squall run --reads lease`",
@@ -149,7 +152,7 @@ pub(super) fn explorable(plan: &ClusterPlan) -> Result<Experiment, OriginError> 
         !["mutex", "config"].contains(&workload),
         format!("this search cannot judge the workload {workload}; use a run of another one"),
     )?;
-    Ok(experiment.with_simulator(Simulator::EventLoop))
+    Ok(experiment)
 }
 
 /// Lets a plan stand still at a time of its chaos phase. Returns the run so far, and the cluster unless a rule is broken.
@@ -160,9 +163,8 @@ fn run_until(plan: &mut ClusterPlan, from_ms: u64) -> Result<(Outcome, Option<Si
     // The bound on the length of a plan ends this loop.
     loop {
         set_schedule(plan, PlannedSchedule { from_ms, until_ms: from_ms + settle_ms, events: Vec::new() });
-        let experiment = explorable(plan)?;
-        let (cluster, workload) = experiment.built_in().expect("just checked");
-        match workload.situation(cluster, plan) {
+        let (cluster, workload) = cluster_and_workload(explorable(plan)?.config());
+        match workload.situation(&cluster, plan) {
             (outcome, _) if !outcome.violations.is_empty() => return Ok((outcome, None)),
             (outcome, Some(situation)) => return Ok((outcome, Some(situation))),
             (_, None) => settle_ms *= 2,
@@ -211,7 +213,7 @@ impl Origin {
         script.resize_with(clients, || ClientScript { steps: Vec::new() });
         let (outcome, situation) = run_until(&mut plan, from_ms)?;
         let further = ClusterPlan { script, ..plan.clone() };
-        let requests = explorable(&further)?.built_in().expect("just checked").1.requests(&further);
+        let requests = cluster_and_workload(explorable(&further)?.config()).1.requests(&further);
         // Between the servers of a new cluster, only heartbeats are under way. They would multiply all worlds.
         let start =
             situation.map(|situation| ClusterStart::new(situation, requests, from_ms == 0)).transpose();

@@ -14,7 +14,7 @@ use squall_cluster::bugs::Bug;
 use crate::experiment::{ClusterPlan, Experiment, ExperimentConfig};
 use crate::shrink::PlanSize;
 use crate::story::tell;
-use crate::trial::{Simulator, Story};
+use crate::trial::Story;
 
 use super::hunts_of;
 
@@ -46,8 +46,7 @@ impl Lesson {
     pub fn new(bug: Bug) -> Option<Self> {
         let plan = planted_failures().into_iter().find(|plan| plan.config.bugs == [bug.name()])?;
         let hunt = hunts_of(bug).into_iter().find(|hunt| hunt.mode == plan.config.mode)?;
-        let outcome =
-            Experiment::from_plan(&plan).ok()?.with_simulator(Simulator::EventLoop).run_traced(&plan);
+        let outcome = Experiment::from_plan(&plan).ok()?.run_traced(&plan);
         Some(Self {
             name: bug.name(),
             mistake: bug.summary(),

@@ -15,7 +15,9 @@ use squall_checker::Verdict;
 use squall_cluster::bugs::{Bug, Mode};
 
 use crate::clocks::{thread_cpu_time, thread_cpu_us_since};
-use crate::experiment::{ClusterPlan, Experiment, ExperimentConfig, ExperimentError, Scenario, parse_mode};
+use crate::experiment::{
+    ClusterPlan, Experiment, ExperimentConfig, ExperimentError, Scenario, TestedSystem, parse_mode,
+};
 use crate::shrink::{Cause, PlanSize, RUNS_MAX, ShrinkOptions, shrink};
 use crate::soak::{Panicked, Percentiles, VerdictCounts, in_parallel};
 use crate::trial::Simulator;
@@ -196,9 +198,12 @@ pub fn hunts_of(bug: Bug) -> Vec<Hunt> {
 }
 
 /// Returns the hunts for the bugs that are planted in a user's system.
-pub(crate) fn own_hunts(own: &'static Experiment) -> Vec<Hunt> {
-    let (mode, workload) = (&own.config().mode, &own.config().workload);
-    own.own_bugs().iter().map(|bug| Hunt { bug, mode, workload, scenario: None, expected: &[] }).collect()
+pub(crate) fn own_hunts(experiment: &Experiment) -> Vec<Hunt> {
+    // A hunt has static names, and a process measures one system.
+    let lasting = |name: &String| &*name.clone().leak();
+    let (mode, workload) = (lasting(&experiment.config().mode), lasting(&experiment.config().workload));
+    let hunt = |bug| Hunt { bug: lasting(bug), mode, workload, scenario: None, expected: &[] };
+    experiment.system().bugs().iter().map(hunt).collect()
 }
 
 /// A part of a measurement, which runs on one thread.
@@ -222,15 +227,23 @@ enum TaskResult {
 ///
 /// Returns an error if the configuration is impossible.
 pub fn tasks(settings: &MutantSettings) -> Result<Vec<MutantTask>, ExperimentError> {
+    tasks_on(&TestedSystem::implied(), settings)
+}
+
+/// Does the same as [`tasks`] for this system.
+pub(crate) fn tasks_on(
+    system: &TestedSystem,
+    settings: &MutantSettings,
+) -> Result<Vec<MutantTask>, ExperimentError> {
     let mut tasks = Vec::new();
     let mut controls: Vec<(String, Experiment)> = Vec::new();
     for &hunt in &settings.hunts {
         let requested = hunt.requested(&settings.base);
-        let experiment = requested.experiment()?;
+        let experiment = system.experiment(&requested)?;
         let clean = ExperimentConfig { bugs: Vec::new(), ..requested };
         let flags = clean.flags();
         if settings.has_control && controls.iter().all(|(known, _)| *known != flags) {
-            controls.push((flags, clean.experiment()?.with_simulator(settings.simulators[0])));
+            controls.push((flags, system.experiment(&clean)?.with_simulator(settings.simulators[0])));
         }
         for simulator in &settings.simulators {
             tasks.push(MutantTask::Hunt(hunt, experiment.clone().with_simulator(*simulator)));
@@ -305,7 +318,9 @@ impl MutantTask {
                     let outcome = experiment.run(&experiment.plan(seed));
                     let failure = outcome.violations.first().map(|violation| {
                         let (check, message) = (&violation.check, &violation.message);
-                        format!("seed {seed:#x} (squall run{flags} --seed {seed}): {check}: {message}")
+                        let again =
+                            experiment.system().invocation().command(&format!("run{flags} --seed {seed}"));
+                        format!("seed {seed:#x} ({again}): {check}: {message}")
                     });
                     (outcome.verdict, failure)
                 };

@@ -41,8 +41,8 @@ pub const RUNS_MAX: u64 = 20_000;
 
 /// The number of small plans with other coincidences that are tried when nothing more can be removed.
 const COINCIDENCES: u64 = 2_000;
-/// The same number for a user's own system, whose runs are slower.
-const OWN_COINCIDENCES: u64 = 100;
+/// The same number for a system whose runs are slow.
+const SLOW_COINCIDENCES: u64 = 100;
 
 /// The largest number of failing plans without replication that are shrunk.
 const UNREPLICATED_STARTS: usize = 3;
@@ -198,17 +198,16 @@ impl Shrunk {
 
 /// Shrinks a failing plan. Returns `None` if the plan does not fail, or if its run is not repeatable.
 ///
-/// `experiment` is the one that has run the plan. Candidates for the built-in cluster run in the event loop, and the result is
-/// confirmed under turmoil. A plan that fails only under turmoil is shrunk there. A user's own system stays in the simulator of
-/// the experiment.
+/// `experiment` is the one that has run the plan. If the system has a second one, as the
+/// built-in cluster has turmoil, the result is confirmed there, and a plan that fails only there is shrunk there.
 pub fn shrink(experiment: &Experiment, plan: &ClusterPlan, options: &ShrinkOptions<'_>) -> Option<Shrunk> {
-    let own = [experiment.options().simulator];
-    let (simulators, confirming): (&[Simulator], _) = if experiment.is_own() {
-        (&own, own[0])
-    } else {
-        (&[Simulator::EventLoop, Simulator::Turmoil], Simulator::Turmoil)
+    let (system, traits) = (experiment.system(), experiment.system().traits());
+    let simulators = match traits.second_simulator {
+        Some(second) => vec![system.simulator(), second],
+        None => vec![experiment.options().simulator],
     };
-    for &simulator in simulators {
+    let confirming = *simulators.last().expect("there is a simulator");
+    for simulator in simulators {
         let run_options = RunOptions { simulator, ..RunOptions::default() };
         let Some(shrinker) = Shrinker::new(plan, experiment.clone().with_options(run_options), options)
         else {
@@ -219,7 +218,7 @@ pub fn shrink(experiment: &Experiment, plan: &ClusterPlan, options: &ShrinkOptio
             experiment.for_plan(&plan).expect("candidates are checked").with_simulator(confirming);
         let confirmed = confirming.run_traced(&plan);
         if cause.occurs_in(&confirmed) {
-            let is_own = experiment.is_own();
+            let is_own = !traits.is_in_squall;
             return Some(Shrunk { plan, outcome: confirmed, cause, runs, is_minimal, simulator, is_own });
         }
     }
@@ -234,8 +233,8 @@ struct Shrinker<'a> {
     /// The times of operations and faults in the run of the current plan.
     timetable: Timetable,
     candidates: CandidateRunner<'a>,
-    /// True if the plan is for a user's own system.
-    is_own: bool,
+    /// True if runs take long enough to save them.
+    is_slow: bool,
 }
 
 impl<'a> Shrinker<'a> {
@@ -246,9 +245,9 @@ impl<'a> Shrinker<'a> {
         let cause = Cause::from_outcome(&outcome).filter(|_| outcome.is_repeatable)?;
         // If an invariant inside the cluster breaks, the rest of the run does not matter.
         let run_options = RunOptions { until_breach: cause.check == "monitor", ..experiment.options() };
-        let is_own = experiment.is_own();
+        let is_slow = experiment.system().traits().is_slow;
         let candidates = CandidateRunner::new(experiment.with_options(run_options), cause.clone(), options);
-        Some(Self { options, cause, timetable: Timetable::new(&plan, &outcome), plan, candidates, is_own })
+        Some(Self { options, cause, timetable: Timetable::new(&plan, &outcome), plan, candidates, is_slow })
     }
 
     /// Shrinks the plan. Returns the result, its cause, the number of runs, and whether the plan is minimal.
@@ -276,8 +275,8 @@ impl<'a> Shrinker<'a> {
 
     /// Shrinks the current plan in rounds, until one changes nothing.
     fn minimized(&mut self) -> ClusterPlan {
-        if self.is_own {
-            // Such systems are slow, so the largest steps come first, and those that make runs shorter.
+        if self.is_slow {
+            // The largest steps come first, and those that make runs shorter.
             let end_ms = self.plan.config.duration_ms.min(self.timetable.failed_ms + 1);
             let used = edits::without_idle_steps(&self.plan, &self.timetable);
             self.take_first(vec![edits::ended_at(&used, end_ms)]);
@@ -285,7 +284,7 @@ impl<'a> Shrinker<'a> {
             self.take_first(vec![edits::without_faults(&self.plan, 0..self.plan.faults.len())]);
             self.end_earlier();
         }
-        let coincidences = if self.is_own { OWN_COINCIDENCES } else { COINCIDENCES };
+        let coincidences = if self.is_slow { SLOW_COINCIDENCES } else { COINCIDENCES };
         loop {
             let before = self.plan.clone();
             // The smallest cluster comes first, while the plan still holds much that can go wrong in it.

@@ -20,8 +20,8 @@ use super::timetable::Timetable;
 
 /// The largest number of runs with moved times, and the largest number with lost messages.
 const RUNS_MAX: usize = 400;
-/// The same limit for a user's own system, whose runs are slower.
-const OWN_RUNS_MAX: usize = 100;
+/// The same limit for a system whose runs are slow.
+const SLOW_RUNS_MAX: usize = 100;
 /// The same limit for programs, whose runs may take seconds.
 const PROGRAM_RUNS_MAX: usize = 12;
 /// The largest number of milliseconds by which a time is moved to either side.
@@ -93,7 +93,7 @@ impl<'a> Variator<'a> {
             chaos_ms: chaos.map_or(0, |(_, at_us)| at_us / 1_000),
             runs_max: match shrunk.plan.config.mode.as_str() {
                 MAELSTROM_MODE | SERVERS_MODE => PROGRAM_RUNS_MAX,
-                _ if shrunk.is_own => OWN_RUNS_MAX,
+                _ if experiment.system().traits().is_slow => SLOW_RUNS_MAX,
                 _ => RUNS_MAX,
             },
             shrunk,

@@ -4,8 +4,9 @@
 
 use squall_workloads::Decide;
 
-use crate::experiment::{Experiment, ExperimentConfig, ExperimentError, MODES, cluster_workloads};
-use crate::trial::Simulator;
+use crate::experiment::{
+    Experiment, ExperimentConfig, ExperimentError, MODES, TestedSystem, cluster_workloads,
+};
 
 /// The name that stands for every mode or every workload.
 pub const ALL: &str = "all";
@@ -33,6 +34,15 @@ impl Campaign {
     ///
     /// Returns the first error if no combination can run.
     pub fn new(requested: &ExperimentConfig) -> Result<Self, ExperimentError> {
+        Self::on(&TestedSystem::implied(), requested)
+    }
+
+    /// Does the same as [`Self::new`] for this system.
+    pub(crate) fn on(system: &TestedSystem, requested: &ExperimentConfig) -> Result<Self, ExperimentError> {
+        let experiment = |requested: &ExperimentConfig| {
+            let experiment = system.experiment(requested);
+            experiment.map(|experiment| CampaignExperiment { flags: requested.flags(), experiment })
+        };
         let names = |name: &Option<String>, all: Vec<&str>| -> Vec<Option<String>> {
             if name.as_deref() == Some(ALL) {
                 all.into_iter().map(|name| Some(name.to_owned())).collect()
@@ -71,15 +81,6 @@ impl Campaign {
     pub fn experiment_for(&self, seed: u64) -> &CampaignExperiment {
         Decide::new(seed).at("soak.member", &[]).pick(&self.experiments)
     }
-}
-
-fn experiment(requested: &ExperimentConfig) -> Result<CampaignExperiment, ExperimentError> {
-    let mut experiment = requested.experiment()?;
-    if requested.simulator.is_none() && !experiment.is_own() {
-        // The event loop gives the same runs as turmoil, several times faster.
-        experiment = experiment.with_simulator(Simulator::EventLoop);
-    }
-    Ok(CampaignExperiment { flags: requested.flags(), experiment })
 }
 
 #[cfg(test)]

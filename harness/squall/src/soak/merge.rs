@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::experiment::ExperimentError;
+use crate::experiment::{ExperimentError, TestedSystem, parse_mode};
+use crate::invocation::Invocation;
 use crate::replay::{self, ReplayError};
 use crate::shrink::Cause;
 use crate::store::{MergedFolder, SoakSource, StoreError, below, read_failures};
 use crate::trial::record::RunRecord;
-use crate::trial::run_summary::replay_command;
 
 use super::campaign::Campaign;
 use super::config::SoakConfig;
@@ -123,20 +123,37 @@ pub fn merge(
     config: &SoakConfig,
     into: &mut MergedFolder,
 ) -> Result<MergeResult, MergeError> {
-    let campaign = Campaign::new(&config.requested)?;
+    merge_for(&TestedSystem::implied(), sources, config, into)
+}
+
+/// Does the same as [`merge`], and offers the commands of this system. Nothing is run, so it may be another one than that of
+/// the soak.
+pub(crate) fn merge_for(
+    system: &TestedSystem,
+    sources: &[SoakSource],
+    config: &SoakConfig,
+    into: &mut MergedFolder,
+) -> Result<MergeResult, MergeError> {
+    // Only in a soak of the built-in cluster can each seed pick its mode and its workload.
+    let (campaign, invocation) =
+        (Campaign::on(&TestedSystem::built_in(), &config.requested), system.invocation());
     let mut index = LineIndex::default();
     for number in 0..sources.len() {
         index.add(sources, number)?;
     }
     let LineIndex { positions, contradictions, repeated, torn } = index;
-    let stored = copy_failures(sources, into)?;
+    let stored = copy_failures(sources, into, invocation)?;
     let mut tally = SoakTally::default();
     for (seed, position) in positions {
         let mut line = read_line(&sources[position.source], position.offset)?;
         line.run.results = stored.get(&seed).map(|failure| failure.folder.clone());
+        let flags = match parse_mode(&line.run.mode) {
+            Ok(_) => campaign.as_ref().map_err(Clone::clone)?.experiment_for(seed).flags.clone(),
+            Err(_) => config.requested.flags(),
+        };
         line.run.replay = match &line.run.results {
-            Some(folder) => replay_command(folder),
-            None => format!("squall run{} --seed {seed}", campaign.experiment_for(seed).flags),
+            Some(folder) => invocation.replay(folder),
+            None => invocation.command(&format!("run{flags} --seed {seed}")),
         };
         tally.add(&line);
         into.add_line(&serde_json::to_string(&line).expect("a line is plain data"))?;
@@ -189,6 +206,7 @@ fn read_line(source: &SoakSource, offset: u64) -> Result<SeedLine, StoreError> {
 fn copy_failures(
     sources: &[SoakSource],
     into: &MergedFolder,
+    invocation: &Invocation,
 ) -> Result<BTreeMap<u64, StoredFailure>, MergeError> {
     let mut all: BTreeMap<u64, (PathBuf, RunRecord)> = BTreeMap::new();
     for source in sources {
@@ -200,7 +218,7 @@ fn copy_failures(
     let mut stored = BTreeMap::new();
     for (seed, (path, record)) in all {
         if let Some(failure) = stored_failure(&path, &record).filter(|failure| quota.grant(&failure.cause)) {
-            let folder = into.copy_failure(&path, &record)?.display().to_string();
+            let folder = into.copy_failure_of(invocation, &path, &record)?.display().to_string();
             stored.insert(seed, StoredFailure { folder, ..failure });
         }
     }
@@ -211,16 +229,17 @@ fn copy_failures(
 fn stored_failure(path: &Path, record: &RunRecord) -> Option<StoredFailure> {
     let violation = Cause::from_line(&record.run)?;
     let named = record.story.as_ref().map(|story| story.name.clone()).filter(|name| !name.is_empty());
-    let shrunk = below(path, "shrunk").map_err(ReplayError::from).and_then(|path| replay::read(&path));
+    let shrunk = below(path, "shrunk").map_err(ReplayError::from).and_then(|path| replay::read_files(&path));
+    // An unreadable shrunk plan counts as not shrunk.
+    let shrunk = shrunk.ok().filter(|(_, plan, _)| plan.check().is_ok());
     Some(StoredFailure {
         seed: record.run.seed,
         mode: record.run.mode.clone(),
         cause: named.unwrap_or_else(|| violation.name()),
-        story: shrunk.as_ref().ok().and_then(|stored| stored.record.as_ref()).unwrap_or(record).story.clone(),
+        story: shrunk.as_ref().and_then(|(.., record)| record.as_ref()).unwrap_or(record).story.clone(),
         message: record.run.violations.first().map_or_else(String::new, |first| first.message.clone()),
         folder: path.display().to_string(),
-        // An unreadable shrunk plan counts as not shrunk.
-        shrunk: shrunk.ok().map(|stored| stored.plan),
+        shrunk: shrunk.map(|(_, plan, _)| plan),
     })
 }
 

@@ -29,7 +29,6 @@ use crate::experiment::ClusterPlan;
 use crate::story::tell;
 use crate::trial::Outcome;
 use crate::trial::record::RunLine;
-use crate::trial::run_summary::squall_command;
 
 pub use campaign::{ALL, Campaign, CampaignExperiment};
 pub use config::SoakConfig;
@@ -38,6 +37,7 @@ pub use distribution::{Distribution, Percentiles};
 pub use failure_groups::{FailureExample, FailureGroup, StoredFailure};
 pub use failure_quota::{FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureQuota};
 pub use known_causes::KnownCauses;
+pub(crate) use merge::merge_for;
 pub use merge::{MergeError, MergeResult, merge, merged_config, stored_failures};
 pub use reached_events::ReachedEvents;
 pub use recovery::RecoveryLine;
@@ -50,6 +50,11 @@ pub(crate) use workers::{in_parallel, in_parallel_until, map_in_parallel, panic_
 
 /// The largest number of worker threads that a command accepts.
 pub const JOBS_MAX: usize = 256;
+
+/// Returns the number of threads that this machine can run at the same time.
+pub(crate) fn processors() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get).min(JOBS_MAX)
+}
 
 /// The seeds of a soak, their experiments, and the number of threads.
 #[derive(Debug)]
@@ -127,21 +132,16 @@ fn run_seed(settings: &SoakSettings, seed: u64) -> SeedReport {
     let plan = experiment.plan(seed);
     let outcome = experiment.run(&plan);
     let cpu_us = thread_cpu_us_since(cpu_began);
-    let replay = squall_command(&format!("run{flags} --seed {seed}"));
+    let replay = experiment.system().invocation().command(&format!("run{flags} --seed {seed}"));
     let run = RunLine::new(experiment.config(), seed, &outcome, stopwatch.wall_ms(), replay);
     let mut report = SeedReport { line: SeedLine::new(run, &outcome, cpu_us), failure: None };
-    // The cause of a failure is found in its trace, so every failing plan runs again.
-    let has_failed = report.line.cause().is_some();
-    if settings.check_determinism || has_failed {
-        match experiment.rerun(&plan, &outcome, has_failed) {
-            Ok(recorded) if has_failed => {
-                report.line.story_name = tell(&plan.config, &recorded).map(|story| story.name);
-                let is_stored = report.line.cause().is_some_and(|cause| settings.quota.grant(&cause));
-                report.failure = is_stored.then(|| Box::new((plan, recorded)));
-            }
-            Ok(_) => {}
-            Err(differs) => report.line.note_difference(&differs.to_string()),
-        }
+    let (recorded, difference) = experiment.confirm(&plan, outcome, settings.check_determinism);
+    if let Some(difference) = difference {
+        report.line.note_difference(&difference.to_string());
+    } else if report.line.cause().is_some() {
+        report.line.story_name = tell(&plan.config, &recorded).map(|story| story.name);
+        let is_stored = report.line.cause().is_some_and(|cause| settings.quota.grant(&cause));
+        report.failure = is_stored.then(|| Box::new((plan, recorded)));
     }
     report
 }

@@ -8,15 +8,16 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader, BufWriter, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use crate::invocation::Invocation;
 use crate::trial::record::RunRecord;
 
 use super::below::{below, read_below};
 use super::error::StoreError;
 use super::files::{create_folder, files_below, sync_folder, write_file, write_new};
 use super::lines::read_lines;
+use super::run_folder::{record_text, stored_record};
 use super::soak_folder::{CONFIG, FAILURES, LINES, SoakPages, write_pages};
 use super::unfinished::{Unfinished, parent};
-use super::{record_text, stored_record};
 
 /// The largest depth of folders that are copied with a stored failure.
 const DEPTH_MAX: usize = 4;
@@ -120,6 +121,16 @@ impl MergedFolder {
     ///
     /// Returns an error if it cannot be read or written.
     pub fn copy_failure(&self, from: &Path, record: &RunRecord) -> Result<PathBuf, StoreError> {
+        self.copy_failure_of(&Invocation::default(), from, record)
+    }
+
+    /// Does the same as [`Self::copy_failure`] for the system with this invocation.
+    pub(crate) fn copy_failure_of(
+        &self,
+        invocation: &Invocation,
+        from: &Path,
+        record: &RunRecord,
+    ) -> Result<PathBuf, StoreError> {
         let name = format!("{}-{:#x}", record.run.mode, record.run.seed);
         let copy = below(&self.unfinished.path().join(FAILURES), &name)?;
         for path in files_below(from, DEPTH_MAX)? {
@@ -128,7 +139,10 @@ impl MergedFolder {
             fs::copy(&path, &target).map_err(StoreError::refused("write", &target))?;
         }
         let folder = self.path.join(FAILURES).join(&name);
-        write_file(&copy.join("run.json"), record_text(&stored_record(record, &folder)).as_bytes())?;
+        write_file(
+            &copy.join("run.json"),
+            record_text(&stored_record(record, &folder, invocation)).as_bytes(),
+        )?;
         Ok(folder)
     }
 

@@ -4,6 +4,7 @@
 //! Everything has a limit. The caller provides the time as text.
 
 mod below;
+mod build;
 mod downloaded_soaks;
 mod error;
 mod files;
@@ -13,28 +14,29 @@ mod merged_folder;
 mod object_store_client;
 mod plan_file;
 mod remote_store;
+mod run_folder;
 mod soak_folder;
 mod sources;
 mod unfinished;
 
-use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 
-use crate::sim::packed_trace;
-use crate::trial::Outcome;
 use crate::trial::record::RunRecord;
-use crate::trial::run_summary::{replay_command, shell_quote};
 
 pub use below::below;
+pub use build::build_id;
+pub(crate) use build::{files_id, have_other_files};
 pub use downloaded_soaks::DownloadedSoaks;
 pub use error::{RemoteError, StoreError};
 pub use files::{append_file, ensure_different, write_file};
-use files::{create_folder, sync_folder, write_new};
+use files::{create_folder, sync_folder};
 pub use merged_folder::{MergedFolder, SoakSource};
 pub use plan_file::plan_text;
 pub use remote_store::{RemoteStore, SoakUpload};
+pub(crate) use run_folder::RunPlace;
+pub use run_folder::StoredRun;
 use soak_folder::folders;
 pub use soak_folder::{SoakFolder, SoakPages, read_failures};
 pub(crate) use sources::{SourceFiles, read_sources, write_sources};
@@ -44,37 +46,11 @@ use unfinished::{Unfinished, remove_leftovers};
 
 /// The largest number that is appended to a name that is already taken.
 const NAMES_MAX: u32 = 1_000;
-/// The number of bytes that are read at once while a program is hashed.
-const CHUNK_BYTES: usize = 1 << 16;
 
 /// The folder that holds the results of all runs.
 #[derive(Clone, Debug)]
 pub struct Store {
     root: PathBuf,
-}
-
-/// The contents of the files that are written for one run.
-#[derive(Clone, Copy)]
-pub struct StoredRun<'a> {
-    /// The contents of `run.json`, without its folder. Instead of the command that repeats the run, it has the command of the
-    /// test that does so, or nothing for the built-in cluster.
-    pub record: &'a RunRecord,
-    /// The text of `plan.json`.
-    pub plan: &'a str,
-    /// The outcome of the run, from which its history and its trace are written.
-    pub outcome: &'a Outcome,
-    /// Returns the text of `report.html`. The argument is the command that replays the run.
-    pub report: &'a dyn Fn(&str) -> String,
-    /// The text of `replay.rs`, a test that replays the plan; only for shrunk plans.
-    pub rust_test: Option<&'a str>,
-    /// The names and texts of further plans, which show what the failure needs.
-    pub changed_plans: &'a [(String, String)],
-}
-
-impl std::fmt::Debug for StoredRun<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StoredRun").field("record", self.record).finish_non_exhaustive()
-    }
 }
 
 impl Store {
@@ -98,12 +74,7 @@ impl Store {
     ///
     /// Returns an error, and leaves nothing behind, if the run cannot be written completely.
     pub fn write_run(&self, stamp: &str, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
-        let line = &run.record.run;
-        let parent = below(&self.root, &line.workload)?;
-        let name = format!("{stamp}-{}-{:#x}", line.mode, line.seed);
-        let (folder, record) = write_run_folder(&parent, &name, run)?;
-        self.point_latest_at(&folder)?;
-        Ok((folder, record))
+        RunPlace::Results(self).write(stamp, run, &run.invocation())
     }
 
     /// Stores a shrunk run in the folder of the original run.
@@ -112,7 +83,7 @@ impl Store {
     ///
     /// Returns an error, and leaves nothing behind, if the run cannot be written completely.
     pub fn write_shrunk(folder: &Path, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
-        write_run_folder(folder, "shrunk", run)
+        RunPlace::Shrunk(folder).write("", run, &run.invocation())
     }
 
     /// Replaces the report of a stored run by a changed copy. Does nothing if the run has no report.
@@ -265,102 +236,6 @@ fn create_named_folder<T>(
         }
     }
     Err(StoreError::NamesTaken { path: parent.join(name), tried: NAMES_MAX })
-}
-
-/// Writes the files of a run to a new folder below `parent`.
-fn write_run_folder(
-    parent: &Path,
-    name: &str,
-    run: &StoredRun<'_>,
-) -> Result<(PathBuf, RunRecord), StoreError> {
-    create_named_folder(parent, name, &|unfinished, folder| fill_run_folder(unfinished, folder, run))
-}
-
-fn fill_run_folder(unfinished: &Path, folder: &Path, run: &StoredRun<'_>) -> Result<RunRecord, StoreError> {
-    let mut record = stored_record(run.record, folder);
-    if !run.outcome.trace.is_empty() {
-        let (bytes, omitted) = packed_trace(&run.outcome.trace);
-        record.trace_omitted = omitted;
-        write_new(&unfinished.join("trace.jsonl.zst"), &bytes)?;
-    }
-    write_new(&unfinished.join("plan.json"), run.plan.as_bytes())?;
-    write_new(&unfinished.join("history.jsonl"), run.outcome.history_jsonl().as_bytes())?;
-    write_new(&unfinished.join("history.txt"), run.outcome.history_text().as_bytes())?;
-    write_new(&unfinished.join("report.html"), (run.report)(&record.run.replay).as_bytes())?;
-    if let Some(text) = run.rust_test {
-        write_new(&unfinished.join("replay.rs"), text.as_bytes())?;
-    }
-    for (name, text) in run.changed_plans {
-        write_new(&below(unfinished, name)?, text.as_bytes())?;
-    }
-    write_new(&unfinished.join("run.json"), record_text(&record).as_bytes())?;
-    sync_folder(unfinished)?;
-    Ok(record)
-}
-
-/// Returns a copy of a run's record that names its folder and the command that replays it.
-fn stored_record(record: &RunRecord, folder: &Path) -> RunRecord {
-    let mut record = record.clone();
-    let folder = folder.display().to_string();
-    record.run.replay = match record.run.replay.as_str() {
-        "" => replay_command(&folder),
-        test => format!("SQUALL_REPLAY={} {test}", shell_quote(&folder)),
-    };
-    record.run.results = Some(folder);
-    record
-}
-
-/// Formats the record of a run as the text of `run.json`.
-fn record_text(record: &RunRecord) -> String {
-    serde_json::to_string_pretty(record).expect("a record is plain data") + "\n"
-}
-
-/// The files of the programs under test, if this process tests programs.
-static TESTED_FILES: OnceLock<Vec<PathBuf>> = OnceLock::new();
-
-/// Makes the files of a program under test a part of [`build_id`], which must not have been called before.
-pub(crate) fn identify_program(files: Vec<PathBuf>) {
-    // A process tests one program, so a second one changes nothing.
-    let _ = TESTED_FILES.set(files);
-}
-
-/// Returns the identity of this build: its version, and the length and checksum of the running program and of those under test.
-pub fn build_id() -> &'static str {
-    static ID: OnceLock<String> = OnceLock::new();
-    ID.get_or_init(|| {
-        let checksum = |path| checksum_of_file(path).unwrap_or_else(|_| "unknown".into());
-        let own = std::env::current_exe().map_or_else(|_| "unknown".into(), checksum);
-        let tested = TESTED_FILES.get().into_iter().flatten().cloned().map(checksum);
-        std::iter::once(env!("CARGO_PKG_VERSION").to_owned())
-            .chain([own])
-            .chain(tested)
-            .collect::<Vec<_>>()
-            .join("-")
-    })
-}
-
-/// Returns true if a stored [`build_id`] names other files of programs under test than that of this process.
-pub(crate) fn has_program_changed(stored: &str) -> bool {
-    // The version, the length and the checksum of Squall itself come first.
-    let tested = |id: &str| id.splitn(4, '-').nth(3).map(str::to_owned);
-    tested(stored) != tested(build_id())
-}
-
-/// Returns the length and a checksum of a file, as text. Reads it in chunks, because a program can have a hundred
-/// megabytes.
-fn checksum_of_file(path: PathBuf) -> io::Result<String> {
-    let mut file = BufReader::with_capacity(CHUNK_BYTES, File::open(path)?);
-    let (mut hasher, mut bytes) = (crc32fast::Hasher::new(), 0);
-    loop {
-        let chunk = file.fill_buf()?;
-        if chunk.is_empty() {
-            return Ok(format!("{bytes:x}-{:08x}", hasher.finalize()));
-        }
-        hasher.update(chunk);
-        let length = chunk.len();
-        bytes += length;
-        file.consume(length);
-    }
 }
 
 #[cfg(test)]

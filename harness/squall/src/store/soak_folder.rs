@@ -13,9 +13,9 @@ use crate::trial::record::RunRecord;
 
 use super::below::{below, read_below};
 use super::error::StoreError;
-use super::files::{create_folder, file_name, sync_folder, write_file, write_new};
+use super::files::{file_name, sync_folder, write_file, write_new};
 use super::lines::{LinesEnd, read_lines};
-use super::{StoredRun, create_named_folder, write_run_folder};
+use super::{RunPlace, StoredRun, create_named_folder};
 
 /// The name of the file with the configuration.
 pub(super) const CONFIG: &str = "soak.json";
@@ -133,13 +133,7 @@ impl SoakFolder {
     ///
     /// Returns an error if it cannot be written completely.
     pub fn add_failure(&self, name: &str, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
-        if let Some(folder) = self.failure(name)? {
-            let record = read_record(&folder)?;
-            return Ok((folder, record));
-        }
-        let failures = self.path.join(FAILURES);
-        create_folder(&failures)?;
-        write_run_folder(&failures, name, run)
+        RunPlace::Soak(self, name).write("", run, &run.invocation())
     }
 
     /// Ends the soak: writes the pages, then the summary.
@@ -185,7 +179,7 @@ fn open_lines(folder: &Path) -> Result<File, StoreError> {
     opened.map_err(StoreError::refused("write", &path))
 }
 
-fn read_record(folder: &Path) -> Result<RunRecord, StoreError> {
+pub(super) fn read_record(folder: &Path) -> Result<RunRecord, StoreError> {
     let bytes = read_below(folder, "run.json")?;
     serde_json::from_slice(&bytes).map_err(StoreError::malformed(&folder.join("run.json")))
 }

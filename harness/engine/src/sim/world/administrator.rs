@@ -9,8 +9,8 @@ use squall_cluster::configuration::{Change, Groups};
 use squall_cluster::ids::{GroupId, ShardId};
 use squall_cluster::node::Node;
 
+use super::server::{ClientOfServers, Server};
 use crate::nemesis::{ClusterChange, FaultId};
-use crate::sim::server::{ClientOfServers, Server};
 
 use super::World;
 

@@ -4,10 +4,10 @@ use std::rc::Rc;
 
 use squall_cluster::node::{Input, Micros, NodeId};
 
+use super::frame::{self, Datagram, Frame, Packet};
+use super::schedule::WorldAction;
+use super::server::{Payload, Server};
 use crate::nemesis::Endpoint;
-use crate::sim::frame::{self, Datagram, Frame, Packet};
-use crate::sim::schedule::WorldAction;
-use crate::sim::server::{Payload, Server};
 use crate::sim::trace::TraceEntry;
 
 use super::recording::DigestEvent;

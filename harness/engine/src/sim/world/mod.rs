@@ -16,25 +16,34 @@ use tokio::sync::oneshot;
 
 use crate::nemesis::{Endpoint, FaultId};
 
-use super::armed_triggers::ArmedTriggers;
-use super::clock::Clock;
-use super::coverage::CoverageRecorder;
-use super::disk::Disk;
-use super::frame::{Datagram, Frame};
-use super::hosted_node::HostedNode;
-use super::message_counts::MessageCounter;
-use super::network::{Latency, Network};
-use super::planned_schedule::ActiveSchedule;
-use super::schedule::{CompactEndpoint, Schedule, WorldAction};
-use super::server::{ClientOfServers, Server};
-use super::trace::TraceEntry;
+use crate::sim::clock::Clock;
+use crate::sim::coverage::CoverageRecorder;
+use crate::sim::message_counts::MessageCounter;
+use crate::sim::network::{Latency, Network};
+use crate::sim::planned_schedule::ActiveSchedule;
+use crate::sim::trace::TraceEntry;
+use armed_triggers::ArmedTriggers;
+use disk::Disk;
+use frame::{Datagram, Frame};
+use hosted_node::HostedNode;
+use schedule::{CompactEndpoint, Schedule, WorldAction};
+use server::{ClientOfServers, Server};
 
 mod administrator;
+mod armed_triggers;
+mod disk;
+pub(super) mod frame;
+mod hosted_node;
+#[cfg(test)]
+mod hosted_node_tests;
 mod messages;
 mod prescribed_order;
 mod recording;
+mod schedule;
+pub(super) mod server;
 mod simulated_world;
 mod surface;
+mod timers;
 
 use administrator::Administrator;
 use recording::DigestEvent;

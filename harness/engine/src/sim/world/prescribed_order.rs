@@ -8,12 +8,12 @@ use squall_cluster::message::Message;
 use squall_cluster::node::{Input, Micros};
 use squall_cluster::situation::{Envelope, RunningNode, RunningServers, Situation};
 
+use super::frame::{Frame, Packet};
+use super::schedule::WorldAction;
+use super::server::{Payload, Server};
 use crate::nemesis::Endpoint;
-use crate::sim::frame::{Frame, Packet};
 use crate::sim::network::Delivery;
 use crate::sim::planned_schedule::{ActiveSchedule, PlannedSchedule};
-use crate::sim::schedule::WorldAction;
-use crate::sim::server::{Payload, Server};
 
 use super::{World, step_context};
 

@@ -6,10 +6,10 @@ use squall_checker::Violation;
 use squall_cluster::node::{Micros, NodeId};
 use squall_cluster::server_view::ServerView;
 
+use super::hosted_node::HostedNode;
+use super::server::{EventMonitors, ReportedEvent, Server};
 use crate::nemesis::Moment;
 use crate::sim::coverage::{ServerSnapshot, octave};
-use crate::sim::hosted_node::HostedNode;
-use crate::sim::server::{EventMonitors, ReportedEvent, Server};
 use crate::sim::trace::{TRACE_ENTRIES_MAX, TraceEntry};
 
 use super::World;

@@ -9,17 +9,17 @@ use squall_checker::Violation;
 use squall_cluster::node::{Micros, Node};
 use tokio::sync::oneshot;
 
+use super::frame::Datagram;
+use super::hosted_node::HostedNode;
+use super::schedule::WorldAction;
+use super::server::Server;
 use crate::nemesis::{DiskLoss, Endpoint, Family, Surface};
 use crate::sim::contents::first_difference;
 use crate::sim::coverage::Coverage;
-use crate::sim::frame::Datagram;
-use crate::sim::hosted_node::HostedNode;
 use crate::sim::lost_message::LostMessage;
 use crate::sim::message_counts::MessageCounts;
 use crate::sim::planned_schedule::PlannedSchedule;
 use crate::sim::recorded_world::RecordedWorld;
-use crate::sim::schedule::WorldAction;
-use crate::sim::server::Server;
 use crate::sim::trace::{TRACE_ENTRIES_MAX, TraceEntry};
 
 use super::recording::{NODE_EVENTS_MAX, NodeEvent};

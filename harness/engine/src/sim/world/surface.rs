@@ -3,11 +3,11 @@
 use squall_cluster::node::Micros;
 use squall_cluster::role::Role;
 
+use super::server::{EventMonitors, Server};
 use crate::nemesis::{
     ClockChange, ClusterChange, DiskEffect, DiskLoss, Endpoint, Fault, FaultId, FiredTrigger, LinkEffect,
     Surface, Trigger,
 };
-use crate::sim::server::{EventMonitors, Server};
 
 use super::recording::DigestEvent;
 use super::{World, step_context};

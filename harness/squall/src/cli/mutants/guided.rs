@@ -6,11 +6,10 @@ use squall_checker::Verdict;
 
 use crate::cli::console::{Console, table};
 use crate::cli::exit::Exit;
-use crate::experiment::{Experiment, ExperimentConfig, ExperimentError};
+use crate::experiment::{Experiment, ExperimentError, TestedSystem};
 use crate::guided::runs_to_find;
 use crate::mutants::{Hunt, MutantSettings};
 use crate::soak::map_in_parallel;
-use crate::trial::Simulator;
 use crate::trial::record::SCHEMA;
 
 /// The number of guided searches for each bug, and of searches with one plan per seed.
@@ -43,12 +42,16 @@ struct SearchComparisonsJson {
 }
 
 /// Compares the guided search with one plan per seed on every hunt, and prints the results.
-pub(super) fn compare(console: &Console, settings: &MutantSettings, json: bool) -> anyhow::Result<Exit> {
+pub(super) fn compare(
+    console: &Console,
+    system: &TestedSystem,
+    settings: &MutantSettings,
+    json: bool,
+) -> anyhow::Result<Exit> {
     let (seeds, hunts) = (&settings.seeds, &settings.hunts);
     let runs_max = seeds.end - seeds.start;
-    let simulator = Some(Simulator::EventLoop.name().to_owned());
-    let base = ExperimentConfig { simulator, ..settings.base.clone() };
-    let experiment = |hunt: Hunt| hunt.requested(&base).experiment().map(|experiment| (experiment, hunt));
+    let experiment =
+        |hunt: Hunt| system.experiment(&hunt.requested(&settings.base)).map(|experiment| (experiment, hunt));
     let experiments: Vec<(Experiment, Hunt)> =
         hunts.iter().copied().map(experiment).collect::<Result<_, ExperimentError>>()?;
     let work = |at: usize| compare_hunt(&experiments[at].1, &experiments[at].0, seeds.start, runs_max);

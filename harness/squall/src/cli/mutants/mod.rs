@@ -11,10 +11,10 @@ use anyhow::Context;
 use clap::Args;
 use squall_cluster::bugs::Bug;
 
-use crate::experiment::{ExperimentConfig, commanded, parse_bug, parse_mode, parse_simulator};
+use crate::experiment::{ExperimentConfig, TestedSystem, parse_bug, parse_mode, parse_simulator};
 use crate::mutants::{
     Baseline, Find, Hunt, HuntResult, MutantResults, MutantSettings, QUICK, ShrunkFind, cost_per_find,
-    hunts_of, measure, own_hunts, tasks,
+    hunts_of, measure, own_hunts, tasks_on,
 };
 use crate::report::mutants_page;
 use crate::shrink::PlanSize;
@@ -81,10 +81,9 @@ pub(super) struct MutantsCommand {
 
 impl MutantsCommand {
     /// Returns the hunts that the flags select.
-    fn hunts(&self, requested: &ExperimentConfig) -> anyhow::Result<Vec<Hunt>> {
-        if let Some(own) = commanded().filter(|own| own.is_own()) {
-            requested.experiment()?;
-            let mut hunts = own_hunts(own);
+    fn hunts(&self, system: &TestedSystem, requested: &ExperimentConfig) -> anyhow::Result<Vec<Hunt>> {
+        if !system.traits().is_in_squall {
+            let mut hunts = own_hunts(&system.experiment(requested)?);
             anyhow::ensure!(!hunts.is_empty(), "this trial has no planted bugs; list them with .mutants(…)");
             hunts
                 .retain(|hunt| requested.bugs.is_empty() || requested.bugs.iter().any(|bug| bug == hunt.bug));
@@ -101,20 +100,20 @@ impl MutantsCommand {
         Ok(bugs.into_iter().flat_map(hunts_of).filter(is_selected).collect())
     }
 
-    fn settings(&self) -> anyhow::Result<MutantSettings> {
+    fn settings(&self, system: &TestedSystem) -> anyhow::Result<MutantSettings> {
         let requested = self.experiment.requested();
         anyhow::ensure!(
             requested.workload.is_none(),
             "`squall mutants` chooses the workload for each bug; remove --workload"
         );
         let simulators = match requested.simulator.as_deref() {
-            None => vec![commanded().map_or(Simulator::EventLoop, |own| own.options().simulator)],
+            None => vec![system.simulator()],
             Some(ALL) => Simulator::ALL.to_vec(),
             Some(name) => vec![parse_simulator(name)?],
         };
         let (seeds, finds) = if self.quick { (SEEDS_QUICK, FINDS_QUICK) } else { (SEEDS, FINDS) };
         Ok(MutantSettings {
-            hunts: self.hunts(&requested)?,
+            hunts: self.hunts(system, &requested)?,
             base: ExperimentConfig { mode: None, bugs: Vec::new(), simulator: None, ..requested },
             seeds: self.seeds.seeds(seeds),
             finds_max: self.finds.map_or(finds, usize::from),
@@ -125,24 +124,24 @@ impl MutantsCommand {
         })
     }
 
-    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        let settings = self.settings()?;
+        let settings = self.settings(system)?;
         let baseline = self.read_baseline()?;
         if self.explore {
             return explored::explore_bugs(&console, settings, self.quick);
         }
         if self.guided {
-            return guided::compare(&console, &settings, self.output.json);
+            return guided::compare(&console, system, &settings, self.output.json);
         }
-        let results = run(&console, &settings)?;
+        let results = run(&console, system, &settings)?;
         console.say(result_table(&results).trim_end());
         if let Some(path) = &self.save_plans {
-            print_shrinking(&console, &results);
+            print_shrinking(&console, system, &results);
             return save_plans(path, &results);
         }
         print_control(&console, &results);
-        print_shrinking(&console, &results);
+        print_shrinking(&console, system, &results);
         if let Some(path) = &self.report {
             write_file(path, mutants_page(&results).as_bytes())?;
         }
@@ -181,8 +180,8 @@ fn save_plans(path: &Path, results: &MutantResults) -> anyhow::Result<Exit> {
 }
 
 /// Runs all hunts and the control, and shows the progress.
-fn run(console: &Console, settings: &MutantSettings) -> anyhow::Result<MutantResults> {
-    let tasks = tasks(settings)?;
+fn run(console: &Console, system: &TestedSystem, settings: &MutantSettings) -> anyhow::Result<MutantResults> {
+    let tasks = tasks_on(system, settings)?;
     let mut progress = ProgressMeter::new(console, "searches and control runs", tasks.len() as u64);
     let mut on_result = |hunt: Option<&HuntResult>| {
         if let Some(result) = hunt {
@@ -259,7 +258,7 @@ fn print_control(console: &Console, results: &MutantResults) {
 }
 
 /// Prints the sizes of the shrunk plans and the cost of shrinking, over all hunts.
-fn print_shrinking(console: &Console, results: &MutantResults) {
+fn print_shrinking(console: &Console, system: &TestedSystem, results: &MutantResults) {
     let hunts = results.bugs.iter().flat_map(|bug| &bug.hunts);
     let all: Vec<ShrunkFind> = hunts.filter_map(|hunt| hunt.shrunk).collect();
     if all.is_empty() {
@@ -273,11 +272,9 @@ fn print_shrinking(console: &Console, results: &MutantResults) {
     let cpu_ms = percentiles(|shrunk| shrunk.cpu_us / 1_000);
     let minimal = all.iter().filter(|shrunk| shrunk.is_minimal).count();
     let holds = all.iter().filter(|shrunk| shrunk.holds_under_turmoil).count();
-    let holds = if commanded().is_some() {
-        String::new()
-    } else {
-        format!(", {holds} of {} also fail under turmoil", all.len())
-    };
+    let second = system.traits().second_simulator;
+    let holds = second
+        .map_or_else(String::new, |second| format!(", {holds} of {} also fail under {second}", all.len()));
     console.say(format!(
         "shrunk failures: median {} and {}, at most {} and {}; median {} ms of processor time, at most {} ms; {minimal} of \
          {count} are minimal{holds}",

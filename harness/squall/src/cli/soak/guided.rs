@@ -12,10 +12,9 @@ use squall_checker::Verdict;
 use crate::clocks::{Stopwatch, Timestamp};
 use crate::experiment::{ClusterPlan, Experiment};
 use crate::guided::{GuidedRun, GuidedSearch};
-use crate::results::with_stored_run;
+use crate::pipeline::FinishedRun;
 use crate::soak::{CoverageTable, FAILURES_MAX, SoakConfig};
-use crate::store::{SoakFolder, SoakPages, Store};
-use crate::trial::Simulator;
+use crate::store::{RunPlace, SoakFolder, SoakPages, Store};
 use crate::trial::record::SCHEMA;
 
 use super::SoakJob;
@@ -64,12 +63,8 @@ impl GuidedTally {
 }
 
 /// Runs the search until it has made as many runs as there are seeds, or its time is over.
-pub(super) fn run(mut job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
-    let mut experiment = job.requested.experiment()?;
-    if job.requested.simulator.is_none() && !experiment.is_own() {
-        job.requested.simulator = Some(Simulator::EventLoop.name().to_owned());
-        experiment = experiment.with_simulator(Simulator::EventLoop);
-    }
+pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
+    let experiment = job.system.experiment(&job.requested)?;
     let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
     let config = SoakConfig { guided: true, vacuous_percent_max: 0.0, ..job.config() };
     let (mut known, mut elapsed_ms) = (BTreeMap::new(), 0_u64);
@@ -100,12 +95,12 @@ pub(super) fn run(mut job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
             tally.add(run.verdict);
             let is_stored = run.verdict == Verdict::Invalid && tally.failures.len() < FAILURES_MAX;
             if is_stored && !is_interrupted() {
-                let failure = store_failure(&job, &experiment, &folder, run.number, &candidate.plan, &began)?;
+                let failure = store_failure(&job, &experiment, &folder, run.number, candidate.plan)?;
                 tally.failures.push(failure);
             }
         }
     }
-    finish(&job, folder, upload, &tally, experiment.is_own())
+    finish(&job, folder, upload, &tally)
 }
 
 /// Runs a failing plan again with full recording, stores and prints it, and returns its folder. An earlier process may have
@@ -115,17 +110,16 @@ fn store_failure(
     experiment: &Experiment,
     folder: &SoakFolder,
     number: u64,
-    plan: &ClusterPlan,
-    began: &Timestamp,
+    plan: ClusterPlan,
 ) -> anyhow::Result<String> {
     let name = format!("run-{number}");
     if let Some(stored) = folder.failure(&name)? {
         return Ok(stored.display().to_string());
     }
-    let outcome = experiment.run_traced(plan);
-    let (stored, _) = with_stored_run(plan, &outcome, 0, began, &|run| folder.add_failure(&name, run))?;
-    let stored = stored.display().to_string();
-    print_run(job.console, plan, &outcome, Some(&stored), None);
+    let outcome = experiment.run_traced(&plan);
+    let run = FinishedRun::new(job.system, plan, (outcome, None), 0);
+    let stored = run.store(RunPlace::Soak(folder, &name))?.0.display().to_string();
+    print_run(job.console, &run, Some(&stored), None);
     Ok(stored)
 }
 
@@ -135,7 +129,6 @@ fn finish(
     folder: SoakFolder,
     upload: PeriodicUpload<'_>,
     tally: &GuidedTally,
-    is_own: bool,
 ) -> anyhow::Result<Exit> {
     let (search, verdict) = (&tally.search, tally.verdict());
     let (runs, corpus, states) = (tally.runs, search.corpus(), search.states());
@@ -144,7 +137,7 @@ fn finish(
     );
     job.console.verdict(verdict, &text);
     // The table has the events of the built-in protocols.
-    let covered = (!is_own).then(|| search.covered());
+    let covered = job.system.traits().is_in_squall.then(|| search.covered());
     if let Some(table) = covered {
         job.console.say(table.text().trim_end());
     }

@@ -17,14 +17,14 @@ use clap::Args;
 use squall_checker::Verdict;
 
 use crate::clocks::{Stopwatch, Timestamp};
-use crate::experiment::ExperimentConfig;
+use crate::experiment::{ExperimentConfig, TestedSystem};
+use crate::pipeline::{FinishedRun, ShrinkBudget, ShrunkRun};
 use crate::report::soak::duration;
-use crate::results::{ShrunkRun, with_stored_run};
 use crate::soak::{
     Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedLine, SeedReport, Seeds, Shard, SoakConfig,
     SoakSettings, SoakSummary, SoakTally, StoredFailure, run_seeds, stored_failures,
 };
-use crate::store::{RemoteStore, SoakFolder, SoakPages, Store, StoreError, StoredRun, build_id};
+use crate::store::{RemoteStore, RunPlace, SoakFolder, SoakPages, Store, StoreError};
 use crate::trial::record::SCHEMA;
 
 use super::console::{Console, print_line};
@@ -34,7 +34,7 @@ use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
 use super::progress::ProgressMeter;
 use super::run::RunCommand;
-use super::shrunk_run::ShrinkFlag;
+use super::shrunk_run::{ShrinkFlag, print_not_stored, with_shrink_budget};
 use super::signals;
 use output::{pages, print_seed, print_summary, publish};
 use upload::PeriodicUpload;
@@ -162,13 +162,14 @@ impl SoakCommand {
         ))
     }
 
-    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        self.program.test(self.experiment.workload())?;
+        let system = &self.program.system(system, self.experiment.workload())?;
         let default = if self.budget.is_some() { 0..u64::MAX } else { SEEDS };
         let shard = self.shard.map(ShardFlag::shard).transpose()?.unwrap_or(Shard::WHOLE);
         let job = SoakJob {
             console: &console,
+            system,
             requested: self.experiment.requested(),
             seeds: Seeds { range: self.seeds.seeds(default), shard },
             known: self.known.unwrap_or_default(),
@@ -212,6 +213,7 @@ pub(super) fn exit_code(summary: &SoakSummary) -> Exit {
 /// The settings of a soak, as requested on the command line.
 pub(super) struct SoakJob<'a> {
     pub(super) console: &'a Console,
+    pub(super) system: &'a TestedSystem,
     pub(super) requested: ExperimentConfig,
     pub(super) seeds: Seeds,
     /// The causes that do not fail the soak.
@@ -234,7 +236,7 @@ impl SoakJob<'_> {
     /// Runs all seeds that are not finished, shrinks the failures, and stores and prints the results. Returns them with the
     /// exit code for a signal that ended the soak early.
     pub(super) fn run(self, store: &Store) -> anyhow::Result<(SoakSummary, Option<Exit>)> {
-        let (campaign, config) = (Campaign::new(&self.requested)?, self.config());
+        let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
         let (stopwatch, began) = (Stopwatch::start(), Timestamp::now());
         let (mut tally, mut finished) = (SoakTally::default(), FinishedSeeds::default());
         let mut folder = self.open(store, &began, &config, "seeds", &mut |text| {
@@ -265,11 +267,11 @@ impl SoakJob<'_> {
         let left = if self.seeds.is_endless() { 0 } else { self.seeds.count() - tally.verdicts().all() };
         let mut progress = ProgressMeter::new(self.console, "seeds", left);
         let mut take = |mut report: SeedReport| -> anyhow::Result<()> {
-            store_failure(&mut report, &folder, &began)?;
+            let failure = store_failure(self.system, &mut report, &folder)?;
             let text = serde_json::to_string(&report.line).expect("a line is plain data");
             folder.add_line(&text)?;
             upload.update(stopwatch.wall());
-            progress.suspend(|| print_seed(self.console, &report));
+            progress.suspend(|| print_seed(self.console, &report.line, failure.as_ref()));
             if self.json {
                 self.console.data(&(text + "\n"))?;
             }
@@ -314,7 +316,7 @@ impl SoakJob<'_> {
     fn config(&self) -> SoakConfig {
         SoakConfig {
             schema: SCHEMA,
-            build: build_id().to_owned(),
+            build: self.system.build(),
             requested: self.requested.clone(),
             check_determinism: self.check_determinism,
             vacuous_percent_max: self.vacuous_max,
@@ -373,9 +375,11 @@ impl SoakJob<'_> {
         for (_, failure) in queue.into_iter().filter(|(_, failure)| is_left(failure)) {
             let left = self.shrink.saturating_sub(stopwatch.wall());
             let folder = PathBuf::from(&failure.folder);
-            let Ok(stored) = crate::replay::read(&folder) else { continue };
-            let shrunk = ShrunkRun::try_create(self.console, &stored.plan, &folder, self.jobs, left);
-            let Some(shrunk) = shrunk else { continue };
+            let Ok(stored) = crate::replay::read_for(self.system, &folder) else { continue };
+            let shrink =
+                |budget: ShrinkBudget<'_>| ShrunkRun::new(self.system, &stored.plan, &folder, budget);
+            let shrunk = with_shrink_budget(self.console, self.jobs, left, shrink);
+            let Ok(Some(shrunk)) = shrunk.inspect_err(print_not_stored) else { continue };
             let size = crate::shrink::PlanSize::from(&shrunk.shrunk.plan);
             self.console.say(format!("{}, seed {:#x}: shrunk to {size}", failure.cause, failure.seed));
             shrunk.print(self.console);
@@ -384,17 +388,18 @@ impl SoakJob<'_> {
     }
 }
 
-/// Stores a failure in full if it was recorded, and adds its folder and replay command to the line.
-fn store_failure(report: &mut SeedReport, folder: &SoakFolder, began: &Timestamp) -> Result<(), StoreError> {
-    let Some(failure) = &report.failure else { return Ok(()) };
-    let (plan, outcome) = &**failure;
-    let line = &report.line.run;
-    let name = format!("{}-{:#x}", line.mode, line.seed);
-    let write = |run: &StoredRun<'_>| folder.add_failure(&name, run);
-    let (_, record) = with_stored_run(plan, outcome, line.elapsed_ms, began, &write)?;
-    report.line.run.results = record.run.results;
-    report.line.run.replay = record.run.replay;
-    Ok(())
+/// Takes the failure out of a report if it was recorded in full, stores it, and adds its folder and replay command to the line.
+fn store_failure(
+    system: &TestedSystem,
+    report: &mut SeedReport,
+    folder: &SoakFolder,
+) -> Result<Option<FinishedRun>, StoreError> {
+    let Some(failure) = report.failure.take() else { return Ok(None) };
+    let ((plan, outcome), line) = (*failure, &mut report.line.run);
+    let run = FinishedRun::new(system, plan, (outcome, None), line.elapsed_ms);
+    let (_, record) = run.store(RunPlace::Soak(folder, &format!("{}-{:#x}", line.mode, line.seed)))?;
+    (line.results, line.replay) = (record.run.results, record.run.replay);
+    Ok(Some(run))
 }
 
 #[cfg(test)]

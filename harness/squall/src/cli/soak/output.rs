@@ -6,8 +6,9 @@ use squall_checker::Verdict;
 
 use crate::cli::console::{Console, print_error, print_line};
 use crate::cli::run_output::print_run;
+use crate::pipeline::FinishedRun;
 use crate::report::soak::{annotations, duration, index, junit, step_summary, two_digits};
-use crate::soak::{CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedReport, SoakSummary};
+use crate::soak::{CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedLine, SoakSummary};
 use crate::store::{SoakPages, append_file};
 use crate::trial::run_summary::pluralize;
 
@@ -17,23 +18,22 @@ const GROUPS_MAX: usize = 10;
 const HOLES_MAX: usize = 6;
 
 /// Prints the result of a seed, unless it is valid and the output is not verbose.
-pub(super) fn print_seed(console: &Console, report: &SeedReport) {
-    let run = &report.line.run;
+pub(super) fn print_seed(console: &Console, line: &SeedLine, failure: Option<&FinishedRun>) {
+    let run = &line.run;
     let seed = run.seed;
-    if let Some(failure) = &report.failure {
-        let (plan, outcome) = &**failure;
-        print_run(console, plan, outcome, run.results.as_deref(), None);
+    if let Some(failure) = failure {
+        print_run(console, failure, run.results.as_deref(), None);
     } else if run.verdict == Verdict::Valid {
         console.detail(format!("valid: seed {seed:#x}, digest {}", run.digest));
     } else if run.verdict == Verdict::Unknown || console.is_verbose() {
         let (verdict, replay) = (run.verdict, &run.replay);
         let reason = match run.violations.first() {
             Some(violation) => format!("{}: {}", violation.check, violation.message),
-            None => report.line.remarks.join("; "),
+            None => line.remarks.join("; "),
         };
         console.verdict(verdict, &format!("{verdict}: seed {seed:#x}: {reason}\n  replay:    {replay}"));
     }
-    if let Some(differs) = &report.line.differs {
+    if let Some(differs) = &line.differs {
         print_error(&format!("seed {seed:#x}: {differs}"));
     }
 }

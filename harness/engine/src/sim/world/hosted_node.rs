@@ -16,11 +16,11 @@ use squall_workloads::Decide;
 use crate::nemesis::{DiskEffect, DiskLoss, Endpoint, FaultId, Moment};
 
 use super::armed_triggers::ArmedTriggers;
-use super::clock::Clock;
 use super::disk::{Disk, DiskFailed, DiskFaults};
 use super::schedule::{Schedule, WorldAction};
 use super::server::{HostableNode, RecordCodec};
 use super::timers::Timers;
+use crate::sim::clock::Clock;
 
 /// The maximum number of inputs that wait for a paused or busy node. Like the buffer of a socket, the inbox drops
 /// the rest.

@@ -1,45 +1,21 @@
-//! A user's own system as the subject of experiments, so that it is shrunk, soaked and searched by the same code as the
-//! built-in cluster.
-//!
-//! The commands of squall find the system under its mode, such as `own-hosts` or `driven`, once a trial has made it known
-//! to the process.
+//! A user's Rust system or programs as a system under test. They have one mode, such as `own-hosts` or `driven`, and one
+//! workload.
 
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use squall_workloads::Workload;
 
+use crate::built_in::with_steps_of;
 use crate::clocks::charge_thread;
 use crate::nemesis::{self, Selection};
-use crate::node::with_steps_of;
 use crate::trial::{InvalidPlan, Outcome, Plan, PlanSettings, RunOptions, SystemUnderTest};
 
 use super::config::{ExperimentConfig, steps_per_client};
 use super::error::ExperimentError;
-use super::names::parse_simulator;
-use super::{ClusterPlan, Experiment, Subject, check_steps};
-
-/// The experiment of the trial whose commands this process executes.
-static COMMANDED: OnceLock<Experiment> = OnceLock::new();
-
-/// A user's system under a workload. The steps of its plans are JSON values, so that all plans have one type.
-pub trait OwnSystem: fmt::Debug + Send + Sync {
-    /// Generates the plan that a seed stands for under these settings.
-    fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan;
-
-    /// Checks that the system can run a plan.
-    ///
-    /// # Errors
-    ///
-    /// The first reason for which it cannot.
-    fn check(&self, plan: &ClusterPlan) -> Result<(), ExperimentError>;
-
-    /// Returns the names of the bugs that plans can switch on.
-    fn bugs(&self) -> &[String];
-
-    /// Runs a plan that has passed [`check`](Self::check).
-    fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome;
-}
+use super::names::{UnknownName, parse_simulator};
+use super::tested_system::{OwnSystem, Subject, TestedSystem, Traits};
+use super::{ClusterPlan, Experiment, check_steps};
 
 /// The system and the workload of a trial.
 pub(crate) struct TrialSubject<S, W> {
@@ -91,30 +67,47 @@ pub(crate) fn with_json_steps<T: serde::Serialize>(plan: &Plan<T>) -> ClusterPla
     plan.try_map(|_, _, step| serde_json::to_value(step)).expect("steps are plain data")
 }
 
-/// Returns the user's system that the commands of this process test, if there is one.
-pub(crate) fn commanded() -> Option<&'static Experiment> {
-    COMMANDED.get()
+impl Experiment {
+    /// Returns the usual experiment of a user's system.
+    pub(crate) fn own(runner: Arc<dyn OwnSystem>, settings: PlanSettings, options: RunOptions) -> Self {
+        Self::new(TestedSystem::new(UserSystem { runner, usual: settings.clone(), options }), settings)
+    }
 }
 
-impl Experiment {
-    /// Returns the experiment of a user's own system.
-    pub(crate) fn own(system: Arc<dyn OwnSystem>, settings: PlanSettings, options: RunOptions) -> Self {
-        Self { subject: Subject::Own(system), settings, options, faults: None, may_leave_model: false }
+/// A user's system with the settings that flags change.
+#[derive(Debug)]
+struct UserSystem {
+    runner: Arc<dyn OwnSystem>,
+    usual: PlanSettings,
+    options: RunOptions,
+}
+
+impl Subject for UserSystem {
+    fn runner(&self) -> &dyn OwnSystem {
+        &*self.runner
     }
 
-    /// Lets the commands of this process test the system of this experiment. Returns false if they already test another one.
-    pub(crate) fn command(self) -> bool {
-        COMMANDED.set(self).is_ok()
+    fn has_mode(&self, mode: &str) -> bool {
+        self.usual.config.mode == mode
     }
 
-    /// Returns the names of the bugs that are planted in a user's system.
-    pub(crate) fn own_bugs(&self) -> &[String] {
-        if let Subject::Own(system) = &self.subject { system.bugs() } else { &[] }
+    fn options(&self) -> RunOptions {
+        self.options
     }
 
-    /// Returns this experiment of a user's system with other settings.
-    pub(super) fn configured(&self, requested: &ExperimentConfig) -> Result<Self, ExperimentError> {
-        let mut experiment = self.clone();
+    fn traits(&self) -> Traits {
+        Traits { second_simulator: None, is_slow: true, is_in_squall: false }
+    }
+
+    fn experiment(
+        &self,
+        system: &TestedSystem,
+        requested: &ExperimentConfig,
+    ) -> Result<Experiment, ExperimentError> {
+        if let Some(mode) = requested.mode.as_ref().filter(|mode| !self.has_mode(mode)) {
+            return Err(UnknownName::new("mode of your system", mode, &[&self.usual.config.mode]).into());
+        }
+        let mut experiment = Experiment::new(system.clone(), self.usual.clone());
         let PlanSettings { config, nemesis, steps_per_client: steps, .. } = &mut experiment.settings;
         config.nodes = requested.nodes.unwrap_or(config.nodes);
         config.clients = requested.clients.unwrap_or(config.clients);
@@ -129,7 +122,7 @@ impl Experiment {
             config.nemesis.clone_from(selection);
         }
         for bug in &requested.bugs {
-            if !self.own_bugs().contains(bug) {
+            if !self.runner.bugs().contains(bug) {
                 return Err(ExperimentError::BugNotPlanted { bug: bug.clone() });
             }
             config.bugs.push(bug.clone());

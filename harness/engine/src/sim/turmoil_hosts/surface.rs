@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 
 use crate::nemesis::{DiskLoss, Endpoint, Fault, FaultId, LinkEffect, Surface};
 
-use super::simulation::Simulation;
+use crate::sim::simulation::Simulation;
 
 /// The effects of active faults, which are kept from step to step.
 #[derive(Debug, Default)]

@@ -14,7 +14,7 @@ use squall_cluster::invariants::Breach;
 use squall_cluster::node::{Node, NodeId};
 use squall_cluster::server_view::ServerView;
 
-use super::trace::TraceEntry;
+use crate::sim::trace::TraceEntry;
 
 /// A message between two nodes.
 pub(crate) trait Payload: Clone + Debug + 'static {

@@ -9,8 +9,8 @@ use std::rc::Rc;
 
 use crate::nemesis::Surface;
 
-use super::frame::Datagram;
-use super::server::Server;
+use super::world::frame::Datagram;
+use super::world::server::Server;
 use super::world::{SimulatedWorld, World};
 
 /// The interface of an [`EventLoop`], independent of the type of its servers.

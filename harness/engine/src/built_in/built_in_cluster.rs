@@ -216,6 +216,10 @@ impl<W: RequestMapping> SystemUnderTest<W> for BuiltInCluster {
         self.run_and_copy(workload, plan, options).0
     }
 
+    fn default_simulator(&self) -> Simulator {
+        Simulator::EventLoop
+    }
+
     fn is_built_in(&self) -> bool {
         true
     }

@@ -1,0 +1,194 @@
+//! The one way from a plan to a result: run it, run a failure again in full, store it, shrink it, explain it.
+//!
+//! Trials and all commands go this way, for every system. Nothing here prints; the caller gets texts and errors.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use squall_checker::Verdict;
+
+use crate::clocks::{Stopwatch, Timestamp};
+use crate::determinism::{ConfirmedRun, NotDeterministic};
+use crate::experiment::{ClusterPlan, Experiment, TestedSystem};
+use crate::report::{Shrinking, link_to_shrunk_run, report_page};
+use crate::shrink::{PlanSize, RUNS_MAX, ShrinkOptions, Shrunk, regression, shrink};
+use crate::store::{RunPlace, Store, StoreError, StoredRun, plan_text};
+use crate::story::tell;
+use crate::trial::record::{RunLine, RunRecord};
+use crate::trial::run_summary::RunSummary;
+use crate::trial::{Outcome, Story};
+
+/// The time for finding what a failure needs, even if shrinking has used up its own.
+const EXPLAINING_MIN: Duration = Duration::from_secs(1);
+
+/// The folder and the record of a stored run, or the reason why it could not be stored.
+type Stored = Result<(PathBuf, RunRecord), StoreError>;
+
+/// A plan that has been run. A failure has every message and event, unless its second run differed.
+#[derive(Debug)]
+pub(crate) struct FinishedRun {
+    pub(crate) system: TestedSystem,
+    pub(crate) plan: ClusterPlan,
+    pub(crate) outcome: Outcome,
+    /// The difference between two runs of the plan.
+    pub(crate) difference: Option<Box<NotDeterministic>>,
+    began: Timestamp,
+    pub(crate) elapsed_ms: u64,
+}
+
+/// The limits of shrinking, and the caller's view of its progress.
+#[derive(Clone, Copy)]
+pub(crate) struct ShrinkBudget<'a> {
+    pub(crate) jobs: usize,
+    /// The wall time that shrinking may take. Zero switches it off.
+    pub(crate) time: Duration,
+    pub(crate) is_interrupted: &'a (dyn Fn() -> bool + Sync),
+    /// Called with the new size and the number of runs whenever the plan has become smaller.
+    pub(crate) on_progress: &'a dyn Fn(PlanSize, u64),
+}
+
+/// A run in the results, with its shrunk run.
+#[derive(Debug)]
+pub(crate) struct KeptRun {
+    pub(crate) record: RunRecord,
+    /// The shrunk run if there is one, or the reason why it could not be stored.
+    pub(crate) shrunk: Result<Option<ShrunkRun>, StoreError>,
+}
+
+/// A shrunk failure that is stored, with its folder and record.
+#[derive(Debug)]
+pub(crate) struct ShrunkRun {
+    pub(crate) shrunk: Shrunk,
+    pub(crate) folder: PathBuf,
+    pub(crate) record: RunRecord,
+    /// True if the folder has a test that replays the plan.
+    pub(crate) has_test: bool,
+}
+
+/// The files that a shrunk run has beside those of every run.
+#[derive(Default)]
+struct Explanation {
+    story: Option<Story>,
+    shrunk_from: Option<PlanSize>,
+    rust_test: Option<String>,
+    changed_plans: Vec<(String, String)>,
+}
+
+impl FinishedRun {
+    /// Runs a plan; a second time if it fails or `is_repeated`.
+    pub(crate) fn execute(experiment: &Experiment, plan: ClusterPlan, is_repeated: bool) -> Self {
+        let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
+        let run = experiment.confirm(&plan, experiment.run(&plan), is_repeated);
+        Self { began, ..Self::new(experiment.system(), plan, run, stopwatch.wall_ms()) }
+    }
+
+    /// Takes a run that the caller has made.
+    pub(crate) fn new(system: &TestedSystem, plan: ClusterPlan, run: ConfirmedRun, elapsed_ms: u64) -> Self {
+        let (outcome, difference) = run;
+        Self { system: system.clone(), plan, outcome, difference, began: Timestamp::now(), elapsed_ms }
+    }
+
+    /// Stores the run in the results, and shrinks it if it fails and repeats.
+    pub(crate) fn keep(&self, store: &Store, budget: ShrinkBudget<'_>) -> Result<KeptRun, StoreError> {
+        // The run is stored first, so that nothing is lost if shrinking is killed.
+        let (folder, record) = self.store(RunPlace::Results(store))?;
+        let can_shrink = self.outcome.verdict == Verdict::Invalid && self.difference.is_none();
+        let shrunk =
+            if can_shrink { ShrunkRun::new(&self.system, &self.plan, &folder, budget) } else { Ok(None) };
+        Ok(KeptRun { record, shrunk })
+    }
+
+    /// Stores the run with its story.
+    pub(crate) fn store(&self, place: RunPlace<'_>) -> Stored {
+        let story = tell(&self.plan.config, &self.outcome);
+        self.store_explained(place, Explanation { story, ..Explanation::default() })
+    }
+
+    fn store_explained(&self, place: RunPlace<'_>, explanation: Explanation) -> Stored {
+        let Self { system, plan, outcome, began, .. } = self;
+        let Explanation { story, shrunk_from, rust_test, changed_plans } = explanation;
+        let line = self.line(String::new());
+        let record = RunRecord::new(system.build(), began.text.clone(), line, plan.config.clone(), outcome);
+        let shrinking = shrunk_from.map_or(Shrinking::None, Shrinking::Result);
+        let run = StoredRun {
+            record: &RunRecord { story: story.clone(), ..record },
+            plan: &plan_text(plan),
+            outcome,
+            report: &|replay| report_page(plan, outcome, story.clone(), shrinking, replay),
+            rust_test: rust_test.as_deref(),
+            changed_plans: &changed_plans,
+        };
+        place.write(&began.stamp, &run, system.invocation())
+    }
+
+    /// Returns the run as one line of JSON, with the command that repeats it.
+    pub(crate) fn line(&self, replay: String) -> RunLine {
+        RunLine::new(&self.plan.config, self.plan.seed, &self.outcome, self.elapsed_ms, replay)
+    }
+
+    /// Returns the verdict and the story in a few lines. The story of the shrunk run is the shorter one.
+    pub(crate) fn summary(&self, shrunk: Option<&ShrunkRun>) -> String {
+        let (config, outcome) = (&self.plan.config, &self.outcome);
+        let size = shrunk.map(|run| PlanSize::from(&run.shrunk.plan).to_string());
+        let story = shrunk.and_then(|run| run.record.story.clone()).or_else(|| tell(config, outcome));
+        let (seed, shrunk, story) = (self.plan.seed, size.as_deref(), story.as_ref());
+        RunSummary { config, seed, outcome, results: None, shrunk, story }.to_string()
+    }
+}
+
+impl KeptRun {
+    /// Returns the shrunk run, if one is stored.
+    pub(crate) fn shrunk(&self) -> Option<&ShrunkRun> {
+        self.shrunk.as_ref().ok()?.as_ref()
+    }
+
+    /// Returns the folder to look at first. The report of a shrunk run links to that of the original one.
+    pub(crate) fn shown_folder(&self) -> &str {
+        let record = self.shrunk().map_or(&self.record, |shrunk| &shrunk.record);
+        record.run.results.as_deref().expect("a stored record names its folder")
+    }
+}
+
+impl ShrunkRun {
+    /// Shrinks a failing plan, explains it, and stores the result in the folder of the original run. Returns `None` if the plan
+    /// does not fail, or there is no time, or the caller has interrupted the work.
+    pub(crate) fn new(
+        system: &TestedSystem,
+        plan: &ClusterPlan,
+        folder: &Path,
+        budget: ShrinkBudget<'_>,
+    ) -> Result<Option<Self>, StoreError> {
+        if budget.time.is_zero() {
+            return Ok(None);
+        }
+        let experiment = system.experiment_of(plan).expect("the plan has been run");
+        let (system, stopwatch) = (experiment.system(), Stopwatch::start());
+        let ShrinkBudget { jobs, time, is_interrupted, on_progress } = budget;
+        let should_stop = || stopwatch.wall() >= time || is_interrupted();
+        let options = ShrinkOptions { jobs, runs_max: RUNS_MAX, should_stop: &should_stop, on_progress };
+        let Some(shrunk) = shrink(&experiment, plan, &options) else { return Ok(None) };
+        let explaining = Stopwatch::start();
+        let should_stop = || should_stop() && explaining.wall() >= EXPLAINING_MIN;
+        let (story, changed) = shrunk.explain(&experiment, &should_stop).unzip();
+        let has_test = system.traits().is_in_squall;
+        let explanation = Explanation {
+            story,
+            shrunk_from: Some(PlanSize::from(plan)),
+            rust_test: has_test.then(|| regression::rust_test(&shrunk.plan, &shrunk.cause)),
+            changed_plans: changed
+                .into_iter()
+                .flatten()
+                .map(|(name, plan)| (name, plan_text(&plan)))
+                .collect(),
+        };
+        let run = FinishedRun::new(
+            system,
+            shrunk.plan.clone(),
+            (shrunk.outcome.clone(), None),
+            stopwatch.wall_ms(),
+        );
+        let (shrunk_folder, record) = run.store_explained(RunPlace::Shrunk(folder), explanation)?;
+        Store::change_report(folder, &link_to_shrunk_run)?;
+        Ok(Some(Self { shrunk, folder: shrunk_folder, record, has_test }).filter(|_| !is_interrupted()))
+    }
+}

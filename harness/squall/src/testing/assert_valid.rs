@@ -1,0 +1,180 @@
+//! Runs the seeds of a trial, passes the first failure to the pipeline, and panics with its story.
+
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use squall_checker::Verdict;
+use squall_workloads::Workload;
+
+use crate::built_in::with_steps_of;
+use crate::cli::{self, Exit};
+use crate::determinism::{ConfirmedRun, confirm};
+use crate::experiment::{ExperimentError, TestedSystem, with_json_steps};
+use crate::pipeline::{FinishedRun, ShrinkBudget};
+use crate::replay::{self, Comparison};
+use crate::soak::{in_parallel, processors};
+use crate::store::Store;
+use crate::story::log_text;
+use crate::trial::{Plan, SystemUnderTest};
+
+use super::{Trial, environment};
+
+/// The largest share of vacuous runs that [`Trial::assert_valid`] tolerates, in percent.
+const VACUOUS_PERCENT_MAX: u64 = 5;
+
+/// The findings in the runs of several seeds.
+struct SeedFindings {
+    /// The first seed that failed, with its run.
+    failure: Option<(u64, ConfirmedRun)>,
+    /// The seeds whose runs showed too little.
+    vacuous: BTreeSet<u64>,
+}
+
+impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
+    /// Runs all seeds, on all cores, and checks that every run is valid.
+    ///
+    /// # Panics
+    ///
+    /// At the first run that is invalid or that the checker cannot decide. The message explains the violation and
+    /// names the report and the command that repeats the run. Also panics if two runs of one seed differ, and if more than
+    /// 5 % of the runs are vacuous: too little happened in them to show anything.
+    #[track_caller]
+    pub fn assert_valid(&self) {
+        let system = self.tested_system();
+        if !system.traits().is_in_squall {
+            // Some libraries draw random numbers once per process. They do so now, in this trial as in its replays.
+            self.run();
+            if let Err(reason) = squall_still::self_check() {
+                let _ = writeln!(std::io::stderr(), "warning: two runs of one seed may differ: {reason}");
+            }
+        }
+        if let Some(path) = std::env::var_os("SQUALL_REPLAY") {
+            return self.replay(&system, Path::new(&path));
+        }
+        if let Ok(command) = std::env::var("SQUALL_COMMAND") {
+            let words = std::iter::once("squall").chain(command.split_whitespace());
+            let exit = cli::main_for(&system, words.map(Into::into));
+            return assert!(exit == Exit::Valid, "squall {command}: {exit:?}");
+        }
+        let seeds = environment::seeds().unwrap_or_else(|| self.seeds.clone());
+        self.print_log(&self.plan(seeds.start));
+        let SeedFindings { failure, vacuous } = self.run_seeds(&seeds);
+        if let Some((seed, run)) = failure {
+            panic!("{}", self.report(&system, seed, run));
+        }
+        let total = seeds.end - seeds.start;
+        if vacuous.len() as u64 * 100 > total * VACUOUS_PERCENT_MAX {
+            let seed = *vacuous.first().expect("some are vacuous");
+            let first = self.report(&system, seed, self.run_plan(&self.plan(seed), false));
+            panic!("vacuous: {} of {total} seeds showed too little; the first:\n{first}", vacuous.len());
+        }
+    }
+
+    /// Runs a plan and prints its log, if `SQUALL_LOG` asks for it.
+    fn print_log(&self, plan: &Plan<W::Step>) {
+        if environment::wants_log() {
+            let outcome = self.system.run(&self.workload, plan, self.options.traced());
+            let _ = write!(std::io::stderr(), "{}", log_text(&plan.config, &outcome));
+        }
+    }
+
+    /// Runs a plan; a second time if it fails or `is_repeated`.
+    fn run_plan(&self, plan: &Plan<W::Step>, is_repeated: bool) -> ConfirmedRun {
+        let run = |options| self.system.run(&self.workload, plan, options);
+        confirm(&run, self.options, run(self.options), is_repeated)
+    }
+
+    /// Runs the seeds on all cores, up to the first failure.
+    fn run_seeds(&self, seeds: &Range<u64>) -> SeedFindings {
+        let (position, has_failed) = (AtomicU64::new(seeds.start), AtomicBool::new(false));
+        // Seeds begin in order and are finished, so the first failure is the same for any number of threads.
+        let next = || {
+            let seed = position.fetch_add(1, Ordering::Relaxed);
+            (seeds.contains(&seed) && !has_failed.load(Ordering::Relaxed)).then_some(seed)
+        };
+        let is_failure =
+            |(outcome, difference): &ConfirmedRun| outcome.verdict > Verdict::Vacuous || difference.is_some();
+        let work = |seed: &u64| {
+            let run = self.run_plan(&self.plan(*seed), seed - seeds.start < self.repeated_seeds);
+            has_failed.fetch_or(is_failure(&run), Ordering::Relaxed);
+            run
+        };
+        let mut findings = SeedFindings { failure: None, vacuous: BTreeSet::new() };
+        let done = in_parallel(processors(), &next, &work, &mut |seed, result| {
+            let run = result?;
+            if is_failure(&run) {
+                if findings.failure.as_ref().is_none_or(|(first, _)| seed < *first) {
+                    findings.failure = Some((seed, run));
+                }
+            } else if run.0.verdict == Verdict::Vacuous {
+                findings.vacuous.insert(seed);
+            }
+            Ok(())
+        });
+        done.unwrap_or_else(|message: String| panic!("{message}"));
+        findings
+    }
+
+    /// Stores and shrinks the run of a seed. Returns the message of the panic.
+    fn report(&self, system: &TestedSystem, seed: u64, run: ConfirmedRun) -> String {
+        let run = FinishedRun::new(system, with_json_steps(&self.plan(seed)), run, 0);
+        let results = self.results.clone().unwrap_or_else(environment::results);
+        report(run, &results, Duration::from_secs(self.shrink_s))
+    }
+
+    /// Runs a stored plan instead of the seeds, and compares the run with the stored one.
+    fn replay(&self, system: &TestedSystem, path: &Path) {
+        let stored = replay::read_files(path);
+        let (path, stored, record) = stored.unwrap_or_else(|error| panic!("SQUALL_REPLAY: {error}"));
+        let (config, own) = (&stored.config, &self.settings.config);
+        assert!(
+            (&config.mode, &config.workload) == (&own.mode, &own.workload)
+                && self.system.can_have(config.nodes),
+            "SQUALL_REPLAY: {} is not a run of this test",
+            path.display()
+        );
+        let plan = stored
+            .check()
+            .map_err(ExperimentError::from)
+            .and_then(|()| Ok(with_steps_of(&self.workload, &stored)?));
+        let plan = plan.unwrap_or_else(|error| panic!("SQUALL_REPLAY: {}: {error}", path.display()));
+        self.print_log(&plan);
+        let run = FinishedRun::new(system, stored, self.run_plan(&plan, false), 0);
+        let (summary, outcome) = (run.summary(None), &run.outcome);
+        let comparison = match replay::compare_for(system, record.as_ref(), outcome) {
+            Comparison::NotDeterministic(difference) => panic!("{summary}\n{difference}"),
+            Comparison::OtherBuild(difference) => difference,
+            Comparison::Same => format!("same run as stored: digest {}", outcome.digest),
+            Comparison::NothingStored => format!("digest {}", outcome.digest),
+        };
+        assert!(outcome.verdict == Verdict::Valid, "{summary}\n  {comparison}");
+        // Unlike the text of `eprintln!`, this is shown although the test passes.
+        let _ = writeln!(std::io::stderr(), "{summary}\n  {comparison}");
+    }
+}
+
+/// Stores a run in the folder `results`, and shrinks it for at most this time. Returns the message about it.
+fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
+    let difference = run.difference.as_ref().map(ToString::to_string);
+    run.outcome.remarks.extend(difference.clone());
+    let budget =
+        ShrinkBudget { jobs: processors(), time, is_interrupted: &|| false, on_progress: &|_, _| {} };
+    let text = match Store::open(results).and_then(|store| run.keep(&store, budget)) {
+        Ok(kept) => {
+            let links = run.system.invocation().links(kept.shown_folder());
+            let not_stored =
+                kept.shrunk.as_ref().err().map(|error| format!("\n  cannot store the shrunk run: {error}"));
+            format!("{}{links}{}", run.summary(kept.shrunk()), not_stored.unwrap_or_default())
+        }
+        Err(error) => format!("{}\n  not stored: {error}", run.summary(None)),
+    };
+    match difference {
+        Some(difference) if run.outcome.verdict > Verdict::Vacuous => format!("{text}\n{difference}"),
+        Some(difference) => format!("{difference}\n{text}"),
+        None => text,
+    }
+}

@@ -1,0 +1,265 @@
+//! The builder for tests: runs a system under many seeds and panics at the first failure.
+//!
+//! The environment variables `SQUALL_SEED`, `SQUALL_SEEDS` and `SQUALL_RESULTS` override the seeds and the folder
+//! for reports. With `SQUALL_REPLAY`, the path of a stored run, a trial runs only the plan of this run. With
+//! `SQUALL_COMMAND`, such as `soak --budget 30m`, it executes a command of squall on the system. With `SQUALL_LOG`, such as
+//! `debug`, it prints the log of its first seed or of the stored run.
+
+mod assert_valid;
+mod environment;
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use squall_workloads::Workload;
+
+use crate::experiment::{
+    Experiment, ExperimentError, TestedSystem, TrialSubject, create_workload, parse_bug,
+};
+use crate::invocation::Invocation;
+use crate::nemesis::{Selection, SelectionError};
+use crate::trial::{
+    HOSTED_MODE, OWN_MODE, Outcome, Plan, PlanSettings, RunConfig, RunOptions, Simulator, SystemUnderTest,
+};
+
+/// The number of seeds that a trial runs twice, to see that runs can be repeated.
+const REPEATED_SEEDS: u64 = 2;
+
+/// The default time for shrinking a failure.
+const SHRINK_S: u64 = 20;
+
+/// Begins a trial of a system under a workload.
+///
+/// `system` is the built-in cluster, such as [`paxos(3)`](crate::paxos), or a closure that returns a new instance
+/// of your [`System`](crate::System) for each run. Without further settings a trial has 64 seeds, 10 clients and
+/// the faults of [`all`](Trial::nemesis) for 10 simulated seconds.
+///
+/// ```
+/// squall::trial(squall::paxos(3), squall::workloads::register(2))
+///     .nemesis("partition,process")
+///     .seeds(6..8)
+///     .duration_ms(1_000)
+///     .assert_valid();
+/// ```
+pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workload: W) -> Trial<S, W> {
+    let config = RunConfig {
+        mode: system.mode(),
+        workload: workload.name().into(),
+        nemesis: "all".into(),
+        nodes: system.nodes(),
+        keys: workload.keys(),
+        ..RunConfig::default()
+    };
+    let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client: None, swarm: true };
+    let options = RunOptions { simulator: system.default_simulator(), ..RunOptions::default() };
+    let (system, shrink_s) = (Arc::new(system), SHRINK_S);
+    Trial {
+        system,
+        workload,
+        settings,
+        options,
+        seeds: 0..64,
+        repeated_seeds: REPEATED_SEEDS,
+        shrink_s,
+        results: None,
+        mutants: Vec::new(),
+    }
+}
+
+/// The settings of a trial, which [`trial`] creates.
+///
+/// [`assert_valid`](Self::assert_valid) runs all seeds; [`run`](Self::run) runs one and returns its outcome.
+#[derive(Clone, Debug)]
+pub struct Trial<S, W> {
+    system: Arc<S>,
+    workload: W,
+    settings: PlanSettings,
+    options: RunOptions,
+    seeds: Range<u64>,
+    repeated_seeds: u64,
+    shrink_s: u64,
+    results: Option<PathBuf>,
+    mutants: Vec<String>,
+}
+
+impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
+    /// Selects the faults: `all`, `none`, or a list of families and faults such as `partition,crash`.
+    ///
+    /// `squall list nemeses` prints the names. `all` has every fault that the system must survive. Damage to synced data is
+    /// among them only if your system [`survives`](Self::survives) it.
+    ///
+    /// # Panics
+    ///
+    /// If a name is unknown. Runs panic if none of the faults can happen to the system.
+    #[must_use]
+    pub fn nemesis(mut self, selection: &str) -> Self {
+        self.settings.nemesis = selection.parse().unwrap_or_else(|error: SelectionError| panic!("{error}"));
+        self.settings.config.nemesis = selection.into();
+        self
+    }
+
+    /// Declares that your system survives damage to the disks of a minority of its servers, so that `all` and `disk` include
+    /// these faults. `faults` lists some of `lying-sync`, `bit-flip` and `wipe`.
+    ///
+    /// A damaged server of a [`System`](crate::System) may repair its data from the others. It may also end, and then stays down.
+    ///
+    /// # Panics
+    ///
+    /// If a name is unknown, or if the system is the built-in cluster or has fewer than three servers.
+    #[must_use]
+    pub fn survives(mut self, faults: &str) -> Self {
+        let config = &mut self.settings.config;
+        config.survives = faults.parse().unwrap_or_else(|error: String| panic!("{error}"));
+        config.check().unwrap_or_else(|error| panic!("{error}"));
+        assert!(config.topology().minority() > 0, "only three servers or more can survive {faults}");
+        self
+    }
+
+    /// Sets the seeds. Each seed gives one run, with its own operations, faults and delays.
+    #[must_use]
+    pub fn seeds(mut self, seeds: Range<u64>) -> Self {
+        assert!(!seeds.is_empty(), "a trial needs at least one seed");
+        self.seeds = seeds;
+        self
+    }
+
+    /// Sets the only seed to run.
+    #[must_use]
+    pub fn seed(self, seed: u64) -> Self {
+        self.seeds(seed..seed + 1)
+    }
+
+    /// Sets the number of seeds that run twice, to check that a failure could be repeated; 2 by default. Set 0 if your system
+    /// cannot be deterministic.
+    #[must_use]
+    pub fn repeated_seeds(mut self, seeds: u64) -> Self {
+        self.repeated_seeds = seeds;
+        self
+    }
+
+    /// Sets the number of clients that work at the same time.
+    #[must_use]
+    pub fn clients(mut self, clients: u32) -> Self {
+        assert!(clients > 0, "a trial needs clients");
+        self.settings.config.clients = clients;
+        self
+    }
+
+    /// Sets the time in which clients work and faults occur, in simulated milliseconds.
+    #[must_use]
+    pub fn duration_ms(mut self, duration_ms: u64) -> Self {
+        assert!(duration_ms > 0, "a run needs time");
+        self.settings.config.duration_ms = duration_ms;
+        self
+    }
+
+    /// Sets the number of operations per client. By default a client works for the whole duration.
+    #[must_use]
+    pub fn operations_per_client(mut self, operations: u32) -> Self {
+        self.settings.steps_per_client = Some(operations);
+        self
+    }
+
+    /// Sets the time after which a client gives up on an operation, in simulated milliseconds.
+    #[must_use]
+    pub fn timeout_ms(mut self, timeout_ms: u64) -> Self {
+        assert!(timeout_ms > 0, "an operation needs time");
+        self.settings.config.timeout_ms = timeout_ms;
+        self
+    }
+
+    /// Sets the time in which operations must succeed again after faults have ended, in simulated milliseconds; 2,000 by
+    /// default. Allow for several elections: the last fault of `all` takes the leader away for about half of this time.
+    #[must_use]
+    pub fn recovery_ms(mut self, recovery_ms: u64) -> Self {
+        self.settings.config.recovery_ms = recovery_ms;
+        self
+    }
+
+    /// Lists the bugs that you have planted in your own system with [`has_bug`](crate::has_bug). They are all off.
+    ///
+    /// `SQUALL_COMMAND=mutants` measures how soon the trial finds each of them.
+    #[must_use]
+    pub fn mutants(mut self, names: &[&str]) -> Self {
+        self.mutants.extend(names.iter().map(ToString::to_string));
+        self
+    }
+
+    /// Switches on a planted bug: one of your [`mutants`](Self::mutants), or one of the built-in cluster (`squall list bugs`).
+    ///
+    /// # Panics
+    ///
+    /// If the name is unknown.
+    #[must_use]
+    pub fn bug(mut self, name: &str) -> Self {
+        if self.system.is_built_in() {
+            parse_bug(name).unwrap_or_else(|error| panic!("{error}"));
+        } else {
+            let is_planted = self.mutants.iter().any(|mutant| mutant == name);
+            assert!(is_planted, "{}", ExperimentError::BugNotPlanted { bug: name.into() });
+        }
+        self.settings.config.bugs.push(name.into());
+        self
+    }
+
+    /// Selects the simulator.
+    ///
+    /// The built-in cluster and [driven nodes](crate::driven()) run in the event loop, or under turmoil, which gives
+    /// the same runs more slowly. A user's own system runs on Squall's hosts, [`Simulator::Tokio`]. If it uses the sockets of
+    /// turmoil, select [`Simulator::Turmoil`], which has only partitions, delays and crashes.
+    ///
+    /// Runs panic if the system cannot run in the simulator.
+    #[must_use]
+    pub fn simulator(mut self, simulator: Simulator) -> Self {
+        self.options.simulator = simulator;
+        if self.system.mode() == HOSTED_MODE {
+            let is_hosted = simulator == Simulator::Tokio;
+            self.settings.config.mode = if is_hosted { HOSTED_MODE } else { OWN_MODE }.into();
+        }
+        self
+    }
+
+    /// Sets the time for shrinking a failure to a few operations and faults, in seconds; 20 by default. 0 switches it off.
+    #[must_use]
+    pub fn shrink_s(mut self, seconds: u64) -> Self {
+        self.shrink_s = seconds;
+        self
+    }
+
+    /// Sets the folder for the reports of failing runs; `results` by default.
+    #[must_use]
+    pub fn results(mut self, folder: impl Into<PathBuf>) -> Self {
+        self.results = Some(folder.into());
+        self
+    }
+
+    /// Returns the plan that a seed generates under these settings.
+    ///
+    /// # Panics
+    ///
+    /// If none of the selected faults can happen to the system in its simulator.
+    pub fn plan(&self, seed: u64) -> Plan<W::Step> {
+        let checked = self.settings.nemesis.check(&self.settings.config.topology());
+        checked.unwrap_or_else(|error| panic!("{error}"));
+        Plan::generate(&self.settings, &self.workload, seed)
+    }
+
+    /// Runs the first seed and returns the outcome, valid or not.
+    pub fn run(&self) -> Outcome {
+        self.system.run(&self.workload, &self.plan(self.seeds.start), self.options)
+    }
+
+    /// Returns the system and the workload as the pipeline and the commands know them.
+    fn tested_system(&self) -> TestedSystem {
+        // The command finds the built-in cluster and its workloads by their names, without this test.
+        if self.system.is_built_in() && create_workload(self.workload.name(), 1).is_ok() {
+            return TestedSystem::built_in();
+        }
+        let (system, workload, bugs) =
+            (Arc::clone(&self.system), self.workload.clone(), self.mutants.clone());
+        let subject = Arc::new(TrialSubject { system, workload, bugs });
+        let experiment = Experiment::own(subject, self.settings.clone(), self.options);
+        experiment.system().clone().named(Invocation::by_test(environment::test_command()), &[])
+    }
+}
