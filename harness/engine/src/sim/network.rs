@@ -82,6 +82,7 @@ impl Link {
     /// Counts a message. Returns how many of its kind came before it in this millisecond.
     fn count(&mut self, now_ms: u64, kind: MessageKind) -> u64 {
         if self.last_ms != now_ms {
+            assert!(now_ms > self.last_ms, "simulated time never goes backwards");
             self.last_ms = now_ms;
             self.sent.clear();
         }
@@ -240,6 +241,11 @@ impl Network {
         if link.is_ordered {
             link.put_in_order(now_ms, &mut first);
         }
+        assert!(first.after_ms >= latency.min_ms, "no message is faster than the network");
+        assert!(
+            !link.is_ordered || (delivery.duplicates.is_empty() && first.corrupt.is_none()),
+            "a connection neither repeats nor corrupts a message"
+        );
         delivery.first = Some(first);
         delivery
     }

@@ -103,6 +103,7 @@ impl Disk {
         let marker_bytes = self.bytes.len() - covered_bytes;
         self.unsynced_ends.extend(later_ends.iter().map(|end| end + marker_bytes));
         self.bytes.extend(later);
+        self.assert_consistent();
         synced
     }
 
@@ -110,6 +111,20 @@ impl Disk {
     fn keep_all(&mut self) {
         self.synced = self.bytes.len();
         self.unsynced_ends.clear();
+    }
+
+    /// Checks that the unsynced records lie in order behind the durable bytes, and end with the disk.
+    fn assert_consistent(&self) {
+        assert!(self.unsynced_ends.is_sorted(), "records are written one after the other");
+        assert!(
+            self.unsynced_ends.first().is_none_or(|end| *end > self.synced),
+            "no record is both durable and not"
+        );
+        assert_eq!(
+            self.unsynced_ends.last().unwrap_or(&self.synced),
+            &self.bytes.len(),
+            "every byte is in a record"
+        );
     }
 
     /// Replaces the whole content atomically and durably, like writing, syncing and renaming a new file.
@@ -130,6 +145,7 @@ impl Disk {
 
     /// Crashes: the disk loses a part of the unsynced bytes. `pick` returns a random number below its argument.
     pub(crate) fn crash(&mut self, loss: DiskLoss, mut pick: impl FnMut(u64) -> u64) {
+        self.assert_consistent();
         let cut = match loss {
             DiskLoss::Nothing => self.bytes.len(),
             DiskLoss::Unsynced => match pick(self.unsynced_ends.len() as u64 + 1) {

@@ -123,7 +123,7 @@ pub(crate) struct World<N: Server> {
 /// Borrows the parts of a simulated world that a node uses when it handles an input.
 macro_rules! step_context {
     ($world:expr) => {
-        $crate::sim::hosted_node::StepContext {
+        $crate::sim::world::hosted_node::StepContext {
             now: $world.now,
             decide: &$world.config.decide,
             schedule: &mut $world.schedule,

@@ -148,9 +148,13 @@ impl<M> Schedule<M> {
         }
         self.select_host(host);
         let actions = &mut self.hosts[host];
-        let action = actions.pop().map(|scheduled| scheduled.action);
+        let scheduled = actions.pop().expect("a host with a time has an action");
+        assert!(
+            scheduled.position.due == self.next_due[host],
+            "actions are taken in the order of their times"
+        );
         self.next_due[host] = actions.peek().map_or(NEVER, |scheduled| scheduled.position.due);
-        action
+        Some(scheduled.action)
     }
 
     /// Selects a host and removes the datagrams that wait to leave it. Returns them in their order.

@@ -90,6 +90,7 @@ impl<T: Copy + Eq> Timers<T> {
             state.armed = None;
             return Some(state.timer);
         }
+        assert!(arming.number > number, "only a later arming replaces a scheduled one");
         state.schedule(arming, node, schedule);
         None
     }
@@ -97,6 +98,10 @@ impl<T: Copy + Eq> Timers<T> {
 
 impl<T> TimerState<T> {
     fn schedule<M>(&mut self, arming: Arming, node: Endpoint, schedule: &mut Schedule<M>) {
+        assert!(
+            self.armed.is_some_and(|armed| armed.number == arming.number),
+            "only the latest arming is scheduled"
+        );
         self.scheduled = Some(arming);
         schedule
             .push_at(arming.position, WorldAction::FireTimer { node: node.into(), number: arming.number });
