@@ -22,7 +22,7 @@ use crate::store::{below, write_file};
 
 use super::console::Console;
 use super::exit::Exit;
-use histories::{BenchHistory, LOGS, Reference, SORTED, histories};
+use histories::{BenchHistory, histories};
 use table::{Measured, MeasuredRow, table};
 
 /// Measure the speed and memory of the checker
@@ -67,8 +67,7 @@ impl BenchCheckCommand {
             return Ok(Exit::Valid);
         }
         let mut measured = Vec::new();
-        // The history for sorting is always measured, because it converts the reference values.
-        for row in histories().iter().filter(|row| row.name.contains(&self.only) || row.name == SORTED) {
+        for row in histories().iter().filter(|row| row.name.contains(&self.only)) {
             console.say(format!("measuring {}", row.name));
             measured.push(self.simulated(row)?);
         }
@@ -85,7 +84,7 @@ impl BenchCheckCommand {
         let file = below(&env::temp_dir(), &format!("squall-bench-{}.tsv", std::process::id()))?;
         write_file(&file, text.as_bytes())?;
         drop(text);
-        let measured = self.row(row.name.clone(), row.reference, std::slice::from_ref(&file));
+        let measured = self.row(row.name.clone(), std::slice::from_ref(&file));
         fs::remove_file(&file).with_context(|| format!("cannot remove {}", file.display()))?;
         let measured = measured?;
         for judged in [measured.one, measured.two] {
@@ -107,15 +106,10 @@ impl BenchCheckCommand {
         let mut files: Vec<PathBuf> = entries.into_iter().map(|entry| entry.path()).collect();
         files.retain(|file| file.extension().is_some_and(|extension| extension == "log"));
         files.sort();
-        self.row(format!("{} logs of etcd", files.len()), Some(LOGS), &files)
+        self.row(format!("{} logs of etcd", files.len()), &files)
     }
 
-    fn row(
-        &self,
-        name: String,
-        reference: Option<Reference>,
-        files: &[PathBuf],
-    ) -> anyhow::Result<MeasuredRow> {
+    fn row(&self, name: String, files: &[PathBuf]) -> anyhow::Result<MeasuredRow> {
         let round = || -> anyhow::Result<[Measured; 4]> {
             Ok([
                 process(BenchStage::Read, 1, files)?,
@@ -131,7 +125,7 @@ impl BenchCheckCommand {
             }
         }
         let [read, sort, one, two] = best;
-        Ok(MeasuredRow { name, reference, read, sort, one, two })
+        Ok(MeasuredRow { name, read, sort, one, two })
     }
 }
 
