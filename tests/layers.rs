@@ -1,6 +1,7 @@
 //! Imports go one way: each crate's modules stand in layers, and a module imports only from layers below its own.
 //!
-//! `cargo test --test all layers:: -- --nocapture` prints the layers. Code of tests may import anything.
+//! `cargo test --test all layers:: -- --nocapture` prints the layers. Code of tests may import anything, and so may
+//! `released`, which holds the earlier names of items.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -80,20 +81,22 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "command_clients server_node",
         ],
     ),
-    ("harness/engine", &["nemesis", "sim", "system", "trial", "node", "driven"]),
+    ("harness/engine", &["nemesis", "sim", "system", "trial", "built_in", "driven"]),
     (
         "harness/squall",
         &[
-            "clocks determinism store story",
+            "clocks determinism invocation",
+            "store story",
             "experiment patched_tokio",
             "explore programs",
             "replay shrink",
             "soak",
             "guided mutants",
             "report",
-            "results",
+            "pipeline",
             "cli",
             "testing",
+            "prelude",
         ],
     ),
 ];
@@ -150,7 +153,8 @@ fn other_crates(crate_name: &str) -> Vec<String> {
     let library = fs::read_to_string(root().join(crate_name).join("src/lib.rs")).expect("a library");
     let uses = library.split("pub use squall_").skip(1).filter_map(|rest| rest.split_once(';'));
     let names = uses.flat_map(|(path, _)| path.split(|c: char| !c.is_alphanumeric() && c != '_'));
-    names.map(str::to_owned).collect()
+    let by_released = ["nemesis", "sim", "trial"].into_iter().filter(|_| crate_name == "harness/squall");
+    names.chain(by_released).map(str::to_owned).collect()
 }
 
 /// The imports of a crate that do not go down, as `file imports module`.
@@ -165,14 +169,16 @@ fn upward(crate_name: &str, layers: &[&str], sources: &[(String, String)]) -> Ve
     for (name, text) in sources {
         let Some(path) = name.strip_prefix(&folder) else { continue };
         let module = path.split('/').next().expect("a path").trim_end_matches(".rs");
-        if ["lib", "main"].contains(&module) || path.contains("tests") {
+        if ["lib", "main", "released"].contains(&module) || path.contains("tests") {
             continue;
         }
         let Some(own) = heights.get(module) else {
             found.push(format!("{name} stands in no layer"));
             continue;
         };
-        for import in imports(text).into_iter().filter(|import| !others.contains(import)) {
+        for import in
+            imports(text).into_iter().filter(|import| import != "released" && !others.contains(import))
+        {
             let target = if heights.contains_key(&*import) {
                 &import
             } else {

@@ -216,11 +216,11 @@ fn a_socket_of_tokio_is_named_as_the_mistake() {
 }
 
 #[test]
-fn a_socket_of_turmoil_needs_its_simulator() {
+fn a_socket_of_turmoil_selects_its_simulator() {
     let trial = short_trial(|| Store { opens_socket_of_turmoil: true, ..Store::default() });
-    let message = &trial.run().violations[0].message;
+    assert_eq!(trial.run().violations, []);
+    let message = &trial.simulator(Simulator::Tokio).run().violations[0].message;
     assert!(message.starts_with("n1 panicked") && message.contains("Simulator::Turmoil"), "{message}");
-    assert_eq!(trial.simulator(Simulator::Turmoil).run().violations, []);
 }
 
 #[test]

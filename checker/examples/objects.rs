@@ -6,18 +6,11 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{BufWriter, Write};
 
-/// A random number generator (SplitMix64).
-struct Random(u64);
+use random::Random;
 
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        (mixed ^ (mixed >> 31)) % bound
-    }
-}
+#[path = "../tests/common/random.rs"]
+#[expect(dead_code, reason = "the tests use the other methods")]
+mod random;
 
 /// An operation that a client has invoked.
 #[derive(Clone)]

@@ -12,9 +12,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::certificate::{CycleEdge, ProvenAnomaly};
+use crate::certificate::ProvenAnomaly;
 use crate::history::{History, OpId};
 use crate::verdict::{Edge, EdgeKind, Violation};
+
+#[doc(hidden)]
+pub use crate::certificate::CycleEdge;
 
 /// A cycle of precedence edges between operations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -15,6 +15,7 @@ const PRIME: u64 = 0x0000_0100_0000_01b3;
 
 /// The finalizer of SplitMix64 (Steele, Lea, Flood 2014): a bijection in which every input bit affects every output
 /// bit.
+#[inline]
 pub fn mix(word: u64) -> u64 {
     let word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -15,27 +15,51 @@ mod names;
 
 pub mod bugs;
 mod bytes;
+#[doc(hidden)]
 pub mod client;
+#[doc(hidden)]
 pub mod configuration;
+#[doc(hidden)]
 pub mod digest;
+#[doc(hidden)]
 pub mod encoding;
+#[doc(hidden)]
 pub mod event;
 pub mod explored;
+#[doc(hidden)]
 pub mod ids;
+#[doc(hidden)]
 pub mod invariants;
+#[doc(hidden)]
 pub mod key_value;
+#[doc(hidden)]
 pub mod message;
 pub mod node;
+#[doc(hidden)]
 pub mod paxos;
+#[doc(hidden)]
 pub mod primary_backup;
+mod released;
+#[doc(hidden)]
 pub mod replica;
 mod replies;
+#[doc(hidden)]
 pub mod role;
+#[doc(hidden)]
 pub mod server_view;
+#[doc(hidden)]
 pub mod session;
+#[doc(hidden)]
 pub mod sharded;
+#[doc(hidden)]
 pub mod single;
+#[doc(hidden)]
 pub mod situation;
 mod sorted_map;
+#[doc(hidden)]
 pub mod vec_map;
+#[doc(hidden)]
 pub mod view;
+
+#[doc(hidden)]
+pub use crate::released::in_root::*;

@@ -17,10 +17,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::bugs::{Bug, Bugs};
 use crate::digest::Digest;
-use crate::ids::{ClientId, TransactionId};
+use crate::ids::TransactionId;
 use crate::key_value::{Key, Operation, Reply, Store, Value};
 use crate::node::NodeId;
 use crate::vec_map::VecMap;
+
+#[doc(hidden)]
+pub use crate::ids::ClientId;
 
 /// A numbered request of a client.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -13,6 +13,9 @@ use crate::decide::Decide;
 use crate::script::{AddOrRead, Keys, drawn_scripts, element};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
+#[doc(hidden)]
+pub use crate::released::in_counter::*;
+
 /// The workload `counter`: clients add amounts to counters and read the sums.
 #[derive(Clone, Debug)]
 pub struct CounterWorkload {

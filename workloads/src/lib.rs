@@ -14,11 +14,15 @@ pub mod key_value;
 pub mod log;
 pub mod maelstrom;
 pub mod mutex;
+#[doc(hidden)]
 pub mod planted_transactions;
 pub mod registers;
+mod released;
 mod script;
 pub mod set;
+#[doc(hidden)]
 pub mod simulated_history;
+#[doc(hidden)]
 pub mod simulated_transactions;
 pub mod test_commands;
 pub mod transactions;
@@ -38,3 +42,6 @@ pub use script::AddOrRead;
 pub use set::{SetWorkload, set};
 pub use transactions::{Transactions, transactions};
 pub use workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
+
+#[doc(hidden)]
+pub use crate::released::in_root::*;

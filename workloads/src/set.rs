@@ -13,6 +13,9 @@ use crate::decide::Decide;
 use crate::script::{AddOrRead, Keys, drawn_scripts, element};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
+#[doc(hidden)]
+pub use crate::released::in_set::*;
+
 /// The workload `set`: clients add unique elements to sets and read whole sets.
 #[derive(Clone, Debug)]
 pub struct SetWorkload {

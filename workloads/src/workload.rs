@@ -9,6 +9,9 @@ use squall_checker::{Check, Spec};
 
 use crate::decide::Decide;
 
+#[doc(hidden)]
+pub use crate::released::in_workload::*;
+
 /// A step in the script of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -57,6 +57,9 @@ pub use write_tsv::{Unwritable, write_tsv};
 
 use crate::history::Malformed;
 
+#[doc(hidden)]
+pub use crate::released::in_format::*;
+
 /// The bounds for reading a history. Exceeding one is an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {

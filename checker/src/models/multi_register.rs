@@ -18,6 +18,9 @@ use crate::spec::{Pruning, Spec};
 use crate::transactions::recorded::has_step;
 use crate::value::Value;
 
+#[doc(hidden)]
+pub use crate::released::in_models_multi_register::*;
+
 pub(crate) const MULTI_REGISTER: ModelDefinition = ModelDefinition {
     name: "multi-register",
     aliases: &[],

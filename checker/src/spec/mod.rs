@@ -16,6 +16,9 @@ use serde::de::DeserializeOwned;
 pub use monitor::{Monitor, MonitorVerdict};
 pub use pruning::{Call, Effect, Pruning, without_unobserved};
 
+#[doc(hidden)]
+pub use crate::released::in_spec::*;
+
 /// The sequential specification of an object. [`Spec::init`] and [`Spec::step`] are required. The crate's
 /// documentation has an example.
 ///

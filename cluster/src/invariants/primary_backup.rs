@@ -22,6 +22,9 @@ use crate::node::NodeId;
 use crate::vec_map::VecMap;
 use crate::view::{Member, View};
 
+#[doc(hidden)]
+pub use crate::released::in_invariants_primary_backup::*;
+
 /// The number of states and views that the monitor remembers.
 const REMEMBERED_MAX: usize = 1 << 14;
 

@@ -31,8 +31,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bugs::Bug;
 use crate::event::Event;
-use crate::ids::{Ballot, Slot};
-use crate::message::{Command, Entry, PaxosMessage};
+use crate::message::PaxosMessage;
 use crate::node::{NodeId, Stored};
 
 pub use config::{Config, Limits, Timing};
@@ -44,6 +43,17 @@ use reads::HeartbeatReply;
 pub use reads::{ReadPath, ReadPermit};
 pub use snapshot::Snapshot;
 use snapshot::{SnapshotPage, SnapshotTransfers};
+
+#[doc(hidden)]
+pub use crate::ids::Ballot;
+#[doc(hidden)]
+pub use crate::ids::Slot;
+#[doc(hidden)]
+pub use crate::message::Command;
+#[doc(hidden)]
+pub use crate::message::Entry;
+#[doc(hidden)]
+pub use crate::released::in_paxos::*;
 
 /// The timers of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

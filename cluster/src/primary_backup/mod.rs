@@ -21,6 +21,9 @@ use crate::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
 pub use self::server::{Server, ServerConfig, ServerTimer};
 pub use self::view_service::{ViewConfig, ViewRecord, ViewService, ViewTimer};
 
+#[doc(hidden)]
+pub use crate::released::in_primary_backup::*;
+
 /// The time between two decisions of the view service.
 const INTERVAL: Micros = Micros::from_millis(100);
 

@@ -26,8 +26,10 @@ use crate::node::{Context, Effects, Input, Micros, Never, Node, NodeId, Stored};
 use crate::paxos::{self, EmbedsPaxos, Paxos, ReadPermit};
 pub use crate::paxos::{Config as ReplicaConfig, Timer as ReplicaTimer, identity_records};
 use crate::replies::PendingRequest;
-use crate::server_view::ServerView;
 use crate::session::{Execution, Outcome, Request, Shard};
+
+#[doc(hidden)]
+pub use crate::server_view::ServerView;
 
 /// A durable record of a replica whose log holds client requests.
 pub type ReplicaRecord = paxos::Record<Request>;

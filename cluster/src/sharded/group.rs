@@ -21,6 +21,9 @@ use crate::replies::PendingRequest;
 use crate::session::{Outcome, Request};
 use crate::vec_map::{VecMap, VecSet};
 
+#[doc(hidden)]
+pub use crate::released::in_sharded_group::*;
+
 /// The configuration of a replica.
 #[derive(Clone, Debug)]
 pub struct GroupConfig {

@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use super::controller::Controller;
 use super::group::{GroupConfig, GroupReplica, GroupTimer};
 use crate::bugs::Bugs;
-use crate::configuration::Layout;
 use crate::digest::Digest;
 use crate::event::{Event, ShardEvent};
 use crate::explored::Explored;
@@ -26,6 +25,9 @@ use crate::replica::{Replica, ReplicaConfig, ReplicaRecord, ReplicaTimer};
 use crate::role::Role;
 use crate::server_view::ServerView;
 use crate::vec_map::VecMap;
+
+#[doc(hidden)]
+pub use crate::configuration::Layout;
 
 /// The configuration of a host.
 #[derive(Clone, Debug)]

@@ -29,6 +29,8 @@
 //! - Simulated time passes only while the program waits, apart from a little for each look at a clock.
 //!
 //! This crate knows nothing of networks, faults and histories.
+//!
+//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
 mod command;
 

@@ -2,6 +2,8 @@
 //!
 //! This is the part of Squall that every run executes, compiled for speed. The crate `squall` builds on it: it chooses
 //! runs, shrinks and stores failures, writes reports, and is the command.
+//!
+//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
 pub mod built_in;
 pub mod driven;

@@ -10,10 +10,7 @@ use rustc_hash::FxHashMap;
 
 /// Spreads the bits of a word over the whole word (the finalizer of SplitMix64).
 pub(crate) fn mix(word: u64) -> u64 {
-    let word = word.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    word ^ (word >> 31)
+    squall_cluster::digest::mix(word.wrapping_add(0x9e37_79b9_7f4a_7c15))
 }
 
 /// Values with numbers from 0.

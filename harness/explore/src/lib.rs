@@ -13,6 +13,8 @@
 //!
 //! The crate has no clock and no randomness but keyed one: the same model gives the same counts and the same
 //! counterexample in every run.
+//!
+//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 #![forbid(unsafe_code)]
 
 mod allowed;

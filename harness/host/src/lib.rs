@@ -41,8 +41,10 @@
 
 mod disk;
 pub mod fs;
+#[doc(hidden)]
 pub mod hosts;
 mod kernel;
+#[doc(hidden)]
 pub mod links;
 pub mod net;
 pub(crate) mod wakeups;

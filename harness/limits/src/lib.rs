@@ -3,6 +3,8 @@
 //! A program that names this crate uses its allocator. So only the command does, and not the library `squall`.
 //!
 //! The allocator adds one comparison to each request and knows nothing else: neither sizes nor limits.
+//!
+//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::sync::OnceLock;

@@ -4,6 +4,8 @@
 //! Each node of the simulated world is a program in simulated time, so that it suffers the same network and the same faults as
 //! every other node, and a failing run repeats. Where that is not possible, the programs run in real time, and the simulated world
 //! waits for it. This crate knows nothing of commands and files.
+//!
+//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
 mod assertions;
 mod client_protocol;

@@ -11,6 +11,9 @@ use squall_workloads::Workload;
 use crate::sim::TraceEntry;
 use crate::trial::{Actor, HistoryLine, Outcome, Plan, RunOptions, SystemUnderTest};
 
+#[doc(hidden)]
+pub use crate::released::in_determinism::*;
+
 /// The largest number of equal events that a [`Divergence`] keeps from before the first different one.
 const EVENTS_BEFORE: usize = 5;
 /// The number of pairs of fully recorded runs that are compared. A rare difference may not show in the first pair.

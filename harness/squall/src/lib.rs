@@ -36,10 +36,7 @@
 //!
 //! ```
 //! use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
-//! use squall::checker::kv::{KvOp, KvRet, KvSpec};
-//! use squall::checker::{ProcessId, Value};
-//! use squall::workloads::{Client, OpError};
-//! use squall::{NodeContext, NodeName, System};
+//! use squall::prelude::*;
 //!
 //! type Data = Rc<RefCell<BTreeMap<String, Vec<i64>>>>;
 //!
@@ -100,9 +97,7 @@
 //!
 //! ```
 //! use std::collections::BTreeMap;
-//! use squall::checker::Value;
-//! use squall::checker::kv::{KvOp, KvRet, KvSpec};
-//! use squall::driven::{Boot, DrivenNode, Io, RequestId};
+//! use squall::prelude::*;
 //!
 //! /// Node 1 has the data. The other nodes send clients to it.
 //! struct Store {
@@ -174,38 +169,62 @@
 //! the simulation: by an unbiased `select!` or tokio's `watch` channel (`squall test` makes them repeatable, and so does
 //! `RUSTFLAGS="--cfg tokio_unstable"`), in another thread, or with a static variable. The failure is stored nevertheless.
 //!
+//! # What is documented
+//!
+//! These pages show what a test needs, and [`prelude`] imports most of it. Other public items are the internals of the
+//! command. They are hidden, and keep working from release to release like all others.
+//!
 //! # Limits
 //!
 //! A run shows one order of events, not all possible ones. Many seeds under many faults find most bugs, but they do
 //! not prove that there are none.
 
+#[doc(hidden)]
 pub mod cli;
 mod clocks;
+#[doc(hidden)]
 pub mod determinism;
+#[doc(hidden)]
 pub mod experiment;
 pub mod explore;
+#[doc(hidden)]
 pub mod guided;
 mod invocation;
+#[doc(hidden)]
 pub mod mutants;
 mod patched_tokio;
 mod pipeline;
+pub mod prelude;
 pub mod programs;
+mod released;
 pub mod replay;
+#[doc(hidden)]
 pub mod report;
+#[doc(hidden)]
 pub mod shrink;
+#[doc(hidden)]
 pub mod soak;
+#[doc(hidden)]
 pub mod store;
+#[doc(hidden)]
 pub mod story;
+#[doc(hidden)]
 pub mod testing;
 
-pub use squall_engine::{built_in, driven, nemesis, node, rand, sim, system, trial};
-
-pub use built_in::{paxos, primary_backup, sharded, single};
-pub use driven::{DrivenNode, driven};
 pub use squall_checker as checker;
-pub use squall_explore::explore;
 pub use squall_host as host;
 pub use squall_workloads as workloads;
-pub use system::{NodeContext, NodeName, System};
+
+pub use squall_engine::built_in::{paxos, primary_backup, sharded, single};
+pub use squall_engine::driven;
+pub use squall_engine::driven::{DrivenNode, driven};
+pub use squall_engine::system::{NodeContext, NodeName, System};
+pub use squall_engine::trial::{Outcome, Plan, Simulator, SystemUnderTest, has_bug};
+pub use squall_explore::explore;
 pub use testing::{Trial, trial};
-pub use trial::{Outcome, Plan, has_bug};
+
+// These are the engine's modules `nemesis`, `sim` and `trial`, and `built_in` under its released name `node`.
+#[doc(hidden)]
+pub use released::in_root::*;
+#[doc(hidden)]
+pub use squall_engine::{built_in, rand, system};

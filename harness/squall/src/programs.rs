@@ -32,6 +32,7 @@ const COMMANDS_PER_CLIENT: u32 = 8;
 
 /// The reason why programs cannot be tested.
 #[derive(Debug, thiserror::Error)]
+#[doc(hidden)]
 pub enum ProgramError {
     /// No workload of Maelstrom has this name.
     #[error(transparent)]
@@ -57,6 +58,7 @@ pub enum ProgramError {
 }
 
 /// Says whether this machine can test programs: an ability and, if it is missing, the reason.
+#[doc(hidden)]
 pub fn examine_machine() -> Vec<(&'static str, Result<(), LaunchError>)> {
     gain_network_rights();
     let network = std::thread::spawn(isolate_network).join().expect("the examination does not panic");
@@ -68,6 +70,7 @@ pub fn examine_machine() -> Vec<(&'static str, Result<(), LaunchError>)> {
 
 /// The programs that nodes run.
 #[derive(Clone, Copy, Debug)]
+#[doc(hidden)]
 pub enum Programs<'a> {
     /// A program that speaks Maelstrom's protocol, with its arguments. Every node runs it.
     Maelstrom(&'a [String]),
@@ -211,6 +214,7 @@ pub fn test_programs(
 /// # Errors
 ///
 /// If the run is not one of programs, if a program or its file cannot be used, or if this machine cannot run it.
+#[doc(hidden)]
 pub fn experiment_with(build: &str, mode: &str, workload: &str) -> Result<Experiment, ProgramError> {
     let programs = match mode {
         SERVERS_MODE => TestedPrograms::new(Programs::Servers(Path::new(build)), Some(workload), false),

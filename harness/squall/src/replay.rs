@@ -15,11 +15,15 @@ use crate::trial::record::RunRecord;
 use crate::trial::run_summary::RunSummary;
 use crate::trial::{DRIVEN_MODE, HOSTED_MODE, OWN_MODE, Outcome};
 
+#[doc(hidden)]
+pub use crate::released::in_replay::*;
+
 /// The largest accepted size of a file with a plan or with the record of a run.
 pub(crate) const BYTES_MAX: u64 = 256 << 20;
 
 /// A plan that was read from a file, with the record of its run.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct StoredPlan {
     /// The file that holds the plan.
     pub path: PathBuf,
@@ -42,6 +46,7 @@ impl StoredPlan {
 
 /// The reason why a stored plan or its record cannot be used.
 #[derive(Debug, thiserror::Error)]
+#[doc(hidden)]
 pub enum ReplayError {
     /// The operating system cannot read the file.
     #[error("cannot read {}: {source}; give a plan.json, or a folder that holds one", path.display())]
@@ -98,6 +103,7 @@ pub enum ReplayError {
 
 /// The result of comparing a new run with the stored record of the same plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum Comparison {
     /// The plan has no stored record.
     NothingStored,
@@ -114,6 +120,7 @@ pub enum Comparison {
 /// # Errors
 ///
 /// Returns an error if the plan cannot be read, parsed or run.
+#[doc(hidden)]
 pub fn read(path: &Path) -> Result<StoredPlan, ReplayError> {
     read_for(&TestedSystem::implied(), path)
 }
@@ -220,6 +227,7 @@ fn malformed(path: &Path, error: &serde_json::Error, what: &'static str) -> Repl
 }
 
 /// Compares a run with the stored record of the same plan.
+#[doc(hidden)]
 pub fn compare(record: Option<&RunRecord>, outcome: &Outcome) -> Comparison {
     compare_for(&TestedSystem::implied(), record, outcome)
 }

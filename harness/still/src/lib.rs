@@ -41,6 +41,8 @@
 //! The crate defines functions of the C library under their own names: `getrandom`, `getentropy`, `clock_gettime`,
 //! `gettimeofday`, `time`, `nanosleep`, `clock_nanosleep` and `syscall`. The linker prefers the definitions of the program
 //! to those of a shared library.
+//!
+//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
 mod not_simulated;
 

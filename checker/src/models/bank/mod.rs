@@ -27,6 +27,9 @@ use crate::verify::verify_all;
 
 pub use conserved_total::ConservedTotal;
 
+#[doc(hidden)]
+pub use crate::released::in_models_bank::*;
+
 pub(crate) const BANK: ModelDefinition = ModelDefinition {
     name: "bank",
     aliases: &[],

@@ -19,7 +19,7 @@ use squall_workloads::Decide;
 
 use crate::nemesis::{PRIMARY_BACKUP_NODES_MIN, SHARD_GROUPS, SHARDED_NODES_MIN};
 use crate::sim::{Latency, Server, World, WorldConfig};
-use crate::trial::{Outcome, Plan, PlantedBug, RunConfig, RunOptions, SystemUnderTest, run};
+use crate::trial::{Outcome, Plan, PlantedBug, RunConfig, RunOptions, Simulator, SystemUnderTest, run};
 
 use super::cluster_clients::{ClientSettings, ClusterClients};
 use super::request_mapping::RequestMapping;

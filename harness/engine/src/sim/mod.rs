@@ -32,7 +32,7 @@ pub use message_counts::MessageCounts;
 pub(crate) use network::Latency;
 pub(crate) use node_log::NodeLog;
 pub(crate) use panics::Panic;
-pub use panics::PanicRecorder;
+pub use panics::{NEEDS_TURMOIL, PanicRecorder};
 pub use planned_schedule::{PlannedAction, PlannedEvent, PlannedSchedule};
 pub(crate) use recorded_world::RecordedWorld;
 pub(crate) use simulation::{CLIENTS, HostFuture, Simulation};

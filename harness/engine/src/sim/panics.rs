@@ -20,11 +20,12 @@ const HINTS: [(&str, &str); 2] = [
         " The software opens a real socket of tokio::net. Run the test with `squall test`, or use squall::host::net (with \
          Simulator::Turmoil: turmoil::net).",
     ),
-    (
-        "scoped thread local",
-        ". If the software uses turmoil::net, add .simulator(Simulator::Turmoil) to the trial.",
-    ),
+    ("scoped thread local", NEEDS_TURMOIL),
 ];
+
+/// The advice after the panic of a socket of turmoil in another simulator.
+pub const NEEDS_TURMOIL: &str =
+    ". If the software uses turmoil::net, add .simulator(Simulator::Turmoil) to the trial.";
 
 thread_local! {
     /// The recorded panics; `None` while this thread runs no simulation.

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
+use serde_json::{Map, Value};
 use squall_checker::Bounds;
-use squall_checker::format::{Limits, read_with_columns};
+use squall_checker::format::{Format, Limits, read, read_with_columns};
 use squall_checker::judge::CertifiedVerdict;
 
 use crate::clocks::Stopwatch;
@@ -28,6 +29,12 @@ pub(super) struct VerifyCommand {
     /// The file that `squall check --certificate` wrote
     #[arg(value_name = "CERTIFICATE")]
     certificate: PathBuf,
+    /// The --level of the check, for a certificate that does not name it [default: strict-serializable]
+    #[arg(long, value_name = "NAME")]
+    level: Option<String>,
+    /// The --failed-cas of the check, for a certificate that does not name it [default: evidence]
+    #[arg(long, value_name = "NAME")]
+    failed_cas: Option<String>,
     /// The time limit; the verdict is then not proven
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     timeout: Option<Duration>,
@@ -45,13 +52,21 @@ impl VerifyCommand {
         let text = std::fs::read(&self.certificate)
             .with_context(|| format!("cannot read {certificate}; {expected}"))?;
         let unreadable = || format!("{certificate} is no certificate; {expected}");
-        let certified: CertifiedVerdict = serde_json::from_slice(&text).with_context(unreadable)?;
-        let (format, model) = certified.format_and_model().with_context(unreadable)?;
+        let mut fields: Map<String, Value> = serde_json::from_slice(&text).with_context(unreadable)?;
         let sources = find_histories(&self.history)?;
         let [source] = sources.as_slice() else {
             anyhow::bail!("{} has {} histories; give one of them", self.history.display(), sources.len())
         };
         let (name, (bytes, _)) = (source.name(), source.read()?);
+        let names_settings = fields.contains_key("format");
+        if names_settings {
+            let has_flags = self.level.is_some() || self.failed_cas.is_some();
+            anyhow::ensure!(!has_flags, "{certificate} names its settings; remove --level and --failed-cas");
+        } else {
+            self.add_settings(&mut fields, read(&name, &bytes, None, Limits::default())?.format());
+        }
+        let certified: CertifiedVerdict = serde_json::from_value(fields.into()).with_context(unreadable)?;
+        let (format, model) = certified.format_and_model().with_context(unreadable)?;
         let recorded =
             read_with_columns(&name, &bytes, Some(format), Limits::default(), certified.columns())?;
         let (verdict, proven) = (certified.verdict, certified.verify(&recorded, model, &bounds)?);
@@ -66,6 +81,11 @@ impl VerifyCommand {
                 print_line(&format!("not proven: {certificate} says that {name} is {verdict}; {reason}"))
             }
         }
+        if exit == Exit::Invalid && !names_settings {
+            print_line(
+                "  it does not name the --level and --failed-cas of its check; if these were given, repeat them",
+            );
+        }
         if self.output.json {
             console.json(&serde_json::json!({
                 "schema": 1,
@@ -77,5 +97,14 @@ impl VerifyCommand {
             }))?;
         }
         Ok(exit)
+    }
+
+    /// Adds the fields that the certificates of the first release lack.
+    fn add_settings(&self, fields: &mut Map<String, Value>, format: Format) {
+        let level = self.level.as_deref().unwrap_or("strict-serializable");
+        let failed_cas = self.failed_cas.as_deref().unwrap_or("evidence");
+        for (field, value) in [("format", format.name()), ("level", level), ("failed_cas", failed_cas)] {
+            fields.insert(field.into(), value.into());
+        }
     }
 }

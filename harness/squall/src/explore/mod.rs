@@ -18,10 +18,15 @@ use squall_explore::{
 
 use crate::sim::PanicRecorder;
 
+#[doc(hidden)]
 pub use confirm::{Confirmed, confirm};
+#[doc(hidden)]
 pub use hunts::{RandomSearch, hunt};
+#[doc(hidden)]
 pub use moments::{RecordedRun, RunMoment};
+#[doc(hidden)]
 pub use operations::InvalidOperations;
+#[doc(hidden)]
 pub use origin::{Origin, OriginError, SmallCluster};
 pub use squall_cluster::explored::Explored;
 pub use squall_cluster::node;
@@ -41,6 +46,7 @@ const STEPS_PER_WRONG_CLOCK: usize = 3;
 
 /// The faults and the bounds of an exploration.
 #[derive(Clone, Debug, Default)]
+#[doc(hidden)]
 pub struct ExploreSettings {
     /// The kinds of faults, and the goal.
     pub cluster: ClusterSettings,
@@ -54,6 +60,7 @@ pub struct ExploreSettings {
 
 /// The progress of an exploration.
 #[derive(Clone, Copy, Debug)]
+#[doc(hidden)]
 pub enum ExploreProgress {
     /// So many random schedules have ended.
     Walks(u64),
@@ -63,6 +70,7 @@ pub enum ExploreProgress {
 
 /// The random schedules of an exploration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct Walks {
     /// The number of schedules.
     pub schedules: u64,
@@ -72,6 +80,7 @@ pub struct Walks {
 
 /// The result of an exploration.
 #[derive(Clone, Debug, Default)]
+#[doc(hidden)]
 pub struct Exploration {
     /// The random schedules.
     pub walks: Walks,
@@ -90,6 +99,7 @@ pub struct Exploration {
 }
 
 /// Explores a cluster. `goes_on` is asked again and again, and ends the exploration by returning false.
+#[doc(hidden)]
 pub fn explore(
     origin: &Origin,
     settings: &ExploreSettings,
@@ -131,6 +141,7 @@ pub fn explore(
 /// # Panics
 ///
 /// If there is no moment.
+#[doc(hidden)]
 pub fn earliest_failing(
     mut origins: Vec<Origin>,
     settings: &ExploreSettings,

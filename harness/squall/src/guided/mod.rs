@@ -27,6 +27,9 @@ use crate::trial::Outcome;
 
 use aim::Aims;
 
+#[doc(hidden)]
+pub use crate::released::in_guided::*;
+
 /// The number of plans that are made before the coverage of their runs is taken into account.
 pub const BATCH: usize = 8;
 /// The largest number of kept plans. If there are more, the one that was mutated most often is dropped.

@@ -10,6 +10,9 @@ use crate::shrink::PlanSize;
 use crate::story::RunEvent;
 use crate::trial::{OperationCounts, Story};
 
+#[doc(hidden)]
+pub use crate::released::in_report_data::*;
+
 /// The version of the embedded data. It is raised when a field changes its meaning.
 pub const SCHEMA: u32 = 2;
 

@@ -36,6 +36,9 @@ use variations::Variator;
 
 pub use variations::ChangedPlan;
 
+#[doc(hidden)]
+pub use crate::released::in_shrink::*;
+
 /// The default limit on the number of runs that shrinking one plan may take.
 pub const RUNS_MAX: u64 = 20_000;
 

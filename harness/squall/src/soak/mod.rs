@@ -25,7 +25,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::clocks::{Stopwatch, thread_cpu_time, thread_cpu_us_since};
-use crate::experiment::ClusterPlan;
 use crate::story::tell;
 use crate::trial::Outcome;
 use crate::trial::record::RunLine;
@@ -47,6 +46,11 @@ pub use seeds::{FinishedSeeds, Seeds, Shard, parse_seed};
 pub use speed::{SimulatorSpeed, SimulatorsDiffer, measure_simulators};
 pub use statistics::{ConfigurationLine, FailureLine, SoakSummary, SoakTally, VerdictCounts};
 pub(crate) use workers::{in_parallel, in_parallel_until, map_in_parallel, panic_message};
+
+#[doc(hidden)]
+pub use crate::experiment::ClusterPlan;
+#[doc(hidden)]
+pub use crate::released::in_soak::*;
 
 /// The largest number of worker threads that a command accepts.
 pub const JOBS_MAX: usize = 256;

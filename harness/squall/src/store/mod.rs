@@ -23,8 +23,6 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::trial::record::RunRecord;
-
 pub use below::below;
 pub use build::build_id;
 pub(crate) use build::{files_id, have_other_files};
@@ -43,6 +41,11 @@ pub(crate) use sources::{SourceFiles, read_sources, write_sources};
 #[cfg(unix)]
 use unfinished::replace_link;
 use unfinished::{Unfinished, remove_leftovers};
+
+#[doc(hidden)]
+pub use crate::released::in_store::*;
+#[doc(hidden)]
+pub use crate::trial::record::RunRecord;
 
 /// The largest number that is appended to a name that is already taken.
 const NAMES_MAX: u32 = 1_000;

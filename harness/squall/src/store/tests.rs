@@ -176,14 +176,14 @@ fn the_error_of_a_full_disk_says_what_to_do() {
 fn a_failed_write_leaves_nothing_behind() {
     let root = tempfile::tempdir().expect("a folder");
     with_small_run(|run| {
-        let unfinished = root.path().join(format!(".unfinished-name-{}", std::process::id()));
+        let unfinished = root.path().join(format!(".unfinished-shrunk-{}", std::process::id()));
         // The report is written before `run.json`, so this makes the last file fail.
         let report = |_: &str| {
             fs::create_dir(unfinished.join("run.json")).expect("in the way");
             String::new()
         };
         let run = StoredRun { report: &report, ..*run };
-        let error = write_run_folder(root.path(), "name", &run).expect_err("in the way").to_string();
+        let error = Store::write_shrunk(root.path(), &run).expect_err("in the way").to_string();
         assert!(error.starts_with("cannot write"), "{error}");
         assert_eq!(names(root.path()), Vec::<String>::new());
     });

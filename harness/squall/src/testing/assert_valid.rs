@@ -47,7 +47,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         let system = self.tested_system();
         if !system.traits().is_in_squall {
             // Some libraries draw random numbers once per process. They do so now, in this trial as in its replays.
-            self.run();
+            let first = self.system.run(&self.workload, &self.plan(self.seeds.start), self.options);
+            if let Some(trial) = self.under_turmoil_after(&first) {
+                return trial.assert_valid();
+            }
             if let Err(reason) = squall_still::self_check() {
                 let _ = writeln!(std::io::stderr(), "warning: two runs of one seed may differ: {reason}");
             }

@@ -19,6 +19,7 @@ use crate::experiment::{
 };
 use crate::invocation::Invocation;
 use crate::nemesis::{Selection, SelectionError};
+use crate::sim::NEEDS_TURMOIL;
 use crate::trial::{
     HOSTED_MODE, OWN_MODE, Outcome, Plan, PlanSettings, RunConfig, RunOptions, Simulator, SystemUnderTest,
 };
@@ -60,6 +61,7 @@ pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workl
         settings,
         options,
         seeds: 0..64,
+        has_simulator: false,
         repeated_seeds: REPEATED_SEEDS,
         shrink_s,
         results: None,
@@ -77,6 +79,8 @@ pub struct Trial<S, W> {
     settings: PlanSettings,
     options: RunOptions,
     seeds: Range<u64>,
+    /// True if the test has selected the simulator.
+    has_simulator: bool,
     repeated_seeds: u64,
     shrink_s: u64,
     results: Option<PathBuf>,
@@ -207,12 +211,12 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     ///
     /// The built-in cluster and [driven nodes](crate::driven()) run in the event loop, or under turmoil, which gives
     /// the same runs more slowly. A user's own system runs on Squall's hosts, [`Simulator::Tokio`]. If it uses the sockets of
-    /// turmoil, select [`Simulator::Turmoil`], which has only partitions, delays and crashes.
+    /// turmoil, it runs under [`Simulator::Turmoil`], which has only partitions, delays and crashes.
     ///
     /// Runs panic if the system cannot run in the simulator.
     #[must_use]
     pub fn simulator(mut self, simulator: Simulator) -> Self {
-        self.options.simulator = simulator;
+        (self.options.simulator, self.has_simulator) = (simulator, true);
         if self.system.mode() == HOSTED_MODE {
             let is_hosted = simulator == Simulator::Tokio;
             self.settings.config.mode = if is_hosted { HOSTED_MODE } else { OWN_MODE }.into();
@@ -247,7 +251,21 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
 
     /// Runs the first seed and returns the outcome, valid or not.
     pub fn run(&self) -> Outcome {
-        self.system.run(&self.workload, &self.plan(self.seeds.start), self.options)
+        let outcome = self.system.run(&self.workload, &self.plan(self.seeds.start), self.options);
+        self.under_turmoil_after(&outcome).map_or(outcome, |trial| trial.run())
+    }
+
+    /// Returns this trial under turmoil, if the test has selected no simulator and a run has shown that it needs turmoil.
+    fn under_turmoil_after(&self, outcome: &Outcome) -> Option<Self> {
+        let needs_turmoil =
+            outcome.violations.iter().any(|violation| violation.message.contains(NEEDS_TURMOIL));
+        (needs_turmoil && !self.has_simulator).then(|| {
+            let Self { system, workload, settings, seeds, results, mutants, .. } = self;
+            let (system, workload, settings) = (Arc::clone(system), workload.clone(), settings.clone());
+            let (seeds, results, mutants) = (seeds.clone(), results.clone(), mutants.clone());
+            Self { system, workload, settings, seeds, results, mutants, ..*self }
+                .simulator(Simulator::Turmoil)
+        })
     }
 
     /// Returns the system and the workload as the pipeline and the commands know them.

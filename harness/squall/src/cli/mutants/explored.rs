@@ -9,6 +9,7 @@ use squall_checker::Verdict;
 use squall_cluster::bugs::{Bug, Mode};
 use squall_explore::Story;
 
+use crate::experiment::TestedSystem;
 use crate::explore::{OriginError, RandomSearch, confirm, hunt};
 use crate::mutants::{Hunt, HuntResult, MutantSettings, cost_per_find};
 use crate::soak::{Percentiles, in_parallel};
@@ -99,7 +100,8 @@ pub(super) fn explore_bugs(
     progress.finish();
     results.sort_by_key(|result| (result.bug, result.mode));
     let (controls, bugs) = results.split_at(results.partition_point(|result| result.bug.is_none()));
-    let by_seeds = super::run(console, &MutantSettings { has_control: false, ..settings })?;
+    let by_seeds =
+        super::run(console, &TestedSystem::built_in(), &MutantSettings { has_control: false, ..settings })?;
     let mut rows = by_seeds.bugs.iter().flat_map(|bug| &bug.hunts).filter_map(|by_seeds| {
         let explored = bugs.iter().find(|one| one.bug.zip(Some(one.mode)) == by_seeds.hunt.built_in())?;
         Some(explored.row(by_seeds))

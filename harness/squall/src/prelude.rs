@@ -1,0 +1,17 @@
+//! The names that an adapter and its test need: `use squall::prelude::*;`.
+
+#[doc(no_inline)]
+pub use squall_checker::kv::{KvOp, KvRet, KvSpec};
+#[doc(no_inline)]
+pub use squall_checker::{ProcessId, Value};
+#[doc(no_inline)]
+pub use squall_engine::driven::{Boot, DrivenNode, Io, RequestId, driven};
+#[doc(no_inline)]
+pub use squall_engine::system::{NodeContext, NodeName, System};
+#[doc(no_inline)]
+pub use squall_engine::trial::{Simulator, has_bug};
+#[doc(no_inline)]
+pub use squall_workloads::{self as workloads, Client, OpError};
+
+#[doc(no_inline)]
+pub use crate::testing::{Trial, trial};
