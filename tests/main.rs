@@ -31,6 +31,8 @@ mod programs;
 mod proofs;
 mod recovery;
 mod regressions;
+#[cfg(unix)]
+mod released;
 #[cfg(feature = "object-store")]
 mod remote_store;
 mod report;

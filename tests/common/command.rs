@@ -1,6 +1,6 @@
 //! Runs the command in a temporary folder, without the environment variables that squall reads.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use tempfile::TempDir;
@@ -30,6 +30,12 @@ pub(crate) fn stderr(output: &Output) -> String {
 
 pub(crate) fn folder() -> TempDir {
     tempfile::tempdir().expect("a folder")
+}
+
+/// Returns the folder with the examples that cargo builds with the tests.
+pub(crate) fn examples() -> PathBuf {
+    let program = std::env::current_exe().expect("a test program");
+    program.ancestors().nth(2).expect("a folder of the build").join("examples")
 }
 
 /// Runs one test of this program with an environment variable.

@@ -26,3 +26,9 @@ pub(crate) fn has_program(name: &str) -> bool {
 pub(crate) fn can_simulate_programs() -> bool {
     squall_conductor::self_check().inspect_err(|reason| skip(&reason.to_string())).is_ok()
 }
+
+/// Returns true if servers can run in simulated time on this machine, and skips the test otherwise.
+pub(crate) fn can_simulate_servers() -> bool {
+    let missing = squall::programs::examine_machine().into_iter().find_map(|(_, result)| result.err());
+    missing.inspect(|reason| skip(&reason.to_string())).is_none()
+}

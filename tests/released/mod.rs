@@ -1,0 +1,268 @@
+//! The two promises: programs that were written against a release keep working, and the data that it stored opens.
+//!
+//! `README.md` in this folder describes the files.
+
+use std::fs;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use serde_json::Value;
+use squall::programs::ClusterFile;
+use tempfile::TempDir;
+
+use crate::common::command::{self, stderr, stdout};
+use crate::common::needs::{can_simulate_programs, can_simulate_servers};
+use crate::tidy::root;
+
+const RELEASES: [&str; 2] = ["9e9413f", "3ce1c2e"];
+
+fn released(path: &str) -> PathBuf {
+    root().join("tests/released").join(path)
+}
+
+fn text(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+fn json(text: &str) -> Value {
+    serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {text}"))
+}
+
+/// Returns all files below a folder, sorted.
+fn files(folder: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
+    let mut files: Vec<_> =
+        paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect();
+    files.sort();
+    files
+}
+
+/// Returns a new folder with the inputs, and with the results of a release if one is named.
+fn workspace(release: Option<&str>) -> TempDir {
+    let folder = command::folder();
+    let sources = [released("inputs")].into_iter().chain(release.map(|name| released(name).join("results")));
+    assert!(
+        Command::new("cp").arg("-r").args(sources).arg(folder.path()).status().expect("it runs").success()
+    );
+    fs::create_dir_all(folder.path().join("results")).expect("a folder");
+    folder
+}
+
+/// Runs a command, which finds the examples by their names.
+fn squall(folder: &TempDir, arguments: &str) -> Output {
+    let path = std::env::var_os("PATH").expect("a search path");
+    let path = std::env::join_paths(std::env::split_paths(&path).chain([command::examples()]));
+    command::squall(folder.path(), arguments)
+        .env("PATH", path.expect("plain paths"))
+        .output()
+        .expect("it runs")
+}
+
+/// Returns false if the command tests programs, and this machine cannot.
+fn can_run(command: &str) -> bool {
+    !(command.contains(" -- ") || command.contains("--programs")) || can_simulate_servers()
+}
+
+/// Returns the places of the fields of `then` that `now` lacks or has with another type.
+fn lost_fields(then: &Value, now: &Value, place: &str) -> Vec<String> {
+    match (then, now) {
+        (Value::Object(then), Value::Object(now)) => {
+            let lost = |(name, then)| match now.get(name) {
+                Some(now) => lost_fields(then, now, &format!("{place}/{name}")),
+                None => vec![format!("{place}/{name}")],
+            };
+            then.iter().flat_map(lost).collect()
+        }
+        (Value::Array(then), Value::Array(now)) => {
+            then.iter().zip(now).flat_map(|(then, now)| lost_fields(then, now, place)).collect()
+        }
+        (Value::Null, _) => Vec::new(),
+        // This bound has always been optional, and a soak of two seeds has none.
+        (_, Value::Null) if place.ends_with("/failure_probability_max") => Vec::new(),
+        _ if std::mem::discriminant(then) == std::mem::discriminant(now) => Vec::new(),
+        _ => vec![place.to_owned()],
+    }
+}
+
+#[test]
+fn command_lines_give_their_exit_codes_and_json_fields() {
+    for release in RELEASES {
+        let folder = workspace(None);
+        let [commands, outputs] =
+            ["commands.txt", "outputs.jsonl"].map(|name| text(&released(release).join(name)));
+        assert!(commands.lines().count() >= 20 && commands.lines().count() == outputs.lines().count());
+        for (command, then) in
+            commands.lines().zip(outputs.lines().map(json)).filter(|(line, _)| can_run(line))
+        {
+            let output = squall(&folder, command);
+            assert_eq!(
+                Value::from(output.status.code()),
+                then[0],
+                "{release}: {command}\n{}",
+                stderr(&output)
+            );
+            if !then[1].is_null() {
+                let now = json(stdout(&output).lines().last().expect("a line of JSON"));
+                assert_eq!(lost_fields(&then[1], &now, ""), [""; 0], "{release}: {command}");
+            }
+        }
+    }
+}
+
+#[test]
+fn every_flag_is_known() {
+    let folder = command::folder();
+    let lines = RELEASES.map(|release| text(&released(release).join("flags.txt"))).concat();
+    let pairs = lines.lines().flat_map(|line| {
+        let (command, flags) = line.split_once(' ').expect("a command with flags");
+        flags.split(' ').map(move |flag| format!("{command} {flag}"))
+    });
+    let pairs: std::collections::BTreeSet<String> = pairs.collect();
+    assert!(pairs.len() > 250, "{}", pairs.len());
+    for pair in pairs {
+        // A known flag takes no value, so that the help is shown, or it misses one.
+        let output = squall(&folder, &format!("{pair} --help"));
+        let text = stderr(&output);
+        assert!(output.status.success() || text.contains("value"), "{pair}: {text}");
+        assert!(!text.contains("unexpected argument") && !text.contains("unrecognized"), "{pair}: {text}");
+    }
+}
+
+#[test]
+fn stored_runs_replay_to_their_verdicts() {
+    for (release, count) in RELEASES.into_iter().zip([7, 11]) {
+        let folder = workspace(Some(release));
+        let mut records = files(&folder.path().join("results"));
+        records.retain(|path| path.ends_with("run.json"));
+        assert_eq!(records.len(), count, "{release}");
+        for path in records {
+            let (stored, run) = (json(&text(&path)), path.parent().expect("a folder").display());
+            let replay = stored["run"]["replay"].as_str().expect("a command");
+            // The stored command names the programs after the folder.
+            let programs = replay.splitn(4, ' ').nth(3).map_or(String::new(), |words| format!(" {words}"));
+            if !can_run(&programs) {
+                continue;
+            }
+            let output = squall(&folder, &format!("replay {run} --json{programs}"));
+            let now = json(&stdout(&output));
+            assert_eq!(now["verdict"], stored["run"]["verdict"], "{run}\n{}", stderr(&output));
+            // A better simulation of Linux gives a program another run, and the built-in cluster has none of that.
+            if programs.is_empty() {
+                assert_eq!(now["digest"], stored["run"]["digest"], "{run}");
+                let explain = (now["verdict"] == "invalid").then_some("explain");
+                for command in ["report"].into_iter().chain(explain) {
+                    let output = squall(&folder, &format!("{command} {run}"));
+                    assert!(output.status.success(), "{command} {run}\n{}", stderr(&output));
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn stored_soaks_merge_to_their_sum() {
+    for release in RELEASES {
+        let folder = workspace(Some(release));
+        let soak = |name: &str| {
+            let mut soaks = fs::read_dir(folder.path().join("results").join(name)).expect("a folder");
+            soaks.next().expect("a soak").expect("an entry").path()
+        };
+        let shards = ["first", "second"].map(soak);
+        let output =
+            squall(&folder, &format!("merge {} {} --json", shards[0].display(), shards[1].display()));
+        assert!(output.status.success(), "{release}: {}", stderr(&output));
+        let (merged, parts) =
+            (json(&stdout(&output)), shards.map(|soak| json(&text(&soak.join("summary.json")))));
+        for field in ["/seeds", "/simulated_ms", "/operations/ok", "/verdicts/valid"] {
+            let number = |summary: &Value| summary.pointer(field).and_then(Value::as_u64).expect("a number");
+            assert_eq!(number(&merged), parts.iter().map(number).sum::<u64>(), "{release}: {field}");
+        }
+        // A guided soak is recognized. Only the build that began it can resume it.
+        let output = squall(&folder, &format!("merge {}", soak("guided").display()));
+        assert!(stderr(&output).contains("it holds a guided soak"), "{release}: {}", stderr(&output));
+    }
+    let lines =
+        files(&released("3ce1c2e/results/guided")).into_iter().find(|path| path.ends_with("seeds.jsonl"));
+    for line in text(&lines.expect("the lines of the soak")).lines() {
+        let run: squall::guided::GuidedRun = serde_json::from_str(line).expect("a run");
+        assert_eq!(lost_fields(&json(line), &serde_json::to_value(run).expect("plain data"), ""), [""; 0]);
+    }
+}
+
+#[test]
+fn certificates_verify_and_prove_nothing_else() {
+    for release in RELEASES {
+        let folder = workspace(Some(release));
+        let mut proofs = files(&folder.path().join("results"));
+        proofs.retain(|path| path.extension().is_some_and(|extension| extension == "proof"));
+        assert!(proofs.len() >= 3, "{release}");
+        for proof in proofs {
+            let history = proof.file_stem().expect("a name").display();
+            let output = squall(&folder, &format!("verify inputs/{history} {}", proof.display()));
+            assert!(output.status.success(), "{release}: {history}: {}", stderr(&output));
+        }
+        let output = squall(&folder, "verify inputs/stale.tsv results/valid.tsv.proof");
+        assert_eq!(output.status.code(), Some(1), "{release}: {}", stderr(&output));
+    }
+}
+
+#[test]
+fn flags_give_the_settings_that_a_first_certificate_lacks() {
+    let folder = workspace(Some("3ce1c2e"));
+    let mut certificate = json(&text(&folder.path().join("results/late_read.edn.proof")));
+    for field in ["format", "level", "failed_cas"] {
+        certificate.as_object_mut().expect("an object").remove(field).expect("a setting");
+    }
+    fs::write(folder.path().join("first"), certificate.to_string()).expect("a file");
+    let code = |flags| squall(&folder, &format!("verify inputs/late_read.edn first {flags}")).status.code();
+    assert_eq!(["", "--level serializable"].map(code), [Some(1), Some(0)]);
+}
+
+#[test]
+fn cluster_files_are_read() {
+    // Files name the clients and tests that lie beside them.
+    let folder = command::folder();
+    let copied =
+        Command::new("cp").arg("-r").arg(root().join("examples/servers")).arg(folder.path()).status();
+    assert!(copied.expect("it runs").success());
+    let paths = files(&released("3ce1c2e/cluster_files"));
+    assert_eq!(paths.len(), 7);
+    for path in paths {
+        let copy = folder.path().join("servers/released.toml");
+        fs::copy(&path, &copy).expect("a file");
+        ClusterFile::read(&copy).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    }
+}
+
+/// Runs a released example, and checks that its output contains a text.
+fn assert_prints(program: &str, arguments: &str, expected: &str) {
+    let folder = workspace(None);
+    let mut command = Command::new(command::examples().join("released"));
+    command.arg0(program).args(arguments.split_whitespace()).current_dir(folder.path());
+    let output =
+        command.env_remove("SQUALL_RESULTS").output().expect("cargo builds the examples with the tests");
+    assert!(output.status.success() && stdout(&output).contains(expected), "{program}: {output:?}");
+}
+
+#[test]
+fn rust_programs_compile_and_run() {
+    for release in RELEASES {
+        for (example, arguments, expected) in [
+            ("check", "inputs/stale.tsv 1 verify", "invalid: 3 operations"),
+            ("objects", "queue 10 2", "enqueue"),
+            ("simulate", "register 10 2 1 0", "\tw\t"),
+            ("transactions", "check 200 G1c", "invalid G1c"),
+            ("unknown_rate", "--histories 2 --operations 50 --clients 3", "unknown"),
+        ] {
+            assert_prints(&format!("{release}-{example}"), arguments, expected);
+        }
+    }
+    assert_prints("9e9413f-documents", "", "14 blocks");
+    assert_prints("9e9413f-own_system", "", "20 seeds under partitions and crashes: valid");
+    assert_prints("3ce1c2e-two_copies", "", "two copies: ");
+    if can_simulate_programs() {
+        assert_prints("3ce1c2e-documents", "", "20 blocks");
+        assert_prints("3ce1c2e-conduct", "echo hello", "hello");
+    }
+}

@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Records a release: record.sh SQUALL RELEASE runs the lines of RELEASE/commands.txt with the build SQUALL.
+# register_server must be in PATH.
+set -euo pipefail
+squall=$(realpath "$1")
+release=$(realpath "$2")
+cd "$(mktemp -d)"
+trap 'rm -rf "$PWD"' EXIT
+cp -r "$release/../inputs" .
+mkdir results
+
+# One line per command: its exit code, and the last line of its JSON.
+while read -r -a words; do
+    code=0
+    "$squall" "${words[@]}" >output 2>/dev/null </dev/null || code=$?
+    json=$(tail -n 1 output | grep '^{"' || echo null)
+    echo "[$code,$json]"
+done <"$release/commands.txt" >"$release/outputs.jsonl"
+
+# One line per subcommand, with its flags.
+for command in $("$squall" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z-]*\) .*/\1/p' | grep -v '^help$'); do
+    flags=$("$squall" "$command" --help | sed -nE 's/^ {2,6}(-[a-z], )?(--[a-z-]+).*/\1\2/p' | tr -d , | xargs)
+    echo "$command $flags"
+done >"$release/flags.txt"
+
+# Pages and texts for people are written again from the other files.
+find results \( -name '*.html' -o -name history.txt -o -name latest \) -delete
+rm -rf "$release/results"
+mv results "$release/results"
