@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::command::{done, squall, stderr};
 
@@ -116,21 +116,21 @@ fn hard_bombs() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
+/// The CPU time after which the operating system ends a command. Its own time limit must come long before.
+const CPU_S_MAX: u64 = 10;
+
 /// The end of a command, and what it used.
 struct Ended {
     code: Option<i32>,
     text: String,
-    elapsed: Duration,
     peak_mb: u64,
 }
 
-/// Runs `squall check` under a hard limit of memory. Its standard input stays open and empty.
-#[expect(clippy::disallowed_methods, reason = "measures a command")]
+/// Runs `squall check` under hard limits of memory and CPU time. Its standard input stays open and empty.
 fn check(folder: &Path, name: &str, arguments: &str) -> Ended {
     let output = folder.join(format!("{}.output", name.replace(['/', ' '], "-")));
     let file = || File::options().create(true).append(true).open(&output).expect("a file");
-    let limited = format!("ulimit -d {}; exec \"$0\" \"$@\"", MEMORY_GRANTED_MB << 10);
-    let started = Instant::now();
+    let limited = format!("ulimit -t {CPU_S_MAX}; ulimit -d {}; exec \"$0\" \"$@\"", MEMORY_GRANTED_MB << 10);
     let mut child = Command::new("sh")
         .args(["-c", &limited, env!("CARGO_BIN_EXE_squall"), "check"])
         .args(arguments.split(' '))
@@ -153,7 +153,7 @@ fn check(folder: &Path, name: &str, arguments: &str) -> Ended {
     };
     drop(input);
     let text = String::from_utf8_lossy(&fs::read(&output).expect("written")).into_owned();
-    Ended { code: status.code(), text, elapsed: started.elapsed(), peak_mb }
+    Ended { code: status.code(), text, peak_mb }
 }
 
 /// Each of these histories would take gigabytes or hours. `--nocapture` prints the time and the memory that it takes.
@@ -186,17 +186,14 @@ fn no_history_exceeds_the_limits() {
             loop {
                 let Some(bomb) = left.lock().expect("no panic").pop() else { return };
                 let limits = format!("{bomb} --memory {MEMORY_MB}M --timeout 1s");
-                let Ended { code, text, elapsed, peak_mb } = check(path, &bomb, &limits);
-                println!("{bomb:45} {:6.2} s {peak_mb:4} MB  exit {code:?}", elapsed.as_secs_f64());
+                let Ended { code, text, peak_mb } = check(path, &bomb, &limits);
+                println!("{bomb:45} {peak_mb:4} MB  exit {code:?}");
                 let is_named =
                     ["limit of", "bound of", "no more memory"].iter().any(|name| text.contains(name));
                 let is_right = code.is_some_and(|code| code <= 4 && (code != 3 || is_named));
-                if !is_right || peak_mb > MEMORY_MB + 20 || elapsed > Duration::from_secs(10) {
+                if !is_right || peak_mb > MEMORY_MB + 20 {
                     let text: String = text.chars().take(1_000).collect();
-                    wrong
-                        .lock()
-                        .expect("no panic")
-                        .push(format!("{bomb}: {elapsed:?}, {peak_mb} MB, {code:?}: {text}"));
+                    wrong.lock().expect("no panic").push(format!("{bomb}: {peak_mb} MB, {code:?}: {text}"));
                 }
             }
         };

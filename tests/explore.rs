@@ -90,6 +90,7 @@ fn threads_change_neither_the_counts_nor_the_counterexample() {
 }
 
 #[test]
+#[ignore = "slow: .ci/long explore"]
 fn reductions_change_the_verdict_on_no_bug() {
     let mut found = 0;
     for (bug, mode) in Bug::ALL.iter().flat_map(|bug| bug.modes().iter().map(move |mode| (*bug, *mode))) {
@@ -142,6 +143,7 @@ fn restarts_and_lost_disks_are_survived_in_every_order() {
 }
 
 #[test]
+#[ignore = "slow: .ci/long explore"]
 fn random_orders_reach_deposed_primaries_holes_late_proposers_and_snapshots() {
     for (bug, mode) in [
         (Bug::ReadNotForwarded, Mode::PrimaryBackup),
@@ -200,6 +202,7 @@ fn a_search_begins_in_the_middle_of_all_faults() {
 }
 
 #[test]
+#[ignore = "slow: .ci/long explore"]
 fn moving_shards_and_transactions_are_correct_in_random_orders() {
     let event = |event: &str| RunMoment::Event(Goal { event: event.into(), node: None });
     for (unreplicated, bug_of_transactions) in

@@ -2,9 +2,10 @@
 //!
 //! A fault that never changes a message or an operation cannot find a bug.
 
-use squall::experiment::{ExperimentConfig, PlanText};
+use squall::experiment::{Experiment, ExperimentConfig, PlanText};
 use squall::nemesis::Family;
 use squall::nemesis::catalogue::KINDS;
+use squall::sim::TraceEntry;
 use squall::trial;
 use squall::trial::Outcome;
 use squall::workloads::append;
@@ -54,11 +55,15 @@ fn faults_outside_the_fault_model_are_reported() {
 
 /// Runs a seed under faults that are written in words.
 fn run_written(text: &str, seed: u64) -> Outcome {
+    let experiment = written(text);
+    experiment.run(&experiment.plan(seed))
+}
+
+fn written(text: &str) -> Experiment {
     let plan = PlanText { path: "test.plan".into(), text: text.into() };
     let requested =
         ExperimentConfig { plan: Some(plan), duration_ms: Some(2_500), ..ExperimentConfig::default() };
-    let experiment = requested.experiment().unwrap_or_else(|error| panic!("{error}"));
-    experiment.run(&experiment.plan(seed))
+    requested.experiment().unwrap_or_else(|error| panic!("{error}"))
 }
 
 #[test]
@@ -82,16 +87,26 @@ fn a_fault_fires_at_the_step_that_it_names() {
 
 #[test]
 fn a_crash_before_the_send_loses_the_message_but_not_the_record() {
-    // The first server that promises crashes before it can send the promise, which is already on its disk.
-    let text = "at 100ms: isolate leader for 1.5s\non promise-sent before send: crash it for 300ms\n";
-    let outcome = run_written(text, 1);
-    let crash = outcome.faults.iter().find(|fault| fault.id == 2).expect("it is recorded");
-    let victim = &crash.targets[0];
-    let sent =
-        outcome.messages.iter().find(|(kind, _)| kind == "promise").expect("there are promises").1.sent;
-    assert!(crash.description.contains(victim.as_str()) && sent > 0, "{crash:?}, {sent} promises");
-    let other = run_written(&text.replace(" before send", ""), 1);
-    assert_ne!(outcome.digest, other.digest, "a crash after the send gives another run");
+    // Returns whether the server that crashes has sent its promise to the new leader, and whether it knows it after its restart.
+    let after_crash = |moment: &str| {
+        let text =
+            format!("at 100ms: isolate leader for 1.5s\non promise-sent{moment} nth 2: crash it for 300ms\n");
+        let experiment = written(&text);
+        let outcome = experiment.run_traced(&experiment.plan(1));
+        let crash = outcome.faults.iter().find(|fault| fault.id == 2).expect("it is recorded");
+        let of_victim = || outcome.trace.iter().filter(|entry| entry.node == crash.targets[0]);
+        let candidate =
+            outcome.trace.iter().rfind(|entry| entry.time <= crash.start_us && entry.kind == "candidate");
+        let (_, ballot) = candidate.expect("an election").words.rsplit_once(' ').expect("a ballot");
+        let is_promise = |entry: &TraceEntry| entry.detail.contains(&format!("Promise {{ ballot: {ballot},"));
+        let restart = of_victim().find(|entry| entry.detail.starts_with("Booted { incarnation: 2,"));
+        let restart = restart.expect("a restart");
+        let has_sent =
+            of_victim().any(|entry| entry.time < restart.time && entry.what == "send" && is_promise(entry));
+        (has_sent, restart.detail.contains(&format!("promised: {ballot},")))
+    };
+    assert_eq!(after_crash(" before send"), (false, true));
+    assert_eq!(after_crash(""), (true, true));
 }
 
 #[test]

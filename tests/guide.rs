@@ -4,28 +4,24 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use squall::programs::examine_machine;
-
 use crate::common::command::stderr;
+use crate::common::needs::{can_simulate_servers, has_program};
 
 #[test]
+#[ignore = "slow: .ci/long guides"]
 fn every_command_of_the_guide_gives_the_verdict_shown() {
-    if let Some(error) = examine_machine().into_iter().find_map(|(_, result)| result.err()) {
-        println!("skipped: {error}");
+    if !can_simulate_servers() {
         return;
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let guide = fs::read_to_string(root.join("examples/README.md")).expect("the guide");
     let results = tempfile::tempdir().expect("a folder");
     let (mut lines, mut executed) = (guide.lines(), 0);
-    // A runtime that is not installed, or a program that was not built.
-    let is_missing = |word: &str| {
-        let is_runtime = ["go", "node", "python3", "ruby"].contains(&word);
-        (is_runtime && Command::new(word).arg("--help").output().is_err())
-            || (word.starts_with("target/") && !root.join(word).exists())
-    };
+    if !["go", "node", "python3", "ruby"].into_iter().all(has_program) {
+        return;
+    }
     while let Some(line) = lines.next() {
-        if let Some(words) = line.strip_prefix("$ go ").filter(|_| !is_missing("go")) {
+        if let Some(words) = line.strip_prefix("$ go ") {
             let built =
                 Command::new("go").args(words.split(' ')).current_dir(root).output().expect("it runs");
             assert!(built.status.success(), "{line}\n{}", stderr(&built));
@@ -33,14 +29,6 @@ fn every_command_of_the_guide_gives_the_verdict_shown() {
         let Some(words) = line.strip_prefix("$ squall ") else { continue };
         let expected = lines.next().expect("a command is followed by its verdict");
         let words: Vec<&str> = words.split(' ').collect();
-        if let Some(missing) = words.iter().find(|word| is_missing(word)) {
-            println!("skipped: {line}: {missing} is missing");
-            continue;
-        }
-        if !root.join("target/debug/examples/register_server").exists() {
-            println!("skipped: {line}: the examples were built elsewhere");
-            continue;
-        }
         let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
         let (subcommand, options) = words.split_first().expect("a subcommand");
         command.current_dir(root).env("SQUALL_RESULTS", results.path()).arg(subcommand);
@@ -52,15 +40,13 @@ fn every_command_of_the_guide_gives_the_verdict_shown() {
         assert!(shown.starts_with(expected), "{line}\n{shown}");
         executed += 1;
     }
-    println!("{executed} commands");
+    assert!(executed >= 10, "only {executed} commands");
 }
 
-/// This builds Squall a second time, as a user does. So it runs only with `SQUALL_GUIDE=1`, which continuous integration sets.
+/// This builds Squall a second time, as a user does.
 #[test]
+#[ignore = "slow: .ci/long guides"]
 fn the_guide_for_rust_leads_to_a_bug_and_its_fix() {
-    if std::env::var_os("SQUALL_GUIDE").is_none() {
-        return println!("skipped: set SQUALL_GUIDE=1");
-    }
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let guide = fs::read_to_string(root.join("examples/systems/README.md")).expect("the guide");
     let home = tempfile::tempdir().expect("a folder");

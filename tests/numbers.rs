@@ -1,6 +1,7 @@
 //! Stored files with absurd numbers: a plan, the line of a seed, the record of a run. They are refused or used, and nothing
 //! panics.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -86,12 +87,16 @@ fn plans_with_absurd_numbers_are_refused_or_run() {
     for (mode, workload) in [("paxos", "bank"), ("sharded", "config")] {
         let experiment = experiment_config(mode, workload, &[]).experiment().expect("possible");
         let plan = serde_json::to_value(plan_with_every_fault(&experiment)).expect("plain data");
+        let (tried, run) = (numbers(&plan, "").len() * ABSURD.len(), Cell::new(0));
         replace_each(&plan, |plan| {
             let Ok(plan) = serde_json::from_value::<ClusterPlan>(plan) else { return };
             let Ok(experiment) = Experiment::from_plan(&plan) else { return };
             let outcome = experiment.with_simulator(Simulator::EventLoop).run(&plan);
             assert!(outcome.violations.iter().all(|violation| violation.check != "panic"));
+            run.set(run.get() + 1);
         });
+        // Zero and one are possible in many places, and the other numbers in few.
+        assert!((tried / 10..tried / 2).contains(&run.get()), "{mode}: {} of {tried} plans ran", run.get());
     }
 }
 

@@ -1,7 +1,7 @@
 //! Unmodified programs that speak Maelstrom's protocol, in several languages: correct ones stay clean, mistakes are found, and
 //! every run repeats.
 //!
-//! `SQUALL_MORE_SEEDS=100` runs more seeds of each correct program.
+//! The quick tests have one case of each mechanism. `SQUALL_MORE_SEEDS=100` runs more seeds of each correct program.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command as Process, Output};
@@ -10,9 +10,10 @@ use squall::checker::Verdict;
 use squall::programs::MaelstromSystem;
 use squall::workloads::MaelstromWorkload;
 use squall::{Outcome, Trial};
-use squall_conductor::{Command, self_check};
+use squall_conductor::Command;
 
 use crate::common::command::{self, stderr};
+use crate::common::needs::{can_simulate_programs, has_program};
 
 /// The seeds in which a mistake must be found.
 const SEEDS_MAX: u64 = 20;
@@ -38,19 +39,9 @@ const MISTAKES: [(&str, MaelstromWorkload, &str); 17] = [
     ("cas-in-two-steps", MaelstromWorkload::LinKv, "none"),
 ];
 
-/// Returns true if programs can run in simulated time here; prints the reason if not.
-fn can_run() -> bool {
-    let result = self_check();
-    if let Err(reason) = &result {
-        println!("skipped: {reason}");
-    }
-    result.is_ok()
-}
-
 /// Returns the path of the example node, which cargo builds with the tests.
 fn example() -> PathBuf {
-    let program = std::env::current_exe().expect("a test program");
-    program.ancestors().nth(2).expect("a folder of the build").join("examples/maelstrom_node")
+    command::examples().join("maelstrom_node")
 }
 
 /// Returns a trial of three programs, which this command starts.
@@ -63,40 +54,48 @@ fn node(workload: MaelstromWorkload, mistake: Option<&str>) -> Command {
     mistake.into_iter().fold(node, Command::arg)
 }
 
+fn assert_survives(workload: MaelstromWorkload, seeds: u64) {
+    trial(node(workload, None), workload).seeds(0..seeds).shrink_s(0).assert_valid();
+}
+
+fn assert_found((mistake, workload, nemesis): (&str, MaelstromWorkload, &str)) {
+    let trial = trial(node(workload, Some(mistake)), workload).nemesis(nemesis);
+    let fails = |seed: &u64| trial.clone().seed(*seed).run().verdict == Verdict::Invalid;
+    let found = (0..SEEDS_MAX).find(fails);
+    println!("{}: {mistake}: found by seed {found:?}", workload.name());
+    assert!(found.is_some(), "{mistake} was not found in {SEEDS_MAX} seeds of {}", workload.name());
+}
+
 #[test]
-fn correct_programs_survive_all_faults() {
-    if !can_run() {
-        return;
-    }
-    for workload in MaelstromWorkload::ALL {
-        trial(node(workload, None), workload).seeds(0..seeds(2)).shrink_s(0).assert_valid();
+fn a_program_that_uses_a_service_passes_and_its_mistake_is_found() {
+    if can_simulate_programs() {
+        assert_survives(MaelstromWorkload::LinKv, 1);
+        assert_found(("stale-reads", MaelstromWorkload::LinKv, "none"));
     }
 }
 
 #[test]
-fn common_mistakes_are_found() {
-    if !can_run() {
-        return;
+#[ignore = "slow: .ci/long programs"]
+fn correct_programs_survive_all_faults() {
+    if can_simulate_programs() {
+        MaelstromWorkload::ALL.into_iter().for_each(|workload| assert_survives(workload, seeds(2)));
     }
-    for (mistake, workload, nemesis) in MISTAKES {
-        let trial = trial(node(workload, Some(mistake)), workload).nemesis(nemesis);
-        let fails = |seed: &u64| trial.clone().seed(*seed).run().verdict == Verdict::Invalid;
-        let found = (0..SEEDS_MAX).find(fails);
-        println!("{}: {mistake}: found by seed {found:?}", workload.name());
-        assert!(found.is_some(), "{mistake} was not found in {SEEDS_MAX} seeds of {}", workload.name());
+}
+
+#[test]
+#[ignore = "slow: .ci/long programs"]
+fn common_mistakes_are_found() {
+    if can_simulate_programs() {
+        MISTAKES.into_iter().for_each(assert_found);
     }
 }
 
 /// The folder with the programs in other languages.
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/programs");
 
-/// Returns the command that starts a program in that folder, or prints that its runtime is missing.
+/// Returns the command that starts a program in that folder, unless its runtime is missing.
 fn script(runtime: &str, arguments: &[&str]) -> Option<Command> {
-    let version = if runtime == "go" { "version" } else { "--version" };
-    let is_installed =
-        Process::new(runtime).arg(version).output().is_ok_and(|output| output.status.success());
-    if !is_installed && runtime != "sh" {
-        println!("skipped: {runtime} is not installed");
+    if !has_program(runtime) {
         return None;
     }
     let path = std::env::var_os("PATH").expect("a search path");
@@ -108,8 +107,9 @@ fn script(runtime: &str, arguments: &[&str]) -> Option<Command> {
 const FIRST_ATTEMPTS: [(&str, &str); 2] = [("python3", "first_attempt.py"), ("node", "first_attempt.js")];
 
 #[test]
+#[ignore = "slow: .ci/long programs"]
 fn first_attempts_at_the_exercises_fail() {
-    if !can_run() {
+    if !can_simulate_programs() {
         return;
     }
     for (runtime, file) in FIRST_ATTEMPTS {
@@ -166,8 +166,9 @@ fn built(compiler: &str, source: &str, program: Command, folder: &Path) -> Comma
 }
 
 #[test]
+#[ignore = "slow: .ci/long programs"]
 fn programs_of_every_language_give_the_same_run_twice() {
-    if !can_run() {
+    if !can_simulate_programs() {
         return;
     }
     let folder = command::folder();
@@ -177,8 +178,14 @@ fn programs_of_every_language_give_the_same_run_twice() {
         let workload = if runtime == "sh" { MaelstromWorkload::Echo } else { MaelstromWorkload::GSet };
         assert_repeats(runtime, |seed| trial(program.clone(), workload).seed(seed).run());
     }
-    let workload = MaelstromWorkload::GSet;
-    assert_repeats("rust", |seed| trial(node(workload, None), workload).seed(seed).run());
+}
+
+#[test]
+fn a_program_gives_the_same_run_twice() {
+    if can_simulate_programs() {
+        let workload = MaelstromWorkload::GSet;
+        assert_repeats("rust", |seed| trial(node(workload, None), workload).seed(seed).run());
+    }
 }
 
 /// Returns the number of seeds to run: a few, or those of `SQUALL_MORE_SEEDS`.
@@ -216,7 +223,7 @@ fn squall(folder: &Path, options: &str, program: &[&str]) -> Output {
 
 #[test]
 fn failures_of_programs_are_explained() {
-    if !can_run() {
+    if !can_simulate_programs() {
         return;
     }
     let folder = command::folder();
@@ -236,7 +243,7 @@ fn failures_of_programs_are_explained() {
 
 #[test]
 fn a_failure_with_more_nodes_than_usual_is_shrunk() {
-    if can_run() {
+    if can_simulate_programs() {
         let example = example().display().to_string();
         let options = "maelstrom --workload echo --nodes 3 --duration 1s";
         let output = squall(command::folder().path(), options, &[&example, "echo", "cut-text"]);
@@ -246,7 +253,7 @@ fn a_failure_with_more_nodes_than_usual_is_shrunk() {
 
 #[test]
 fn a_stored_run_needs_its_program_again() {
-    if !can_run() {
+    if !can_simulate_programs() {
         return;
     }
     let folder = command::folder();
@@ -273,6 +280,30 @@ fn a_stored_run_needs_its_program_again() {
     let compared = command.current_dir(folder.path()).args(replay).output().expect("it runs");
     let expected = format!("{}: fails in the same way\n{}: valid\n", builds[0], builds[1]);
     assert_eq!(String::from_utf8_lossy(&compared.stdout), expected, "{}", stderr(&compared));
+}
+
+/// Each command that a result offers must name the program, or it would test the built-in cluster.
+#[test]
+fn soaks_of_a_program_name_it_and_can_be_merged() {
+    if !can_simulate_programs() {
+        return;
+    }
+    let folder = command::folder();
+    let example = example().display().to_string();
+    let program = [&*example, "echo", "cut-text"];
+    let soak = "soak --workload echo --nemesis none --duration 1s --seeds 0..1 --shrink 0s --results soaks";
+    assert_eq!(squall(folder.path(), soak, &program).status.code(), Some(1));
+    for file in ["seeds.jsonl", "index.html", "junit.xml"] {
+        let text = std::fs::read_to_string(folder.path().join("soaks/latest").join(file)).expect("a result");
+        assert!(
+            text.contains("maelstrom-0x0 -- ") && text.contains(" echo cut-text"),
+            "{file} does not name the program"
+        );
+    }
+    let merged = squall(folder.path(), "merge soaks/latest", &[]);
+    assert_eq!(merged.status.code(), Some(1), "{}", stderr(&merged));
+    let other_mode = squall(folder.path(), "run --workload echo --mode paxos", &program);
+    assert!(stderr(&other_mode).contains("mode of your system"), "{}", stderr(&other_mode));
 }
 
 /// Every stop of a program costs the conductor system calls of its own, which are most of the time of a run.

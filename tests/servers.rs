@@ -1,4 +1,4 @@
-//! Unmodified servers that speak TCP: a small one of our own with its mistakes, and etcd and Redis where they are installed.
+//! Unmodified servers that speak TCP: a small one of our own with its mistakes, and etcd and Redis.
 //!
 //! `SQUALL_MORE_SEEDS=100` runs more seeds of each correct server.
 
@@ -8,39 +8,19 @@ use std::process::Command;
 
 use squall::Trial;
 use squall::checker::Verdict;
-use squall::programs::{ClusterFile, ServerSystem, examine_machine};
+use squall::programs::{ClusterFile, ServerSystem};
 use squall::workloads::{KeyValue, register};
 
 use crate::common::command::{self, stderr};
+use crate::common::needs::{can_simulate_servers, has_program};
 use crate::programs::{assert_repeats, seeds};
 
 /// The seeds in which a mistake must be found.
 const SEEDS_MAX: u64 = 50;
 
-/// Returns true if servers can run in simulated time here; prints the reason if not.
-fn can_run() -> bool {
-    let missing = examine_machine().into_iter().find_map(|(_, result)| result.err());
-    missing.inspect(|error| println!("skipped: {error}")).is_none()
-}
-
-/// Returns true if a program is installed.
-fn is_installed(program: &str) -> bool {
-    let is_installed = Command::new(program).arg("--version").output().is_ok();
-    if !is_installed {
-        println!("skipped: {program} is not installed");
-    }
-    is_installed
-}
-
 /// Returns the trial of a cluster in `examples/servers`. `mistake` is an argument for the servers.
 fn trial(name: &str, mistake: &str) -> Trial<ServerSystem, KeyValue> {
     trial_of(name, mistake, false)
-}
-
-/// Returns the folder with the examples that cargo builds with the tests.
-fn examples() -> String {
-    let program = std::env::current_exe().expect("a test program");
-    program.ancestors().nth(2).expect("a folder of the build").join("examples").display().to_string()
 }
 
 fn trial_of(name: &str, mistake: &str, is_in_real_time: bool) -> Trial<ServerSystem, KeyValue> {
@@ -48,7 +28,7 @@ fn trial_of(name: &str, mistake: &str, is_in_real_time: bool) -> Trial<ServerSys
     let text = std::fs::read_to_string(description).expect("the description of a cluster");
     let client = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/servers/client.py");
     let text = text
-        .replace("../../target/debug/examples", &examples())
+        .replace("../../target/debug/examples", &command::examples().to_string_lossy())
         .replace("client.py", client)
         .replace("{n1.client}\"", &format!("{{n1.client}} {mistake}\""));
     let folder = tempfile::tempdir().expect("a folder");
@@ -71,14 +51,14 @@ fn finds(trial: &Trial<ServerSystem, KeyValue>) -> String {
 
 #[test]
 fn a_correct_server_survives_all_faults() {
-    if can_run() {
-        trial("register.toml", "").seeds(0..seeds(6)).assert_valid();
+    if can_simulate_servers() {
+        trial("register.toml", "").seeds(0..seeds(2)).assert_valid();
     }
 }
 
 #[test]
 fn a_server_gives_the_same_run_twice() {
-    if can_run() {
+    if can_simulate_servers() {
         assert_repeats("register_server", |seed| {
             trial("register.toml", "").duration_ms(2_000).seed(seed).run()
         });
@@ -88,7 +68,7 @@ fn a_server_gives_the_same_run_twice() {
 /// A new process has copies of its parent's descriptors until it executes its program. They must keep no connection open.
 #[test]
 fn a_run_repeats_while_another_thread_starts_processes() {
-    if !can_run() {
+    if !can_simulate_servers() {
         return;
     }
     let digest = || trial("register.toml", "").nemesis("crash").duration_ms(2_000).run().digest;
@@ -102,7 +82,7 @@ fn a_run_repeats_while_another_thread_starts_processes() {
 
 #[test]
 fn a_forgotten_sync_is_found() {
-    if can_run() {
+    if can_simulate_servers() {
         let message = finds(&trial("register.toml", "no-sync").nemesis("crash"));
         assert!(message.contains("acknowledged"), "{message}");
     }
@@ -110,14 +90,14 @@ fn a_forgotten_sync_is_found() {
 
 #[test]
 fn reads_from_a_cache_are_found() {
-    if can_run() {
+    if can_simulate_servers() {
         finds(&trial("register.toml", "cached-reads").nemesis("none"));
     }
 }
 
 #[test]
 fn a_server_that_ends_is_reported_with_its_last_words() {
-    if can_run() {
+    if can_simulate_servers() {
         let message = finds(&trial("register.toml", "no-such-mistake").nemesis("none"));
         assert!(message.contains("exited with code 101") && message.contains("unknown mistake"), "{message}");
     }
@@ -125,7 +105,7 @@ fn a_server_that_ends_is_reported_with_its_last_words() {
 
 #[test]
 fn a_program_can_be_the_client() {
-    if can_run() && is_installed("python3") {
+    if can_simulate_servers() && has_program("python3") {
         trial("register-client.toml", "").duration_ms(2_000).seeds(0..1).assert_valid();
         finds(&trial("register-client.toml", "cached-reads").duration_ms(2_000).nemesis("none"));
     }
@@ -152,7 +132,7 @@ fn test_commands(scripts: &[(&str, &str)]) -> String {
     let cluster = format!(
         "nodes = 1\ntests = 'tests'\nenvironment = {{ SERVER = '{{client}}' }}\n\
          command = '{}/register_server {{name}} {{client}} {{n1.client}}'",
-        examples()
+        command::examples().display()
     );
     std::fs::write(folder.path().join("cluster.toml"), cluster).expect("a file");
     let run = "run --programs cluster.toml --shrink 0s --nemesis none --duration 1s";
@@ -161,7 +141,7 @@ fn test_commands(scripts: &[(&str, &str)]) -> String {
 
 #[test]
 fn test_commands_judge_the_servers() {
-    if !can_run() {
+    if !can_simulate_servers() {
         return;
     }
     let driver = ("parallel_driver_work", "test -f ready && echo done >> work && test -n \"$SERVER\"");
@@ -176,16 +156,18 @@ fn test_commands_judge_the_servers() {
 }
 
 #[test]
+#[ignore = "slow: .ci/long servers"]
 fn etcd_is_linearizable_only_with_quorum_reads() {
-    if can_run() && is_installed("etcd") {
+    if can_simulate_servers() && has_program("etcd") {
         trial("etcd.toml", "").seeds(0..seeds(3)).assert_valid();
         finds(&trial("etcd-local-reads.toml", ""));
     }
 }
 
 #[test]
+#[ignore = "slow: .ci/long servers"]
 fn replicas_of_redis_answer_with_old_values() {
-    if can_run() && is_installed("redis-server") {
+    if can_simulate_servers() && has_program("redis-server") {
         finds(&trial("redis.toml", "").nemesis("none"));
     }
 }

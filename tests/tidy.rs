@@ -9,7 +9,7 @@ pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Returns all source files of the workspace, with their paths from the root.
+/// Returns all source files of the workspace but the copies from releases, with their paths from the root.
 pub(crate) fn sources() -> Vec<(String, String)> {
     let mut found = Vec::new();
     let mut folders: Vec<PathBuf> = ["harness", "checker", "cluster", "workloads", "tests", "examples"]
@@ -19,7 +19,7 @@ pub(crate) fn sources() -> Vec<(String, String)> {
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder).expect("a folder of the workspace") {
             let path = entry.expect("an entry").path();
-            if path.is_dir() && !path.ends_with("target") {
+            if path.is_dir() && !path.ends_with("target") && !path.ends_with("tests/released/programs") {
                 folders.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
                 let name =
@@ -178,13 +178,30 @@ fn documents_name_files_that_exist() {
 
 #[test]
 fn no_unfinished_code_is_left() {
-    let words = ["todo!(", "unimplemented!(", "FIXME", "XXX", "#[ignore]"];
+    let words = ["todo!(", "unimplemented!(", "FIXME", "XXX"];
     let own = file!().replace('\\', "/");
     let unfinished = sources()
         .into_iter()
         .filter(|(name, text)| *name != own && words.iter().any(|word| text.contains(word)))
         .map(|(name, _)| name);
     complain("no unfinished code is left", &unfinished.collect::<Vec<_>>());
+}
+
+/// `.ci/long STEP` finds its tests by these lines, so no other reason may keep a test from running.
+#[test]
+fn every_ignored_test_runs_in_a_long_step() {
+    let script = fs::read_to_string(root().join(".ci/long")).expect("the script");
+    let has_step = |line: &str| {
+        let step =
+            line.strip_prefix("#[ignore = \"slow: .ci/long ").and_then(|rest| rest.strip_suffix("\"]"));
+        step.is_some_and(|step| script.contains(&format!("\n    slow_tests {step}\n")))
+    };
+    let mut left_out = Vec::new();
+    for (name, text) in sources() {
+        let ignored = text.lines().map(str::trim).filter(|line| line.starts_with("#[ignore"));
+        left_out.extend(ignored.filter(|line| !has_step(line)).map(|line| format!("{name}: {line}")));
+    }
+    complain("an ignored test names its step: #[ignore = \"slow: .ci/long STEP\"]", &left_out);
 }
 
 /// Imports, comments and empty lines do not count.

@@ -3,9 +3,9 @@
 //!
 //! One build of a copy of the checker contains all mutants, each behind a switch (Untch, Offutt and Harrold,
 //! "Mutation analysis using mutant schemata", 1993). `survivors.txt` lists the mutants that change no verdict, with
-//! the reason. Run `cargo run` in `tests/mutation`. `SQUALL_MUTANTS=N` tries
-//! every Nth mutant, `SQUALL_MUTANTS_FROM=M` starts with the Mth, and `SQUALL_MUTANTS_IN=search` takes only files
-//! whose names begin like that.
+//! the reason. Run `cargo run` in `tests/mutation`. `SQUALL_MUTANTS=N` tries one of N mutants, and `SQUALL_MUTANTS_FROM=M`
+//! another such sample. A mutant's name decides whether it is in a sample, so a change elsewhere leaves the sample as it is.
+//! `SQUALL_MUTANTS_IN=search` takes only mutants whose names begin like that.
 
 mod copy;
 mod run;
@@ -54,9 +54,14 @@ fn is_plausible(noticed: usize, tried: usize) -> bool {
     sum >= 0.001
 }
 
+/// Returns the sample, of so many, to which a mutant belongs.
+fn sample_of(name: &str, samples: usize) -> usize {
+    crc32fast::hash(name.as_bytes()) as usize % samples
+}
+
 fn main() {
     let number = |name: &str| std::env::var(name).ok().map(|number| number.parse().expect("a number"));
-    let stride: usize = number("SQUALL_MUTANTS").unwrap_or(1);
+    let stride: usize = number("SQUALL_MUTANTS").unwrap_or(1).max(1);
     let first: usize = number("SQUALL_MUTANTS_FROM").unwrap_or(0);
     let copy = Copy::new(|file| {
         DECIDING.iter().any(|deciding| file.starts_with(deciding))
@@ -64,8 +69,8 @@ fn main() {
     });
     let suite = Suite::build(&copy);
     let within = std::env::var("SQUALL_MUTANTS_IN").unwrap_or_default();
-    let within = copy.mutants.iter().filter(|mutant| mutant.file.starts_with(&within));
-    let chosen: Vec<_> = within.skip(first).step_by(stride.max(1)).collect();
+    let within = copy.mutants.iter().filter(|mutant| mutant.name.starts_with(&within));
+    let chosen: Vec<_> = within.filter(|mutant| sample_of(&mutant.name, stride) == first % stride).collect();
     assert!(!chosen.is_empty(), "none of {} mutants is in these files", copy.mutants.len());
     let fates = suite.try_all(&chosen);
     let (mut counts, mut survivors) = (BTreeMap::<&str, (usize, usize)>::new(), BTreeSet::new());

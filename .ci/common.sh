@@ -1,0 +1,34 @@
+# shellcheck shell=bash
+# The settings and functions that the scripts in this folder share.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+export CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0 RUST_BACKTRACE=1
+# Under CI, a test fails if something that it needs is missing.
+export CI=true
+target=${CARGO_TARGET_DIR:-$PWD/target}
+export PATH="$target/tools/bin:$PATH"
+SQUALL_RESULTS=$(mktemp -d)
+export SQUALL_RESULTS
+trap 'rm -rf "$SQUALL_RESULTS"' EXIT
+
+announce() {
+    printf '\n=== [%4ds] %s\n' "$SECONDS" "$*"
+}
+
+# Installs the Debian packages of missing programs, given as PROGRAM or PROGRAM:PACKAGE. No service is started.
+install_programs() {
+    local entry missing=() policy=/usr/sbin/policy-rc.d
+    for entry in "$@"; do
+        command -v "${entry%%:*}" >/dev/null || missing+=("${entry##*:}")
+    done
+    [ ${#missing[@]} -gt 0 ] || return 0
+    (
+        if [ ! -e $policy ]; then
+            printf '#!/bin/sh\nexit 101\n' >$policy
+            chmod +x $policy
+            trap 'rm $policy' EXIT
+        fi
+        apt-get update -qq
+        apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+    )
+}
