@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 
 use thiserror::Error;
 
+use super::aliases::{aliases, fold, without_alias};
 use super::draw::{DrawnFault, FaultDraw};
 use super::faults::link::LinkFault;
 use super::faults::{Family, Fault};
@@ -19,7 +20,7 @@ use super::model::{Mode, SystemKind, Tolerance, Topology};
 pub struct FaultKind {
     /// The name that selects the fault, as in `--nemesis random-halves`.
     pub name: &'static str,
-    /// A description of the fault in one line, which `squall list nemeses` prints.
+    /// A description of the fault in one line, which `squall list faults` prints.
     pub summary: &'static str,
     /// An example of the fault that is drawn, with default values.
     pub fault: Fault,
@@ -88,22 +89,38 @@ pub fn list() -> Vec<(&'static str, &'static str)> {
 
 /// Returns the message for a name in a plan that is no fault: the nearest known name, and the command that lists all.
 pub(super) fn unknown_fault(name: &str) -> String {
-    if let Some(kind) = KINDS.iter().find(|kind| kind.name == name) {
+    let faults = Fault::one_of_each();
+    let own = without_alias(name);
+    if let Some(kind) = KINDS.iter().find(|kind| kind.name == own) {
         return format!("{name:?} only selects faults: in a plan, write {}", kind.fault.name());
     }
-    let faults = Fault::one_of_each();
+    if let Some(family) = Family::ALL.into_iter().find(|family| family.name() == own) {
+        let members: Vec<&str> =
+            faults.iter().filter(|fault| fault.family() == family).map(Fault::name).collect();
+        return format!("{name:?} is a family of faults: in a plan, write one of {}", members.join(", "));
+    }
     unknown(name, faults.iter().map(Fault::name))
 }
 
 fn unknown(name: &str, known: impl Iterator<Item = &'static str>) -> String {
     // A text may be of any length.
     let shown: String = name.chars().take(40).collect();
-    match nearest(name, known) {
-        Some(known) => {
-            format!("unknown fault {shown:?}; did you mean {known}? `squall list nemeses` shows all faults")
-        }
-        None => format!("unknown fault {shown:?}; `squall list nemeses` shows all faults"),
-    }
+    let advice = similar(&fold(&shown), known).map(|known| format!("did you mean {known}? "));
+    format!("unknown fault {shown:?}; {}`squall list faults` shows all faults", advice.unwrap_or_default())
+}
+
+/// Returns the known name that a word most likely means: a near spelling of the name or of an alias, as in `kil`, or one of
+/// them as a part of the word, as in `kill-node`.
+fn similar(word: &str, known: impl Iterator<Item = &'static str>) -> Option<&'static str> {
+    let spellings: Vec<(&str, &'static str)> = known
+        .flat_map(|name| {
+            std::iter::once(name).chain(aliases(name).iter().copied()).map(move |one| (one, name))
+        })
+        .collect();
+    let meaning =
+        |word: &str| spellings.iter().find(|(spelling, _)| *spelling == word).map(|(_, name)| *name);
+    let near = nearest(word, spellings.iter().map(|(spelling, _)| *spelling));
+    near.and_then(meaning).or_else(|| word.split(['-', ' ']).find_map(meaning))
 }
 
 /// The faults that a run may draw.
@@ -164,13 +181,13 @@ fn names() -> impl Iterator<Item = &'static str> {
 impl std::str::FromStr for Selection {
     type Err = SelectionError;
 
-    /// Parses `none`, `all`, or names of families and kinds, separated by commas.
+    /// Parses `none`, `all`, or names of families and kinds or their aliases, separated by commas, in any letter case.
     fn from_str(text: &str) -> Result<Self, SelectionError> {
         let words: Vec<&str> = text.split(',').map(str::trim).filter(|word| !word.is_empty()).collect();
         match words.as_slice() {
             [] => return Err(SelectionError::Empty),
-            ["none"] => return Ok(Self::None),
-            ["all"] => return Ok(Self::All),
+            [word] if fold(word) == "none" => return Ok(Self::None),
+            [word] if fold(word) == "all" => return Ok(Self::All),
             _ => {}
         }
         let mut names = words.into_iter().map(str::parse).collect::<Result<Vec<SelectedName>, _>>()?;
@@ -183,13 +200,15 @@ impl std::str::FromStr for Selection {
 impl std::str::FromStr for SelectedName {
     type Err = SelectionError;
 
-    fn from_str(name: &str) -> Result<Self, SelectionError> {
+    fn from_str(typed: &str) -> Result<Self, SelectionError> {
+        let folded = fold(typed);
+        let name = without_alias(&folded);
         if let Some(word) = ["none", "all"].into_iter().find(|word| *word == name) {
             return Err(SelectionError::NotAlone { word });
         }
         let family = Family::ALL.into_iter().find(|family| family.name() == name).map(Self::Family);
         let kind = || KINDS.iter().find(|kind| kind.name == name).map(|kind| Self::Kind(kind.name));
-        family.or_else(kind).ok_or_else(|| SelectionError::Unknown { name: name.to_owned() })
+        family.or_else(kind).ok_or_else(|| SelectionError::Unknown { name: typed.to_owned() })
     }
 }
 

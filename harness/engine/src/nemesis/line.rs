@@ -1,6 +1,8 @@
 //! Splits one line of a plan into words, and reads the values that faults are made of.
 //!
-//! Words end at white space and at the marks `, : | [ ]`. Each word keeps its column, so that an error points at it.
+//! Words end at white space and at the marks `, : | [ ] ..`. Each word keeps its column, so that an error points at it.
+
+use std::ops::Range;
 
 use squall_cluster::role::Role;
 use squall_workloads::decide::PPM_ALWAYS;
@@ -9,16 +11,23 @@ use super::faults::cluster::ClusterChange;
 use super::faults::process::DiskLoss;
 use super::read::ReadError;
 use super::target::{ClientSide, Links, Target};
+use super::words::Time;
 
 /// The longest time that a plan can contain, in milliseconds.
 const TIME_MS_MAX: u64 = 1_000_000_000;
 /// The greatest number of a server, client, group or shard that can be written.
 const INDEX_MAX: u32 = 1_000_000;
+/// The signs that end a word even without a space.
+const MARKS: [&str; 6] = [",", ":", "|", "[", "]", ".."];
+/// The units of amounts other than times.
+const OTHER_UNITS: [&str; 3] = ["%", "us", "ppm"];
 
 /// A word or a mark of a line, and the column where it begins, from 1.
 #[derive(Clone, Copy, Debug)]
 struct PlanWord<'a> {
+    /// The word as names are spelled: in lower case, with `-` for `_`.
     text: &'a str,
+    typed: &'a str,
     column: usize,
 }
 
@@ -53,27 +62,60 @@ pub(super) fn nearest<'names>(word: &str, names: impl Iterator<Item = &'names st
     names.min_by_key(distance).filter(|name| distance(name) <= 1 + name.len() / 4)
 }
 
-impl<'a> PlanLine<'a> {
-    /// Splits a line into words, without its comment. Lines are numbered from 1.
-    pub(super) fn new(number: usize, text: &'a str) -> Self {
-        let text = text.split('#').next().unwrap_or_default();
-        let mut words = Vec::new();
-        let mut begin = None;
-        let is_mark = |letter: char| matches!(letter, ',' | ':' | '|' | '[' | ']');
-        let column_of = |offset: usize| text[..offset].chars().count() + 1;
-        for (offset, letter) in text.char_indices().chain([(text.len(), ' ')]) {
-            if !letter.is_whitespace() && !is_mark(letter) {
-                begin.get_or_insert(offset);
-                continue;
-            }
-            if let Some(begin) = begin.take() {
-                words.push(PlanWord { text: &text[begin..offset], column: column_of(begin) });
-            }
-            if is_mark(letter) {
-                let end = offset + letter.len_utf8();
-                words.push(PlanWord { text: &text[offset..end], column: column_of(offset) });
-            }
+/// Returns the places of the words and marks of a line. A unit belongs to the number before it: `300 ms` is one word.
+fn spans(text: &str) -> Vec<Range<usize>> {
+    let mark_at = |offset: usize| MARKS.into_iter().find(|mark| text[offset..].starts_with(mark));
+    let mut spans: Vec<Range<usize>> = Vec::new();
+    let mut offset = 0;
+    while let Some(spaces) = text[offset..].find(|letter: char| !letter.is_whitespace()) {
+        let start = offset + spaces;
+        let is_end = |(at, letter): &(usize, char)| letter.is_whitespace() || mark_at(start + at).is_some();
+        let word_length =
+            || text[start..].char_indices().find(is_end).map_or(text.len() - start, |(at, _)| at);
+        offset = start + mark_at(start).map_or_else(word_length, str::len);
+        let word = &text[start..offset];
+        let is_unit = OTHER_UNITS.contains(&word) || milliseconds_in(word).is_some();
+        match spans.last_mut() {
+            Some(last) if is_unit && split_unit(&text[last.clone()]).1.is_empty() => last.end = offset,
+            _ => spans.push(start..offset),
         }
+    }
+    spans
+}
+
+/// Splits an amount into its number and its unit: `-1.5 s` into `-1.5` and `s`.
+fn split_unit(text: &str) -> (&str, &str) {
+    let unit = text.trim_start_matches(|letter: char| letter.is_ascii_digit() || "+-.".contains(letter));
+    (&text[..text.len() - unit.len()], unit.trim_start())
+}
+
+/// Splits an amount into its sign, 1 or -1, and the rest.
+fn split_sign(text: &str) -> (i64, &str) {
+    text.strip_prefix('-').map_or((1, text.strip_prefix('+').unwrap_or(text)), |size| (-1, size))
+}
+
+/// Returns the length of a unit of time, or `None` if the word is no such unit.
+fn milliseconds_in(unit: &str) -> Option<u64> {
+    match unit {
+        "ms" | "msec" | "millisecond" | "milliseconds" => Some(1),
+        "s" | "sec" | "secs" | "second" | "seconds" => Some(1_000),
+        _ => None,
+    }
+}
+
+impl<'a> PlanLine<'a> {
+    /// Splits a line into words, without its comment. Lines are numbered from 1. `folded` is the line after
+    /// [`fold`](super::aliases::fold).
+    pub(super) fn new(number: usize, typed: &'a str, folded: &'a str) -> Self {
+        assert_eq!(typed.len(), folded.len(), "folding keeps all offsets");
+        let text = folded.split('#').next().unwrap_or_default();
+        let (mut counted, mut column) = (0, 1);
+        let word = |span: Range<usize>| {
+            column += text[counted..span.start].chars().count();
+            counted = span.start;
+            PlanWord { text: &text[span.clone()], typed: &typed[span], column }
+        };
+        let words = spans(text).into_iter().map(word).collect();
         Self { number, words, taken: 0, end: text.trim_end().chars().count() + 1 }
     }
 
@@ -119,7 +161,7 @@ impl<'a> PlanLine<'a> {
 
     /// Reads the next word, which must not be a mark.
     pub(super) fn word(&mut self, expected: &str) -> Result<&'a str, ReadError> {
-        let Some(text) = self.peek().filter(|text| !matches!(*text, "," | ":" | "|" | "[" | "]")) else {
+        let Some(text) = self.peek().filter(|text| !MARKS.contains(text)) else {
             return Err(self.unexpected(expected));
         };
         self.taken += 1;
@@ -164,36 +206,37 @@ impl<'a> PlanLine<'a> {
     /// Reads a time, as in `300ms` or `1.2s`. Returns milliseconds.
     pub(super) fn time(&mut self) -> Result<u64, ReadError> {
         let text = self.word("a time, as in 300ms or 1.2s")?;
-        self.parse_time(text)
-    }
-
-    fn parse_time(&self, text: &str) -> Result<u64, ReadError> {
         if text.starts_with('-') {
             return Err(self.complain(format!("the time is {text}, but must not be negative")));
         }
-        let (number, per_unit) = match (text.strip_suffix("ms"), text.strip_suffix('s')) {
-            (Some(number), _) => (number, 1),
-            (None, Some(number)) if !number.ends_with('u') => (number, 1_000),
-            _ => return Err(self.complain(format!("{text:?} is not a time: write 300ms or 1.2s"))),
-        };
-        self.parse_decimal(
-            number,
-            per_unit,
-            TIME_MS_MAX,
-            text,
-            "a time in whole milliseconds, as in 300ms or 1.2s",
-        )
+        self.parse_time(text, TIME_MS_MAX)
     }
 
-    /// Parses a decimal number and multiplies it by a power of ten. The product must be whole.
+    /// Reads `by` and a time with a sign, as in `by +300ms` or `by -2s`. Returns milliseconds.
+    pub(super) fn by_time(&mut self, max_ms: u64) -> Result<i64, ReadError> {
+        self.expect("by")?;
+        let (sign, size) = split_sign(self.word("a time, as in +300ms or -2s")?);
+        Ok(sign * i64::try_from(self.parse_time(size, max_ms)?).expect("bounded"))
+    }
+
+    fn parse_time(&self, text: &str, max_ms: u64) -> Result<u64, ReadError> {
+        let (number, unit) = split_unit(text);
+        let Some(unit_ms) = milliseconds_in(unit) else {
+            return Err(self.complain(format!("{text:?} is not a time: write 300ms or 1.2s")));
+        };
+        let what = "a time in whole milliseconds, as in 300ms or 1.2s";
+        let time_ms = self.parse_decimal(number, unit_ms, text, what)?.filter(|time_ms| *time_ms <= max_ms);
+        time_ms.ok_or_else(|| self.complain(format!("{text} is too large: write at most {}", Time(max_ms))))
+    }
+
+    /// Parses a decimal number and multiplies it by a power of ten. The product must be whole. `None` if it overflows.
     fn parse_decimal(
         &self,
         number: &str,
         scale: u64,
-        max: u64,
         text: &str,
         what: &str,
-    ) -> Result<u64, ReadError> {
+    ) -> Result<Option<u64>, ReadError> {
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
         let digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
         let places = scale.ilog10() as usize;
@@ -201,45 +244,36 @@ impl<'a> PlanLine<'a> {
         if !is_decimal || fraction.len() > places {
             return Err(self.complain(format!("{text:?} is not {what}")));
         }
-        let whole: Option<u64> = whole.parse().ok();
-        let part: u64 = format!("{fraction:0<places$}0").parse().expect("few digits");
-        let value = whole.and_then(|whole| whole.checked_mul(scale)).map(|whole| whole + part / 10);
-        value.filter(|value| *value <= max).ok_or_else(|| self.complain(format!("{text} is too large")))
+        Ok(format!("{whole}{fraction:0<places$}").parse().ok())
     }
 
-    /// Reads a range of times, as in `5ms..20ms`. Returns milliseconds.
+    /// Reads a range of times, as in `5ms..20ms`, or one time for both of its ends. Returns milliseconds.
     pub(super) fn time_range(&mut self) -> Result<(u64, u64), ReadError> {
-        let text = self.word("a range of times, as in 5ms..20ms")?;
-        let Some((min, max)) = text.split_once("..") else {
-            return Err(self.complain(format!("{text:?} is not a range of times: write 5ms..20ms")));
-        };
-        Ok((self.parse_time(min)?, self.parse_time(max)?))
+        let min_ms = self.time()?;
+        Ok((min_ms, if self.takes("..") { self.time()? } else { min_ms }))
     }
 
     /// Reads a percentage, as in `12.5%`. Returns parts per million.
     pub(super) fn share(&mut self) -> Result<u32, ReadError> {
         let what = "a percentage, as in 12.5%";
         let text = self.word(what)?;
-        let Some(number) = text.strip_suffix('%') else {
+        let (number, "%") = split_unit(text) else {
             return Err(self.complain(format!("{text:?} is not {what}")));
         };
-        let ppm = self.parse_decimal(number, 10_000, u64::from(PPM_ALWAYS), text, what)?;
-        Ok(u32::try_from(ppm).expect("just bounded"))
+        let ppm = self.parse_decimal(number, 10_000, text, what)?.and_then(|ppm| u32::try_from(ppm).ok());
+        ppm.filter(|ppm| *ppm <= PPM_ALWAYS)
+            .ok_or_else(|| self.complain(format!("{text} is too large: write at most 100%")))
     }
 
-    /// Reads `by` and a signed number with this unit, as in `by +300ms`, `by -20ppm` or `by 250us`.
+    /// Reads `by` and a signed number with this unit, as in `by -20ppm` or `by 250us`.
     pub(super) fn by(&mut self, unit: &'static str, max: u64) -> Result<i64, ReadError> {
         self.expect("by")?;
         let text = self.word(&format!("an amount, as in 250{unit}"))?;
         let Some(number) = text.strip_suffix(unit) else {
             return Err(self.complain(format!("{text:?} does not end in {unit}: write by 250{unit}")));
         };
-        let (is_negative, size) = match number.strip_prefix('-') {
-            Some(size) => (true, size),
-            None => (false, number.strip_prefix('+').unwrap_or(number)),
-        };
-        let size = i64::try_from(self.parse_number(size, "the amount", max)?).expect("bounded");
-        Ok(if is_negative { -size } else { size })
+        let (sign, size) = split_sign(number.trim_end());
+        Ok(sign * i64::try_from(self.parse_number(size, "the amount", max)?).expect("bounded"))
     }
 
     /// Reads a server: `n3`, `leader`, `follower 2`, `primary`, `leader of group 2`, `it`.
@@ -379,8 +413,11 @@ impl<'a> PlanLine<'a> {
         }
     }
 
-    /// Reads kinds of messages: `accept, promise`.
+    /// Reads kinds of messages: `accept, promise`. They stay as typed, because users' systems name their own kinds.
     pub(super) fn message_kinds(&mut self) -> Result<Vec<String>, ReadError> {
-        self.list(|line| line.word("a kind of message, as in accept").map(str::to_owned))
+        self.list(|line| {
+            line.word("a kind of message, as in accept")?;
+            Ok(line.words[line.taken - 1].typed.to_owned())
+        })
     }
 }

@@ -4,6 +4,7 @@
 //! on a [`Surface`], through which alone it observes and changes the system. There is no randomness and no clock in it, so
 //! the same plan on the same system gives the same run.
 
+mod aliases;
 pub mod budget;
 pub mod catalogue;
 mod draw;
@@ -24,6 +25,8 @@ pub mod validate;
 mod view_patterns;
 mod words;
 
+#[doc(hidden)]
+pub use aliases::aliases;
 pub use catalogue::{Selection, SelectionError, list};
 pub use draw::PARTIES;
 pub use faults::clock::ClockFault;

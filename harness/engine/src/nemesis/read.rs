@@ -8,11 +8,14 @@
 //!
 //! `[7]` is the id of a fault, on which its random decisions depend. A fault without one gets the number of its place
 //! in the plan. What [`in_words`](super::in_words) writes reads back as the same plan.
+//!
+//! Letter case, `_` for `-`, a space before a unit and the kind of line endings make no difference.
 
 use std::collections::BTreeMap;
 
 use squall_cluster::event::Event;
 
+use super::aliases::{fold, without_alias};
 use super::catalogue::unknown_fault;
 use super::faults::Fault;
 use super::line::{PlanLine, WHERE_EVENTS, suggestion};
@@ -49,8 +52,10 @@ pub struct ParsedPlan {
 /// The first error in the text, with its line and column.
 pub fn read(text: &str) -> Result<ParsedPlan, ReadError> {
     let mut plan = ParsedPlan { faults: Vec::new(), lines: BTreeMap::new() };
-    for (number, text) in (1..).zip(text.lines()) {
-        let mut line = PlanLine::new(number, text);
+    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+    for (number, typed) in (1..).zip(text.split(['\n', '\r'])) {
+        let folded = fold(typed);
+        let mut line = PlanLine::new(number, typed, &folded);
         if line.is_empty() {
             continue;
         }
@@ -119,7 +124,8 @@ fn planned_fault(id: FaultId, line: &mut PlanLine<'_>) -> Result<PlannedFault, R
 /// Reads a fault: its name, then its values, as in `crash n1 losing unsynced`.
 fn fault(line: &mut PlanLine<'_>) -> Result<Fault, ReadError> {
     let name = line.word("a fault, as in crash n1")?;
-    let mut fault = Fault::from_name(name).ok_or_else(|| line.complain(unknown_fault(name)))?;
+    let known = Fault::from_name(name).or_else(|| Fault::from_name(without_alias(name)));
+    let mut fault = known.ok_or_else(|| line.complain(unknown_fault(name)))?;
     fault.fields().into_iter().try_for_each(|field| field.read(line))?;
     Ok(fault)
 }

@@ -100,7 +100,7 @@ impl<'a> FaultField<'a> {
                 *cost_us = u64::try_from(line.by("us", COST_US_MAX)?)
                     .map_err(|_| line.complain("the cost is negative: write by 250us".to_owned()))?;
             }
-            Self::ByOffset(by_ms) => *by_ms = line.by("ms", CLOCK_MS_MAX)?,
+            Self::ByOffset(by_ms) => *by_ms = line.by_time(CLOCK_MS_MAX)?,
             Self::ByRate(ppm) => {
                 *ppm = i32::try_from(line.by("ppm", u64::from(DRIFT_PPM_MAX))?).expect("just bounded");
             }

@@ -269,9 +269,9 @@ fn selections_are_read_written_and_explained() {
     assert_eq!(error("all,wipe"), "all cannot be combined with other names");
     assert_eq!(
         error("partitoin"),
-        "unknown fault \"partitoin\"; did you mean partition? `squall list nemeses` shows all faults"
+        "unknown fault \"partitoin\"; did you mean partition? `squall list faults` shows all faults"
     );
-    assert_eq!(error("xyzzyx"), "unknown fault \"xyzzyx\"; `squall list nemeses` shows all faults");
+    assert_eq!(error("xyzzyx"), "unknown fault \"xyzzyx\"; `squall list faults` shows all faults");
     let alone = topology(Mode::Single, 1, 1, 1_000);
     let ring: Selection = "ring".parse().expect("known");
     assert_eq!(

@@ -4,6 +4,7 @@ mod generated;
 mod interpreted;
 mod mock;
 mod triggered;
+mod typed;
 mod words;
 mod written;
 
