@@ -9,6 +9,7 @@ use squall_checker::format::Format;
 use squall_checker::judge::Model;
 use squall_checker::transactions::IsolationLevel;
 use squall_cluster::bugs::Bug;
+use squall_workloads::MaelstromWorkload;
 
 use crate::experiment::{MODES, SCENARIOS, cluster_workloads, parse_bug};
 use crate::mutants::Lesson;
@@ -29,7 +30,7 @@ pub(super) struct ListCommand {
     /// A planted bug: show its mistake, a command that finds it, and its story
     #[arg(value_name = "NAME")]
     bug: Option<String>,
-    /// Write an HTML page that explains the planted bugs in this way
+    /// Write an HTML page with the mistake, the command and the story of each planted bug
     #[arg(long, value_name = "FILE", conflicts_with = "json")]
     report: Option<PathBuf>,
     /// Write the list as JSON to stdout
@@ -42,7 +43,8 @@ pub(super) struct ListCommand {
 enum Topic {
     Modes,
     Workloads,
-    Nemeses,
+    #[value(alias = "nemeses")]
+    Faults,
     Bugs,
     Models,
     Formats,
@@ -51,7 +53,11 @@ enum Topic {
 }
 
 impl Topic {
+    /// Returns the heading of the topic, which is also its key in JSON.
     fn name(self) -> String {
+        if self == Self::Faults {
+            return "nemeses".to_owned();
+        }
         self.to_possible_value().expect("no topic is hidden").get_name().to_owned()
     }
 
@@ -60,7 +66,7 @@ impl Topic {
         match self {
             Self::Modes => MODES.iter().map(|(_, name, about)| (*name, *about)).collect(),
             Self::Workloads => cluster_workloads().iter().map(|(_, name, about)| (*name, *about)).collect(),
-            Self::Nemeses => nemesis::list(),
+            Self::Faults => nemesis::list(),
             Self::Bugs => Bug::ALL.iter().map(|bug| (bug.name(), bug.summary())).collect(),
             Self::Models => Model::all().iter().map(|model| (model.name(), model.description())).collect(),
             Self::Formats => Format::ALL.iter().map(|format| (format.name(), format.description())).collect(),
@@ -77,16 +83,49 @@ impl Topic {
                 |bug: BugJson| vec![bug.name.into(), bug.modes.join(","), bug.layer, bug.summary.into()];
             return table(&[], &mut bugs().into_iter().map(row));
         }
-        let row = |(name, about): (&str, &str)| vec![name.to_owned(), about.to_owned()];
-        table(&[], &mut self.entries().into_iter().map(row))
+        let row = |(name, about): (&str, &str)| match nemesis::aliases(name) {
+            aliases @ [_, ..] if self == Self::Faults => {
+                vec![name.to_owned(), format!("{about} (also: {})", aliases.join(", "))]
+            }
+            _ => vec![name.to_owned(), about.to_owned()],
+        };
+        let mut rows: Vec<Vec<String>> = self.entries().into_iter().map(row).collect();
+        if self == Self::Workloads {
+            let row = |(name, about): (&str, String)| vec![name.to_owned(), about];
+            rows.extend(program_workloads().into_iter().map(row));
+        }
+        table(&[], &mut rows.into_iter())
     }
 
-    fn json(self) -> Value {
-        if self == Self::Bugs {
-            return serde_json::to_value(bugs()).expect("plain data");
+    /// Returns the keys that the topic adds to the JSON output, with their values.
+    fn json(self) -> Vec<(String, Value)> {
+        let entry = |name: &str, about: &str| json!({ "name": name, "summary": about });
+        let entries = self.entries().into_iter();
+        let own = match self {
+            Self::Bugs => serde_json::to_value(bugs()).expect("plain data"),
+            Self::Faults => entries
+                .map(|(name, about)| json!({ "name": name, "summary": about, "aliases": nemesis::aliases(name) }))
+                .collect(),
+            _ => entries.map(|(name, about)| entry(name, about)).collect(),
+        };
+        let mut keys = vec![(self.name(), own)];
+        // These have a key of their own, because scripts run each of `workloads` on the built-in cluster.
+        if self == Self::Workloads {
+            let of_programs = program_workloads().iter().map(|(name, about)| entry(name, about)).collect();
+            keys.push(("program_workloads".to_owned(), of_programs));
         }
-        self.entries().iter().map(|(name, about)| json!({ "name": name, "summary": about })).collect()
+        keys
     }
+}
+
+/// Returns the workloads that only programs and servers can run, with their descriptions.
+fn program_workloads() -> Vec<(&'static str, String)> {
+    let of_maelstrom = |workload: MaelstromWorkload| {
+        let (operations, promise) = workload.summary();
+        (workload.name(), format!("for -- PROGRAM: {operations}; {promise}"))
+    };
+    let commands = ("commands", "for --programs FILE: the test commands of a project; none fails".to_owned());
+    MaelstromWorkload::ALL.into_iter().map(of_maelstrom).chain([commands]).collect()
 }
 
 /// A planted bug in the JSON output. The order of the fields is the order of the keys.
@@ -145,7 +184,7 @@ impl ListCommand {
             (topic, true) => {
                 let topics = topic.map_or(Topic::value_variants().to_vec(), |topic| vec![topic]);
                 let mut all = serde_json::Map::from_iter([("schema".to_owned(), json!(1))]);
-                all.extend(topics.into_iter().map(|topic| (topic.name(), topic.json())));
+                all.extend(topics.into_iter().flat_map(Topic::json));
                 console.json(&all)?;
             }
             (Some(topic), false) => console.data(&topic.text())?,
