@@ -44,5 +44,6 @@ mod simulators;
 mod soak;
 mod stories;
 mod tidy;
+mod typed;
 mod vacuity;
 mod workloads;

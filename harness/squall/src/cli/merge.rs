@@ -63,9 +63,11 @@ impl MergeCommand {
             console.say(format!("{}: the last line is incomplete and was left out", path.display()));
         }
         let mut summary = merged.tally.summary(&config, merged.tally.elapsed(), &merged.stored, &into);
-        self.known.unwrap_or_default().mark(&mut summary.groups);
+        let known = self.known.unwrap_or_default();
+        known.mark(&mut summary.groups);
         folder.finish(&pages(&summary)?)?;
         print_summary(&console, &summary);
+        known.warnings(&summary.groups).iter().for_each(|warning| console.say(warning));
         if merged.repeated > 0 {
             console.say(format!(
                 "  {} for seeds that were in several folders",

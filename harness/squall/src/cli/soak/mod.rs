@@ -289,6 +289,7 @@ impl SoakJob<'_> {
         let mut summary = tally.summary(&config, earlier + stopwatch.wall(), &stored, folder.path());
         self.known.mark(&mut summary.groups);
         print_summary(self.console, &summary);
+        self.known.warnings(&summary.groups).iter().for_each(|warning| self.console.say(warning));
         let caught = self.finish(folder, upload, pages(&summary)?)?;
         Ok((summary, caught))
     }
