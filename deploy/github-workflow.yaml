@@ -1,4 +1,4 @@
-# A nightly soak in four shares, merged at the end. Copy this file to .github/workflows/soak.yaml.
+# A nightly soak in four shards, merged at the end. Copy this file to .github/workflows/soak.yaml.
 # Failures appear as annotations and in the step summary. The artifact holds all reports and a JUnit XML file.
 name: soak
 on:

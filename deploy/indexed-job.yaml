@@ -1,9 +1,10 @@
-# A soak in 16 shares, each in its own pod. A pod that is killed is restarted and resumes its share.
+# A soak in 16 shards, each in its own pod. A pod that is killed is restarted and resumes its shard.
 #
-# Start it with `kubectl apply -f indexed-job.yaml`. When all pods have finished, merge the results with
+# Build the image from the Dockerfile beside this file, push it to your registry, and write its name below.
+# Start the job with `kubectl apply -f indexed-job.yaml`. When all pods have finished, merge the results with
 # `squall merge results/*/soak-* --into results/merged`.
 #
-# Without a volume that all pods can write to, use an object store: build squall with --features object-store, add
+# Without a volume that all pods can write to, use an object store: add
 # "--upload, s3://bucket/prefix" to the arguments and the AWS_… variables to the environment, and make the volume an
 # emptyDir. A new pod then resumes from the copy. Merge the results with `squall merge s3://bucket/prefix --into merged`.
 apiVersion: batch/v1
@@ -32,9 +33,14 @@ spec:
         - name: squall
           image: squall:latest
           command: [squall]
-          # Kubernetes sets JOB_COMPLETION_INDEX, from which squall reads the number of the share.
+          # squall reads the number of the shard from JOB_COMPLETION_INDEX.
           args: [soak, --mode, all, --workload, all, --nemesis, all, --shard, "16", --budget, 1h, --jobs, "2"]
           env:
+            # Defined here, because $(…) only expands variables that stand above it.
+            - name: JOB_COMPLETION_INDEX
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.annotations['batch.kubernetes.io/job-completion-index']
             - name: SQUALL_RESULTS
               value: /results/$(JOB_COMPLETION_INDEX)
           resources:
