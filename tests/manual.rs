@@ -1,0 +1,282 @@
+//! The manual is true: its links lead somewhere, its tables agree with the code, and its commands give the output shown.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+use squall::nemesis::catalogue::KINDS;
+use squall::nemesis::{self, Selection, SystemKind, Topology};
+use squall::trial::RunConfig;
+
+use crate::common::command::{done, folder, squall, stderr, stdout};
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+fn page(name: &str) -> String {
+    fs::read_to_string(root().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
+}
+
+/// Returns the paths of all Markdown files of the project.
+fn documents() -> Vec<PathBuf> {
+    let (mut found, mut directories) = (Vec::new(), vec![root().to_owned()]);
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(directory).expect("a directory") {
+            let entry = entry.expect("an entry");
+            let is_skipped =
+                ["target", "results", "node_modules"].iter().any(|name| entry.file_name() == *name)
+                    || entry.file_name().to_string_lossy().starts_with('.');
+            if entry.file_type().expect("a type").is_dir() && !is_skipped {
+                directories.push(entry.path());
+            } else if entry.path().extension().is_some_and(|extension| extension == "md") {
+                found.push(entry.path());
+            }
+        }
+    }
+    found.sort();
+    assert!(found.len() > 20, "only {} documents found", found.len());
+    found
+}
+
+/// Returns the lines outside of code blocks.
+fn prose(text: &str) -> impl Iterator<Item = &str> {
+    text.split("```").step_by(2).flat_map(str::lines)
+}
+
+/// Returns the code blocks of one language.
+fn blocks<'a>(text: &'a str, language: &'a str) -> impl Iterator<Item = &'a str> {
+    text.split("```")
+        .skip(1)
+        .step_by(2)
+        .filter_map(move |block| block.strip_prefix(language)?.strip_prefix('\n'))
+}
+
+/// Returns the anchors of all headings, as GitHub makes them.
+fn anchors(text: &str) -> Vec<String> {
+    let anchor = |heading: &str| {
+        let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        words.chars().filter(|letter| letter.is_alphanumeric() || "-_".contains(*letter)).collect()
+    };
+    prose(text).filter(|line| line.starts_with('#')).map(anchor).collect()
+}
+
+/// Returns the targets of all links to files of the project.
+fn links(text: &str) -> Vec<&str> {
+    let outside_code = prose(text).flat_map(|line| line.split('`').step_by(2));
+    let targets =
+        outside_code.flat_map(|part| part.split("](").skip(1)).filter_map(|rest| rest.split(')').next());
+    targets.filter(|target| !target.contains("://")).collect()
+}
+
+/// Returns the cells of the first table below a heading, without its head.
+fn table<'a>(text: &'a str, heading: &str) -> Vec<Vec<&'a str>> {
+    let (_, section) =
+        text.split_once(&format!("# {heading}\n")).unwrap_or_else(|| panic!("no heading {heading}"));
+    let rows =
+        section.lines().skip_while(|line| !line.starts_with('|')).take_while(|line| line.starts_with('|'));
+    rows.skip(2).map(|row| row.trim_matches('|').split('|').map(str::trim).collect()).collect()
+}
+
+/// Returns the texts between backticks.
+fn quoted(text: &str) -> Vec<&str> {
+    text.split('`').skip(1).step_by(2).collect()
+}
+
+/// Returns the names in the first column of a table.
+fn names(text: &str, heading: &str) -> BTreeSet<String> {
+    table(text, heading).iter().flat_map(|row| quoted(row[0])).map(str::to_owned).collect()
+}
+
+fn printed(arguments: &str) -> String {
+    let output = squall(root(), arguments).env("COLUMNS", "100").output().expect("it runs");
+    assert!(output.status.success(), "{arguments}: {}", stderr(&output));
+    stdout(&output)
+}
+
+/// Returns the first words of the lines in a section of `squall --help`.
+fn help_section(heading: &str) -> BTreeSet<String> {
+    let help = printed("--help");
+    let section = help.split(heading).nth(1).and_then(|rest| rest.split("\n\n").next()).expect("a section");
+    let entries = section.lines().filter(|line| !line.starts_with("   "));
+    entries.filter_map(|line| line.split_whitespace().next()).map(str::to_owned).collect()
+}
+
+#[test]
+fn every_link_leads_to_a_file_and_a_heading() {
+    let mut broken = Vec::new();
+    for document in documents() {
+        let text = fs::read_to_string(&document).expect("a text");
+        for link in links(&text) {
+            let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if path.is_empty() { document.clone() } else { document.with_file_name(path) };
+            let has_anchor = || {
+                fs::read_to_string(&target).is_ok_and(|text| anchors(&text).iter().any(|one| one == anchor))
+            };
+            if !target.exists() || !(anchor.is_empty() || has_anchor()) {
+                broken.push(format!(
+                    "{}: {link}",
+                    document.strip_prefix(root()).expect("below the root").display()
+                ));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "broken links:\n  {}", broken.join("\n  "));
+}
+
+#[test]
+fn the_readme_is_short_and_leads_to_every_page() {
+    let readme = page("README.md");
+    assert!(readme.lines().count() <= 120, "{} lines", readme.lines().count());
+    let pages = documents().into_iter().filter(|path| path.parent() == Some(&root().join("docs")));
+    for name in pages.map(|path| format!("docs/{}", path.file_name().expect("a name").display())) {
+        assert!(links(&readme).contains(&name.as_str()), "README.md has no link to {name}");
+    }
+}
+
+#[test]
+fn the_tables_of_commands_and_exit_codes_agree_with_the_help() {
+    let text = page("docs/commands.md");
+    let described = names(&text, "All commands");
+    let mut offered = help_section("Commands:\n");
+    offered.remove("help");
+    assert!(offered.len() > 10 && offered.is_subset(&described), "{:?}", offered.difference(&described));
+    for hidden in described.difference(&offered) {
+        printed(&format!("{hidden} --help"));
+    }
+    assert_eq!(names(&text, "Exit codes"), help_section("Exit codes:\n"));
+}
+
+#[test]
+fn the_table_of_faults_agrees_with_the_catalogue() {
+    let text = page("docs/faults.md");
+    let systems = [
+        SystemKind::BuiltIn,
+        SystemKind::Driven,
+        SystemKind::Hosted,
+        SystemKind::Own,
+        SystemKind::Program,
+        SystemKind::Server,
+    ];
+    let expected = KINDS.iter().map(|kind| {
+        let mode = if kind.fault.family() == nemesis::Family::Cluster { "sharded" } else { "paxos" };
+        let built_in = RunConfig { mode: mode.into(), ..RunConfig::default() }.topology();
+        let cell = |system| {
+            let mode = if system == SystemKind::BuiltIn { built_in.mode } else { nemesis::Mode::Paxos };
+            let topology = Topology { system, mode, ..built_in };
+            let is_in_all = Selection::All.kinds(&topology).iter().any(|other| other.name == kind.name);
+            if is_in_all {
+                "all"
+            } else if kind.fits(&topology) {
+                "named"
+            } else {
+                "no"
+            }
+        };
+        format!("`{}` | {}", kind.name, systems.map(cell).join(" | "))
+    });
+    let rows = table(&text, "Faults by kind of system").into_iter().map(|row| row.join(" | "));
+    let (rows, expected): (Vec<String>, Vec<String>) = (rows.collect(), expected.collect());
+    assert!(rows == expected, "the rows must be:\n| {} |", expected.join(" |\n| "));
+    let described = table(&text, "Names");
+    let described: Vec<_> = described.iter().map(|row| (quoted(row[0])[0], quoted(row[1]))).collect();
+    let listed: Vec<_> =
+        nemesis::list().into_iter().map(|(name, _)| (name, nemesis::aliases(name).to_vec())).collect();
+    assert_eq!(described, listed);
+}
+
+#[test]
+fn the_tables_of_workloads_modes_and_scenarios_agree_with_the_lists() {
+    let lists: Value = serde_json::from_str(&printed("list --json")).expect("JSON");
+    let listed = |key: &str| -> BTreeSet<String> {
+        let entries = lists[key].as_array().expect("a list").iter();
+        entries.map(|entry| entry["name"].as_str().expect("a name").to_owned()).collect()
+    };
+    let (workloads, cluster) = (page("docs/workloads.md"), page("docs/built-in-cluster.md"));
+    assert_eq!(names(&workloads, "For Rust systems and the built-in cluster"), listed("workloads"));
+    assert_eq!(names(&workloads, "For programs and servers"), listed("program_workloads"));
+    assert_eq!(names(&cluster, "Modes"), listed("modes"));
+    assert_eq!(names(&cluster, "Scenarios"), listed("scenarios"));
+}
+
+#[test]
+fn the_examples_of_plans_are_read_and_show_every_fault() {
+    let mut shown = BTreeSet::new();
+    for document in documents() {
+        for block in blocks(&fs::read_to_string(&document).expect("a text"), "plan") {
+            let plan = nemesis::read(block).unwrap_or_else(|error| panic!("{}: {error}", document.display()));
+            let fits =
+                |mode: &str| plan.check(&RunConfig { mode: mode.into(), ..RunConfig::default() }.topology());
+            assert!(fits("paxos").is_ok() || fits("sharded").is_ok(), "{:?}\n{block}", fits("paxos"));
+            shown.extend(plan.faults.iter().map(|planned| planned.fault.name()));
+        }
+    }
+    assert_eq!(shown, KINDS.iter().map(|kind| kind.fault.name()).collect());
+}
+
+#[test]
+fn the_tables_of_results_name_every_field() {
+    let (text, directory) = (page("docs/results.md"), folder());
+    let json =
+        |text: &str| serde_json::from_str::<Value>(text.lines().last().expect("a line")).expect("JSON");
+    let output = |arguments: &str| json(&stdout(&done(directory.path(), arguments)));
+    let flags = "--mode single --clients 2 --duration 300ms --simulator event-loop --json";
+    let line = output(&format!("run {flags}"));
+    let stored = |name: &str| {
+        let text = fs::read_to_string(directory.path().join("results/latest").join(name)).expect("a file");
+        serde_json::from_str::<Value>(&text).expect("JSON")
+    };
+    let plans = page("docs/plans.md");
+    let tables = [
+        (names(&text, "The line of `--json`"), line, ""),
+        (names(&text, "The file `run.json`"), stored("run.json"), "story"),
+        (names(&plans, "The plan of a whole run"), stored("plan.json"), "schedule lost_messages"),
+        (names(&text, "Exported events"), output("export results/latest --to jsonl"), ""),
+        (
+            names(&text, "The file `summary.json`"),
+            output(&format!("soak --seeds 0..1 {flags}")),
+            "common_remarks",
+        ),
+    ];
+    for (described, object, optional) in tables {
+        let fields = object.as_object().expect("an object").keys().cloned();
+        assert_eq!(described, fields.chain(optional.split_whitespace().map(str::to_owned)).collect());
+    }
+}
+
+/// In a `console` block, `$ cat FILE` creates the file that it shows. The lines below `$ squall` are parts of its output.
+fn run_commands(name: &str) {
+    let (text, directory) = (page(name), folder());
+    let mut commands = 0;
+    for block in blocks(&text, "console") {
+        for step in format!("\n{block}").split("\n$ ").skip(1) {
+            let (command, shown) = step.split_once('\n').unwrap_or((step, ""));
+            if let Some(file) = command.strip_prefix("cat ") {
+                fs::write(directory.path().join(file), shown).expect("a file");
+                continue;
+            }
+            let output =
+                done(directory.path(), command.strip_prefix("squall ").expect("a command of squall"));
+            let all = stdout(&output) + &stderr(&output);
+            assert!(!shown.trim().is_empty(), "{name}: {command} shows no output");
+            let is_valid = |text: &str| text.lines().any(|line| line.starts_with("valid"));
+            assert!(!is_valid(shown) || is_valid(&all), "{name}: `{command}` is not valid:\n{all}");
+            for part in shown.lines().flat_map(|line| line.split('…')) {
+                assert!(
+                    all.contains(part.trim()),
+                    "{name}: the output of `{command}` lacks {part:?}:\n{all}"
+                );
+            }
+            commands += 1;
+        }
+    }
+    assert!(commands > 0, "{name} has no commands");
+}
+
+#[test]
+fn the_commands_of_the_guides_give_the_output_shown() {
+    for name in ["built-in-cluster", "ci", "debugging", "exploring", "plans"] {
+        run_commands(&format!("docs/{name}.md"));
+    }
+}
