@@ -47,6 +47,7 @@ fn small(requested: ExperimentConfig) -> Experiment {
 }
 
 #[test]
+#[ignore = "slow: .ci/long simulators"]
 fn every_mode_and_workload_gives_the_same_run() {
     for (kind, mode, _) in MODES {
         for (_, workload, _) in cluster_workloads().iter().filter(|(make, ..)| make(1).suits(*kind)) {
@@ -77,6 +78,7 @@ fn every_kind_of_fault_gives_the_same_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/long simulators"]
 fn triggers_at_every_event_give_the_same_run() {
     let mut fired = 0;
     for event in squall_cluster::event::Event::KINDS {
@@ -96,6 +98,7 @@ fn triggers_at_every_event_give_the_same_run() {
 }
 
 #[test]
+#[ignore = "slow: .ci/long simulators"]
 fn every_scenario_and_planted_bug_gives_the_same_run() {
     for scenario in SCENARIOS {
         let experiment =

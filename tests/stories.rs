@@ -128,7 +128,6 @@ fn what_a_failure_needs_can_be_replayed() {
         assert_eq!(claimed, changed.iter().map(|(name, _)| name.clone()).collect());
         for (name, changed) in changed {
             let changed: ClusterPlan = serde_json::from_str(&plan_text(&changed)).expect("a plan");
-            // Stored plans are replayed under turmoil.
             let outcome = Experiment::from_plan(&changed).expect("a plan that can run").run(&changed);
             let is_right = if passing.contains(&name) {
                 outcome.violations.is_empty()
