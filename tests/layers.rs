@@ -12,7 +12,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
     (
         "checker",
         &[
-            "hash parallel sort value",
+            "hash json_text parallel sort value",
             "history",
             "certificate kv",
             "verdict",
@@ -27,6 +27,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "transactions",
             "models",
             "judge registry",
+            "model_program",
         ],
     ),
     (

@@ -10,6 +10,7 @@ mod columns;
 mod convert;
 mod dbcop;
 mod definition;
+mod documents;
 mod edn;
 mod error;
 mod events;
@@ -42,6 +43,7 @@ mod write_tsv;
 pub use columns::{Column, Columns};
 pub use convert::Inexpressible;
 pub use definition::{Format, UnknownName};
+pub(crate) use documents::{DOCUMENT, ETCD_REQUEST, read_documents};
 pub use error::FormatError;
 pub(crate) use error::shortened;
 pub(crate) use key_value::only_function;
@@ -107,6 +109,11 @@ pub fn read_with_columns<'a>(
     columns: &Columns,
 ) -> Result<Recording<'a>, FormatError> {
     let source = Source::new(name, bytes, limits)?;
+    if columns.is_empty()
+        && let Some(recording) = documents::read_known(source, format)?
+    {
+        return Ok(recording);
+    }
     let format = match format {
         Some(format) => format,
         None if !columns.is_empty() && source.text.trim_start().starts_with(['{', '[']) => Format::JSON_TABLE,

@@ -227,7 +227,7 @@ impl RecordedSpec for MultiRegister {
 }
 
 /// Reads the steps of an operation, each with its value. A transaction has the form `[[:r x 1] [:w y 2] [:swap x
-/// y]]`. Reads and writes have the form `[[x 1] [y 2]]`, or that of a map.
+/// y]]`. Reads and writes have that form too, or `[[x 1] [y 2]]`, or that of a map.
 fn steps(function: &str, value: &Value) -> Result<Vec<(RegisterStep, Value)>, String> {
     let expected = match function {
         "txn" => "a transaction like [[:r x nil] [:w y 2]]",
@@ -236,7 +236,7 @@ fn steps(function: &str, value: &Value) -> Result<Vec<(RegisterStep, Value)>, St
     let wrong = || format!("expected {expected}, not {value}");
     let step = |part: &Value| {
         let (name, key, value) = match part {
-            Value::List(parts) if function == "txn" => match parts.as_ref() {
+            Value::List(parts) if function == "txn" || parts.len() == 3 => match parts.as_ref() {
                 [Value::Text(name), key, value] => (name.trim_start_matches(':'), key, value),
                 _ => return Err(wrong()),
             },

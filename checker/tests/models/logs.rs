@@ -20,6 +20,10 @@ enum Step {
     Poll {
         records: Vec<(u64, u64)>,
     },
+    /// The poll of an aborted transaction: it shows records, and does not move the consumer.
+    AbortedPoll {
+        records: Vec<(u64, u64)>,
+    },
     Assign,
 }
 
@@ -88,6 +92,14 @@ fn outcomes(events: &[Event], event: &Event, store: &Store) -> Vec<Store> {
             // Without an acknowledged offset, the record may be one that no operation observed.
             added.chain(offset.is_none().then(|| store.clone())).collect()
         }
+        Step::AbortedPoll { records } => {
+            let poll = Event {
+                step: Step::Poll { records: records.clone() },
+                is_transaction: false,
+                ..event.clone()
+            };
+            outcomes(events, &poll, store).iter().take(1).map(|_| next.clone()).collect()
+        }
         Step::Poll { records } if records.is_empty() => vec![next],
         Step::Poll { records } => {
             if event.is_transaction && !records.iter().all(|(offset, _)| next.processed.insert(*offset)) {
@@ -108,9 +120,13 @@ fn outcomes(events: &[Event], event: &Event, store: &Store) -> Vec<Store> {
     }
 }
 
-/// Replaces failed polls by assignments: where the consumer continues after one is not known.
+/// Replaces failed polls by assignments, because where the consumer continues after one is not known. Only transactions have
+/// recorded what they polled.
 fn with_lost_positions(events: &[Event]) -> Vec<Event> {
-    let replaced = |event: &Event| match event.step {
+    let replaced = |event: &Event| match &event.step {
+        Step::Poll { records } if event.failed && event.is_transaction && !records.is_empty() => {
+            Event { step: Step::AbortedPoll { records: records.clone() }, failed: false, ..event.clone() }
+        }
         Step::Poll { .. } if event.failed => Event { step: Step::Assign, failed: false, ..event.clone() },
         _ => event.clone(),
     };
@@ -120,7 +136,7 @@ fn with_lost_positions(events: &[Event]) -> Vec<Event> {
 /// Returns the offsets at which a poll shows a value.
 fn offsets_of(step: &Step, sent: u64) -> Vec<u64> {
     match step {
-        Step::Poll { records } => {
+        Step::Poll { records } | Step::AbortedPoll { records } => {
             records.iter().filter(|(_, value)| *value == sent).map(|(offset, _)| *offset).collect()
         }
         _ => Vec::new(),
@@ -132,7 +148,9 @@ fn nothing_is_lost(events: &[Event], store: &Store) -> bool {
         .iter()
         .filter(|event| event.returned.is_some() && !event.failed)
         .flat_map(|event| match &event.step {
-            Step::Poll { records } => records.iter().map(|(offset, _)| *offset).collect(),
+            Step::Poll { records } | Step::AbortedPoll { records } => {
+                records.iter().map(|(offset, _)| *offset).collect()
+            }
             _ => Vec::new(),
         })
         .collect();
@@ -209,7 +227,7 @@ fn table(events: &[Event]) -> String {
             Step::Send { value, offset } => {
                 ("send", "x", value.to_string(), offset.map_or("nil".to_owned(), |offset| offset.to_string()))
             }
-            Step::Poll { records } => {
+            Step::Poll { records } | Step::AbortedPoll { records } => {
                 let records: Vec<String> =
                     records.iter().map(|(offset, value)| format!("[{offset} {value}]")).collect();
                 let records = format!("[{}]", records.join(" "));
@@ -219,7 +237,7 @@ fn table(events: &[Event]) -> String {
                     ("poll", "x", "nil".to_owned(), records)
                 }
             }
-            Step::Assign => ("assign", "", "[x]".to_owned(), "nil".to_owned()),
+            Step::Assign => ("assign", "", "nil".to_owned(), "nil".to_owned()),
         };
         let outcome = if *failed { "fail" } else { "ok" };
         writeln!(text, "{process},{invoked},{end},{f},{key},{value},{output},{outcome}").unwrap();
@@ -322,7 +340,7 @@ fn single_operations_are_judged() {
     insta::assert_snapshot!(verdict(&(log.to_owned() + twice)));
     insta::assert_snapshot!(verdict(
         &(log.to_owned()
-            + &twice.replace("1 invoke poll nil", "1 invoke assign [x]\n1 ok assign [x]\n1 invoke poll nil"))
+            + &twice.replace("1 invoke poll nil", "1 invoke assign [y]\n1 ok assign [y]\n1 invoke poll nil"))
     ));
 }
 

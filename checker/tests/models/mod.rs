@@ -5,14 +5,18 @@
 
 mod certificates;
 mod convergence;
+mod etcd;
 mod ledger;
 mod logs;
 mod long_forks;
 mod object_explanations;
 mod objects;
+mod programs;
 mod queue_explanations;
 mod queues;
 mod recorded;
+mod values;
+mod versioned;
 
 use squall_checker::search::{Decision, Search};
 use squall_checker::{

@@ -24,7 +24,7 @@ fn judged(model: Option<&str>, history: &str) -> String {
 }
 
 /// Writes a Jepsen history from lines `process type function value`, one for each event.
-fn events(lines: &str) -> String {
+pub(super) fn events(lines: &str) -> String {
     let event = |line: &str| {
         let mut words = line.trim().splitn(4, ' ');
         let mut word = || words.next().unwrap_or("nil");
@@ -47,10 +47,10 @@ const DRAINED: &str = "0 invoke enqueue 1
 fn recorded_queues_are_judged() {
     let history = events(DRAINED);
     insta::assert_snapshot!(judged(None, &history), @"queue: valid");
-    insta::assert_snapshot!(judged(Some("total-queue"), &history), @"unordered-queue: valid");
+    insta::assert_snapshot!(judged(Some("bag"), &history), @"unordered-queue: valid");
     let lost = history.replace("[1 3]", "[3]");
     insta::assert_snapshot!(judged(None, &lost));
-    insta::assert_snapshot!(judged(Some("total-queue"), &lost));
+    insta::assert_snapshot!(judged(Some("bag"), &lost));
     let phantom = history.replace("[1 3]", "[1 3 4]");
     insta::assert_snapshot!(judged(None, &phantom));
     let twice = history.replace("[1 3]", "[1 3 1]");

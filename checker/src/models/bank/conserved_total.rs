@@ -9,7 +9,7 @@
 
 use std::borrow::Cow;
 
-use super::{Bank, BankAction, BankOperation, BankRet};
+use super::{Bank, BankAction, BankOperation, BankRet, NO_BALANCE};
 use crate::certificate::{Certificate, Proof, Reduction};
 use crate::check::Check;
 use crate::history::{Completion, History, OpId};
@@ -158,6 +158,13 @@ fn violations(bank: &Bank, reads: &[BalanceRead<'_>]) -> Vec<Violation> {
     let mut add = |kind, message, steps, witness| {
         found.push(Explanation::from_steps(kind, message, steps).violation(NAME, None, witness));
     };
+    let vanished =
+        reads.iter().find_map(|read| Some((read, read.balances.iter().find(|it| it.1 == NO_BALANCE)?)));
+    if let Some((wrong, (account, _))) = vanished.filter(|_| !bank.allows_negative) {
+        let message = format!("{} shows no balance for account {account}", words(wrong));
+        add("nil-balance", message, Vec::new(), vec![wrong.id]);
+        return found;
+    }
     if let Some(other) = reads.iter().find(|read| !read.accounts().eq(first.accounts())) {
         let message = format!("{} and {} show different accounts", words(first), words(other));
         let steps = vec!["accounts are neither opened nor closed, so all reads show the same".to_owned()];

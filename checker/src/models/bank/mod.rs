@@ -12,6 +12,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::in_braces;
+use super::readings::acknowledgement;
 use super::recorded::{read_typed, unknown_operation};
 use crate::check::Check;
 use crate::format::{Ending, InvalidOperation, RawOperation, RecordedSpec, pair};
@@ -102,6 +103,9 @@ pub enum BankRet {
     Balances(Arc<[(Value, i64)]>),
 }
 
+/// The balance of an account for which a read returned nil. It is below zero, so no such read is legal.
+const NO_BALANCE: i64 = i64::MIN;
+
 type BankOperation = Operation<BankAction, BankRet>;
 
 /// The specification of a linearizable bank.
@@ -164,7 +168,9 @@ impl Spec for Bank {
                 format!("transfer {amount} from {from} to {to}")
             }
             (BankAction::Read, Some(BankRet::Balances(balances))) => {
-                format!("read -> {}", in_braces(balances.iter().cloned()))
+                let shown =
+                    |balance: i64| if balance == NO_BALANCE { Value::Nil } else { Value::Int(balance) };
+                format!("read -> {}", in_braces(balances.iter().map(|(account, it)| (account, shown(*it)))))
             }
             (BankAction::Read, _) => "read".to_owned(),
         }
@@ -201,8 +207,15 @@ impl RecordedSpec for Bank {
             BankAction::Transfer { .. } => Ok(BankRet::Done),
             BankAction::Read => balances(raw.output()?).map(BankRet::Balances),
         })?;
-        Ok((op, completion))
+        let is_refused =
+            op != BankAction::Read && !repeats(raw, &op) && acknowledgement(raw)? == Completion::Fail;
+        Ok((op, if is_refused { Completion::Fail } else { completion }))
     }
+}
+
+/// Returns true if the completion of a transfer names the same transfer, perhaps with further fields.
+fn repeats(raw: &RawOperation, op: &BankAction) -> bool {
+    raw.output.as_ref().is_some_and(|output| transfer(output).is_ok_and(|repeated| repeated == *op))
 }
 
 /// Converts the recorded value of a transfer, for example `{:from 1 :to 2 :amount 5}`.
@@ -231,6 +244,7 @@ fn balances(value: &Value) -> Result<Arc<[(Value, i64)]>, InvalidOperation> {
     let Value::List(entries) = value else { return Err(wrong()) };
     let entry = |entry: &Value| match pair(entry) {
         Some((account, Value::Int(balance))) => Ok((account.clone(), *balance)),
+        Some((account, Value::Nil)) => Ok((account.clone(), NO_BALANCE)),
         _ => Err(wrong()),
     };
     let mut balances = entries.iter().map(entry).collect::<Result<Vec<_>, _>>()?;

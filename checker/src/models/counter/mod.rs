@@ -4,6 +4,7 @@
 //! numbers differ, the search must find out which additions a read follows.
 
 mod monitor;
+mod recorded;
 mod refutation;
 
 use std::borrow::Cow;
@@ -14,9 +15,11 @@ use super::KeyedAction;
 use super::recorded::unknown_operation;
 use crate::format::{InvalidOperation, RawOperation, RecordedSpec};
 use crate::history::{Completion, Operation};
-use crate::model::{ModelDefinition, read_linearizable};
+use crate::model::ModelDefinition;
 use crate::spec::{Monitor, Pruning, Spec};
 use crate::value::Value;
+
+pub(super) use recorded::without_sums;
 
 pub(crate) const COUNTER: ModelDefinition = ModelDefinition {
     name: "counter",
@@ -28,9 +31,10 @@ pub(crate) const COUNTER: ModelDefinition = ModelDefinition {
             "read" => matches!(raw.output, Some(Value::Int(_) | Value::Nil)),
             _ => matches!(raw.input, Some(Value::Int(_) | Value::Nil)),
         };
-        usage.functions.len() > 1 && usage.recording.operations().all(|raw| sums(&raw))
+        let shows_sums = || usage.recording.operations().any(|raw| recorded::is_sum(&raw));
+        (usage.functions.len() > 1 || shows_sums()) && usage.recording.operations().all(|raw| sums(&raw))
     },
-    read: |recorded, _| read_linearizable(recorded, |_| Counter),
+    read: recorded::read,
 };
 
 /// An action on a counter: the addition of a number, or a read of the sum.

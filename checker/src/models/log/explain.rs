@@ -101,7 +101,19 @@ impl KeyLog<'_, '_> {
                 );
                 ("processed-twice", message, vec![one, other])
             }
-            Fault::Reordered { .. } | Fault::Skipped { .. } | Fault::WentBack { .. } => return None,
+            Fault::Unseen { offset, poll } => {
+                let (sent, consumer) = (records[&offset].shown_by, self.history.get(poll).process);
+                let message = format!(
+                    "no poll returned {} although {} was acknowledged, and process {consumer} then polled {key} from its beginning to its end",
+                    value_at(records, offset),
+                    self.by(sent)
+                );
+                ("unseen", message, vec![sent, poll])
+            }
+            Fault::Reordered { .. }
+            | Fault::Skipped { .. }
+            | Fault::WentBack { .. }
+            | Fault::SentBack { .. } => return None,
         })
     }
 
@@ -146,7 +158,16 @@ impl KeyLog<'_, '_> {
                 };
                 ("went-back", message, vec![before, poll])
             }
+            Fault::SentBack { operation, before, offset } => {
+                let message = format!(
+                    "{} added {} at offset {offset} although an earlier step of it had reached offset {before}",
+                    self.by(operation),
+                    value_at(records, offset)
+                );
+                ("reordered", message, vec![operation, records[&before].shown_by, records[&offset].shown_by])
+            }
             Fault::Conflict { .. }
+            | Fault::Unseen { .. }
             | Fault::Unsent { .. }
             | Fault::Duplicated { .. }
             | Fault::Lost { .. }

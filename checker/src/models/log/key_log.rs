@@ -11,10 +11,11 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::{KeyUse, LogHistory, LogStep, PolledRecord};
+use super::consumers::FinalPoll;
+use super::{KeyUse, LogHistory, PolledRecord};
 use crate::format::Ending;
 use crate::hash::{HashMap, IndexMap};
-use crate::history::{OpId, ProcessId};
+use crate::history::OpId;
 use crate::sort::SharedSort;
 use crate::value::Value;
 use crate::verdict::Violation;
@@ -40,8 +41,7 @@ pub(super) struct KeyLog<'k, 'h> {
     pub(super) key: &'k str,
     /// The uses of the key, in the order of the invocations.
     pub(super) uses: &'k [(OpId, KeyUse<'h>)],
-    /// See [`position_resets`].
-    pub(super) resets: &'k [u32],
+    pub(super) final_polls: &'k [FinalPoll<'h>],
 }
 
 /// A record of a key, as the offsets show it.
@@ -71,41 +71,14 @@ pub(super) enum Fault {
     Skipped { before: OpId, poll: OpId, from: u64, missed: u64, to: u64 },
     /// A poll, or two successive ones, returned records in another order than that of their offsets.
     WentBack { before: OpId, poll: OpId, from: u64, to: u64 },
+    /// An operation had shown the offset `before`, and then a send of it got the offset `offset`, which is not larger.
+    SentBack { operation: OpId, before: u64, offset: u64 },
+    /// An acknowledged record was never polled, although a consumer read the key from its beginning until `poll` returned no more.
+    Unseen { offset: u64, poll: OpId },
     /// An acknowledged record was never polled, although one behind it was.
     Lost { offset: u64, polled: u64 },
     /// Two committed transactions polled the same record, so it was processed twice.
     ProcessedTwice { offset: u64, one: OpId, other: OpId },
-}
-
-/// Numbers the operations so that successive polls of a consumer have the same number if the second one must continue where the
-/// first one ended. A new assignment separates them, and so does a poll whose result is unknown. With a subscription the system
-/// may assign keys at any time, so no poll must continue another one.
-pub(super) fn position_resets(history: &LogHistory) -> Vec<u32> {
-    let mut count = 0;
-    // The number of each consumer's polls, and whether it has a subscription.
-    let mut consumers: HashMap<ProcessId, (u32, bool)> = HashMap::default();
-    let mut numbers = Vec::with_capacity(history.operations.len());
-    for operation in &history.operations {
-        let mut next = || {
-            count += 1;
-            count
-        };
-        let (number, is_subscribed) = consumers.entry(operation.process).or_insert_with(|| (next(), false));
-        let steps = || operation.steps.iter().filter(|_| operation.ending != Ending::Fail);
-        let is_assigned = steps().any(|step| matches!(step, LogStep::Assign));
-        let subscribes = steps().any(|step| matches!(step, LogStep::Subscribe));
-        *is_subscribed = (*is_subscribed && !is_assigned) || subscribes;
-        if is_assigned || *is_subscribed {
-            *number = next();
-        }
-        numbers.push(*number);
-        if operation.ending != Ending::Ok
-            && operation.steps.iter().any(|step| matches!(step, LogStep::Poll { .. }))
-        {
-            *number = next();
-        }
-    }
-    numbers
 }
 
 impl<'h> KeyLog<'_, 'h> {
@@ -122,6 +95,7 @@ impl<'h> KeyLog<'_, 'h> {
         }
         let fault =
             self.reordered(&records).or_else(|| self.wrong_position(&records)).or_else(|| lost(&records));
+        let fault = fault.or_else(|| self.sent_back(&records)).or_else(|| self.unseen(&records));
         let fault = fault.or_else(|| self.processed_twice());
         if let Some(fault) = fault {
             return KeyVerdict::Invalid(self.explain(fault, &records));
@@ -135,7 +109,7 @@ impl<'h> KeyLog<'_, 'h> {
     /// Iterates over the polls that returned records, each with the index of its use.
     fn polls(&self) -> impl Iterator<Item = (OpId, &'h [PolledRecord])> + '_ {
         self.uses.iter().filter_map(|(id, key_use)| match key_use {
-            KeyUse::Poll { records } if !records.is_empty() => Some((*id, *records)),
+            KeyUse::Poll { records, .. } if !records.is_empty() => Some((*id, *records)),
             _ => None,
         })
     }
@@ -160,7 +134,7 @@ impl<'h> KeyLog<'_, 'h> {
             match key_use {
                 KeyUse::Send { value, offset: Some(offset) } => show(*offset, value, *id, false)?,
                 KeyUse::Send { .. } => {}
-                KeyUse::Poll { records } => {
+                KeyUse::Poll { records, .. } => {
                     records.iter().try_for_each(|(offset, value)| show(*offset, value, *id, true))?;
                 }
             }
@@ -251,11 +225,8 @@ impl<'h> KeyLog<'_, 'h> {
 
     /// Finds a poll that does not return the next records.
     fn wrong_position(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<Fault> {
-        // For each number of `resets`, the last record that was polled, and the poll.
-        let mut positions: HashMap<u32, (u64, OpId)> = HashMap::default();
-        for (poll, shown) in self.polls() {
-            let position = positions.get(&self.resets[poll.index()]).copied();
-            let mut last = position;
+        for &(poll, key_use) in self.uses {
+            let KeyUse::Poll { records: shown, after: mut last } = key_use else { continue };
             for (to, _) in shown {
                 if let Some((from, before)) = last {
                     if from >= *to {
@@ -268,9 +239,42 @@ impl<'h> KeyLog<'_, 'h> {
                 }
                 last = Some((*to, poll));
             }
-            positions.extend(last.map(|last| (self.resets[poll.index()], last)));
         }
         None
+    }
+
+    /// Finds a send whose offset is not behind all those that the earlier steps of its operation show.
+    fn sent_back(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<Fault> {
+        let added = added_offsets(records);
+        for steps in self.uses.chunk_by(|one, other| one.0 == other.0) {
+            let mut largest = None;
+            for &(operation, key_use) in steps {
+                let offset = match key_use {
+                    KeyUse::Poll { records, .. } => records.last().map(|(offset, _)| *offset),
+                    KeyUse::Send { value, offset } => {
+                        let offset = offset.or_else(|| added.get(&(operation, value)).copied());
+                        if let Some((before, offset)) =
+                            largest.zip(offset).filter(|(before, it)| before >= it)
+                        {
+                            return Some(Fault::SentBack { operation, before, offset });
+                        }
+                        offset
+                    }
+                };
+                largest = largest.max(offset);
+            }
+        }
+        None
+    }
+
+    /// Finds an acknowledged record that the final polls of a consumer did not reach.
+    fn unseen(&self, records: &BTreeMap<u64, Record<'h>>) -> Option<Fault> {
+        let (offset, record) = records.iter().find(|(_, record)| record.polled_by.is_none())?;
+        let acknowledged = self.history.get(record.shown_by).returned;
+        let is_final = |poll: &&FinalPoll<'_>| {
+            poll.since > acknowledged && poll.keys.iter().any(|key| **key == *self.key)
+        };
+        self.final_polls.iter().find(is_final).map(|poll| Fault::Unseen { offset: *offset, poll: poll.id })
     }
 
     /// Finds a record that two committed transactions polled, if that is forbidden.
@@ -302,15 +306,34 @@ impl<'h> KeyLog<'_, 'h> {
             let sent_by = record.sent_by.expect("every record has a send");
             latest = invoked(sent_by).max(latest);
             times.insert(*offset, latest);
-            steps.push((latest, false, *offset, sent_by));
+            steps.push((latest, *offset, false, sent_by));
         }
-        for (number, (poll, shown)) in (0..).zip(self.polls()) {
-            let last = shown.last().map_or(0, |(offset, _)| times[offset]);
-            steps.push((invoked(poll).max(last), true, number, poll));
+        let added = added_offsets(records);
+        // A poll follows the last record that it, or an earlier step of its operation, shows.
+        for operation in self.uses.chunk_by(|one, other| one.0 == other.0) {
+            let mut largest = None;
+            for &(id, key_use) in operation {
+                match key_use {
+                    KeyUse::Send { value, offset } => {
+                        largest = largest.max(offset.or_else(|| added.get(&(id, value)).copied()));
+                    }
+                    KeyUse::Poll { records: [], .. } => {}
+                    KeyUse::Poll { records: [.., (last, _)], .. } => {
+                        let last = largest.map_or(*last, |largest| largest.max(*last));
+                        largest = Some(last);
+                        steps.push((invoked(id).max(times[&last]), last, true, id));
+                    }
+                }
+            }
         }
         steps.sort_shared();
         steps.into_iter().map(|(.., id)| id).collect()
     }
+}
+
+/// Returns the offset of each record, by its send and its value.
+fn added_offsets<'h>(records: &BTreeMap<u64, Record<'h>>) -> HashMap<(OpId, &'h Value), u64> {
+    records.iter().filter_map(|(offset, it)| Some(((it.sent_by?, it.value), *offset))).collect()
 }
 
 /// Finds an acknowledged record that was never polled, although one behind it was.

@@ -5,13 +5,15 @@
 //! ```
 //!
 //! A key is a partition of a topic. Its records never change, and each send adds one behind all others. A consumer continues
-//! after the last record that it polled, unless its keys were assigned anew. A record below one that was polled must be polled
+//! after the last record that it polled, unless it had lost the key in between. A record below one that was polled must be polled
 //! by some consumer, or it is lost. Offsets may have gaps. `key_log` decides a key in near-linear time, and `verify` checks the
-//! result with code of its own.
+//! result with code of its own. No transactions poll each other's records (`cycles`).
 //!
 //! The model `exactly-once-log` also demands that each record is processed once: a transaction that polls commits the position of
 //! its consumer group with what it sends, so no two committed transactions may poll the same record.
 
+mod consumers;
+mod cycles;
 mod explain;
 mod key_log;
 mod object;
@@ -31,6 +33,7 @@ use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, StopSignal, Verdict};
 use crate::verify::NotProven;
 
+use consumers::Position;
 use key_log::{KeyLog, KeyVerdict};
 pub use object::{Log, LogAction, LogOp, LogRet};
 pub(crate) use recorded::{EXACTLY_ONCE_LOG, LOG};
@@ -53,8 +56,12 @@ enum LogStep {
     },
     /// Returns the next records of the keys that the consumer has.
     Poll { records: Vec<(Arc<str>, Vec<PolledRecord>)> },
-    /// Gives the consumer these keys. It may continue at any record.
-    Assign,
+    /// Gives the consumer these keys, and takes all others away.
+    Assign {
+        keys: Vec<Arc<str>>,
+        /// True if the consumer goes back to the first record of each key.
+        rewinds: bool,
+    },
     /// Lets the system give keys to the consumer, and take them away at any time.
     Subscribe,
 }
@@ -83,9 +90,19 @@ struct LogHistory {
 /// The use of a key by a step of an operation.
 #[derive(Clone, Copy, Debug)]
 enum KeyUse<'h> {
-    Send { value: &'h Value, offset: Option<u64> },
-    Poll { records: &'h [PolledRecord] },
+    Send {
+        value: &'h Value,
+        offset: Option<u64>,
+    },
+    Poll {
+        records: &'h [PolledRecord],
+        /// The position after which the poll must continue, if it has one.
+        after: Option<Position>,
+    },
 }
+
+/// The uses of each key, in the order of the invocations.
+type UsesByKey<'h> = IndexMap<&'h str, Vec<(OpId, KeyUse<'h>)>>;
 
 impl LogHistory {
     fn get(&self, id: OpId) -> &LogOperation {
@@ -95,27 +112,6 @@ impl LogHistory {
     fn iter(&self) -> impl Iterator<Item = (OpId, &LogOperation)> {
         self.operations.iter().enumerate().map(|(index, operation)| (op_id(index), operation))
     }
-
-    /// Returns the uses of each key, in the order of the invocations.
-    fn by_key(&self) -> IndexMap<&str, Vec<(OpId, KeyUse<'_>)>> {
-        let mut keys: IndexMap<&str, Vec<(OpId, KeyUse<'_>)>> = IndexMap::default();
-        for (id, operation) in self.iter() {
-            for step in &operation.steps {
-                match step {
-                    LogStep::Send { key, value, offset } => {
-                        keys.entry(key).or_default().push((id, KeyUse::Send { value, offset: *offset }));
-                    }
-                    LogStep::Poll { records } => {
-                        for (key, records) in records {
-                            keys.entry(key).or_default().push((id, KeyUse::Poll { records }));
-                        }
-                    }
-                    LogStep::Assign | LogStep::Subscribe => {}
-                }
-            }
-        }
-        keys
-    }
 }
 
 impl JudgedHistory for LogHistory {
@@ -124,13 +120,18 @@ impl JudgedHistory for LogHistory {
     }
 
     fn check(&self, bounds: &Bounds<'_>) -> CheckOutcome {
-        let (stop, resets) = (StopSignal::new(bounds), key_log::position_resets(self));
+        let (stop, keys) = (StopSignal::new(bounds), self.by_key());
+        let (mut cycle, final_polls) = (cycles::find(self, &keys), self.final_polls());
         let (mut violations, mut partitions, mut unseen) = (Vec::new(), Vec::new(), 0);
         let mut reason = None;
-        for (key, uses) in self.by_key() {
+        for (key, uses) in keys {
             let operations = uses.len();
-            let log = KeyLog { history: self, key, uses: &uses, resets: &resets };
-            let decided = if stop.is_set_after(operations) { KeyVerdict::Stopped } else { log.decide() };
+            let log = KeyLog { history: self, key, uses: &uses, final_polls: &final_polls };
+            let decided = match cycle.take_if(|cycle| cycle.key.as_deref() == Some(key)) {
+                Some(cycle) => KeyVerdict::Invalid(cycle),
+                None if stop.is_set_after(operations) => KeyVerdict::Stopped,
+                None => log.decide(),
+            };
             let (verdict, proof) = match decided {
                 KeyVerdict::Valid { order, unseen: missing } => {
                     unseen += missing;
@@ -211,7 +212,7 @@ fn describe(step: &LogStep) -> String {
             }
             words
         }
-        LogStep::Assign => "assign".to_owned(),
+        LogStep::Assign { .. } => "assign".to_owned(),
         LogStep::Subscribe => "subscribe".to_owned(),
     }
 }

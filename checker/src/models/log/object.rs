@@ -136,7 +136,7 @@ impl Check<Log> for LogRecords {
                     LogStep::Poll { records: vec![(key, numbered(*from, records).collect())] }
                 }
                 (LogAction::Poll { .. }, _) => LogStep::Poll { records: Vec::new() },
-                (LogAction::Assign, _) => LogStep::Assign,
+                (LogAction::Assign, _) => LogStep::Assign { keys: Vec::new(), rewinds: false },
             };
             LogOperation {
                 process: operation.process,

@@ -12,6 +12,7 @@ use super::{LogHistory, LogOperation, LogStep, PolledRecord};
 use crate::format::{
     Ending, FormatError, InvalidOperation, RawOperation, Recording, TRANSACTION, key_of, pair,
 };
+use crate::hash::HashMap;
 use crate::history::op_id;
 use crate::model::{ModelDefinition, ModelHistory, UsedFunctions};
 use crate::phrases::brief;
@@ -61,45 +62,90 @@ fn step_name(step: &Value) -> Option<&str> {
 fn read<'a>(recorded: &Recording<'a>, is_exactly_once: bool) -> Result<ModelHistory<'a>, FormatError> {
     let mut operations = Vec::with_capacity(recorded.len());
     for (index, raw) in recorded.operations().enumerate() {
-        let steps = steps(&raw).map_err(|invalid| recorded.invalid(op_id(index), &invalid))?;
+        let rewinds = || recorded.has_flag(op_id(index), "seek-to-beginning?");
+        let steps = steps(&raw, rewinds).map_err(|invalid| recorded.invalid(op_id(index), &invalid))?;
         let returned = raw.completed.filter(|_| raw.ending != Ending::Info).unwrap_or(u64::MAX);
         let RawOperation { process, invoked, ending, .. } = *raw;
         let is_transaction = raw.function.as_ref() == TRANSACTION;
         operations.push(LogOperation { process, invoked, returned, ending, is_transaction, steps });
     }
+    forget_uncommitted_offsets(&mut operations);
     Ok(Arc::new(LogHistory { operations, is_exactly_once }))
 }
 
-fn steps(raw: &RawOperation) -> Result<Vec<LogStep>, InvalidOperation> {
+/// Removes the offsets of sends that failed or are indeterminate. A transaction keeps them if a poll shows a record that only it can
+/// have sent, because then it has committed.
+fn forget_uncommitted_offsets(operations: &mut [LogOperation]) {
+    // For each key and value, the number of sends that did not fail, and whether a poll shows it.
+    let mut records: HashMap<(Arc<str>, Value), (usize, bool)> = HashMap::default();
+    let has_offset = |step: &LogStep| matches!(step, LogStep::Send { offset: Some(_), .. });
+    let is_needed = operations.iter().any(|it| it.ending == Ending::Info && it.steps.iter().any(has_offset));
+    for operation in operations.iter().filter(|_| is_needed) {
+        for step in &operation.steps {
+            match step {
+                LogStep::Send { key, value, .. } if operation.ending != Ending::Fail => {
+                    records.entry((Arc::clone(key), value.clone())).or_default().0 += 1;
+                }
+                LogStep::Poll { records: polled } => {
+                    for (key, (_, value)) in
+                        polled.iter().flat_map(|(key, it)| it.iter().map(move |it| (key, it)))
+                    {
+                        records.entry((Arc::clone(key), value.clone())).or_default().1 = true;
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+    let proves_commit = |step: &LogStep| matches!(step, LogStep::Send { key, value, .. } if records.get(&(Arc::clone(key), value.clone())) == Some(&(1, true)));
+    for operation in operations.iter_mut().filter(|operation| operation.ending != Ending::Ok) {
+        if operation.ending == Ending::Fail || !operation.steps.iter().any(proves_commit) {
+            for step in &mut operation.steps {
+                if let LogStep::Send { offset, .. } = step {
+                    *offset = None;
+                }
+            }
+        }
+    }
+}
+
+fn steps(raw: &RawOperation, rewinds: impl FnOnce() -> bool) -> Result<Vec<LogStep>, InvalidOperation> {
     let input = raw.input()?;
     let output = if raw.ending == Ending::Ok { Some(raw.output()?) } else { None };
     match raw.function.as_ref() {
-        "assign" => return Ok(vec![LogStep::Assign]),
+        "assign" => {
+            let keys = input.as_list().unwrap_or(std::slice::from_ref(input)).iter().filter_map(key_of);
+            return Ok(vec![LogStep::Assign { keys: keys.collect(), rewinds: rewinds() }]);
+        }
         "subscribe" => return Ok(vec![LogStep::Subscribe]),
         "crash" | "debug-topic-partitions" => return Ok(Vec::new()),
         _ => {}
     }
     let invoked = input.as_list().unwrap_or(&[]);
     if !invoked.is_empty() && invoked.iter().all(|step| matches!(step_name(step), Some("send" | "poll"))) {
-        let returned = output.map_or(&[][..], |output| output.as_list().unwrap_or(&[]));
-        if output.is_some() && returned.len() != invoked.len() {
-            let message = format!("the transaction returns {} steps, not {}", returned.len(), invoked.len());
-            return Err(InvalidOperation::completion(message));
-        }
-        return invoked
-            .iter()
-            .enumerate()
-            .map(|(at, step)| transaction_step(step, returned.get(at)))
-            .collect();
+        let steps = |returned: &[Value]| -> Result<Vec<LogStep>, InvalidOperation> {
+            invoked.iter().enumerate().map(|(at, step)| transaction_step(step, returned.get(at))).collect()
+        };
+        let returned = raw.output.as_ref().and_then(Value::as_list).unwrap_or(&[]);
+        return match output {
+            Some(_) if returned.len() != invoked.len() => Err(InvalidOperation::completion(format!(
+                "the transaction returns {} steps, not {}",
+                returned.len(),
+                invoked.len()
+            ))),
+            Some(_) => steps(returned),
+            // A transaction that did not commit may show the results of its first steps, or an error.
+            None => steps(returned).or_else(|_| steps(&[])),
+        };
     }
     match (raw.function.as_ref(), &raw.key) {
-        ("send", Some(key)) => Ok(vec![send(key, input, output)]),
+        ("send", Some(key)) => Ok(vec![send(key, input, output)?]),
         // The key and the value may be a pair.
         ("send", None) => {
             let (key, value) = pair(input).ok_or_else(|| expected_send(input))?;
             let key = key_of(key).ok_or_else(|| expected_send(input))?;
             let output = output.map(|output| pair(output).map_or(output, |(_, returned)| returned));
-            Ok(vec![send(&key, value, output)])
+            Ok(vec![send(&key, value, output)?])
         }
         ("poll", key) => Ok(vec![poll(key.as_ref(), output)?]),
         _ => Err(InvalidOperation::invocation(format!(
@@ -120,20 +166,26 @@ fn transaction_step(step: &Value, returned: Option<&Value>) -> Result<LogStep, I
     match items(step).as_slice() {
         [_, key, value] => {
             let key = key_of(key).ok_or_else(|| expected_send(step))?;
-            Ok(send(&key, value, returned.as_ref().and_then(|returned| returned.get(2))))
+            send(&key, value, returned.as_ref().and_then(|returned| returned.get(2)))
         }
         _ => poll(None, returned.as_ref().map(|returned| returned.get(1).unwrap_or(&Value::Nil))),
     }
 }
 
 /// Returns a send. Its output is the offset, the pair of offset and value, or the value alone.
-fn send(key: &Arc<str>, value: &Value, output: Option<&Value>) -> LogStep {
+fn send(key: &Arc<str>, value: &Value, output: Option<&Value>) -> Result<LogStep, InvalidOperation> {
     let offset = match output {
         Some(Value::List(items)) if items.len() == 2 && items[1] == *value => offset(&items[0]),
+        Some(output @ Value::List(_)) if output != value => {
+            let (value, output) = (brief(&value.to_string()), brief(&output.to_string()));
+            let message =
+                format!("the send of {value} returns {output}; expected its offset, or [offset {value}]");
+            return Err(InvalidOperation::completion(message));
+        }
         Some(output) if output != value => offset(output),
         _ => None,
     };
-    LogStep::Send { key: Arc::clone(key), value: value.clone(), offset }
+    Ok(LogStep::Send { key: Arc::clone(key), value: value.clone(), offset })
 }
 
 fn offset(value: &Value) -> Option<u64> {

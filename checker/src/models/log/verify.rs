@@ -3,11 +3,12 @@
 //! The proof of a valid key is an order of its steps, which is executed on a log. The proof of an invalid one is a few
 //! operations that contradict each other, or contradict all operations together, by the definition of a log.
 
-use super::{KeyUse, LogHistory, LogOperation, LogStep, PolledRecord};
+use super::consumers::FinalPoll;
+use super::{KeyUse, LogHistory, UsesByKey};
 use crate::certificate::{Proof, Reduction};
 use crate::format::Ending;
-use crate::hash::{HashMap, HashSet};
-use crate::history::{OpId, ProcessId};
+use crate::hash::{HashMap, HashSet, IndexMap};
+use crate::history::OpId;
 use crate::sort::SharedSort;
 use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome, StopSignal, Verdict};
@@ -23,7 +24,11 @@ pub(super) fn outcome(
 ) -> Result<(), NotProven> {
     follows_from_parts(outcome)?;
     let stop = StopSignal::new(bounds);
-    let (mut keys, positions_lost) = (history.by_key(), positions_lost(history));
+    let (all, finals) = (history.by_key(), history.final_polls());
+    if outcome.verdict < Verdict::Unknown && has_cycle(history, &all, |_| true) {
+        return Err(NotProven::Whole(outcome.verdict));
+    }
+    let mut keys: IndexMap<&str, &Uses<'_>> = all.iter().map(|(key, uses)| (*key, uses.as_slice())).collect();
     for judged in &outcome.partitions {
         let unsupported =
             || NotProven::Unsupported { partition: judged.key.clone(), verdict: Some(judged.verdict) };
@@ -32,16 +37,24 @@ pub(super) fn outcome(
             return Err(NotProven::Stopped);
         }
         let proof = judged.certificate.as_ref().map(|certificate| &certificate.proof);
+        let is_unseen = |is_wanted: &dyn Fn(OpId) -> bool| {
+            is_unseen(history, &finals, &judged.key, uses, &sights(uses, is_wanted))
+        };
         let is_proven = match (judged.verdict, proof) {
             (Verdict::Unknown, _) => true,
             (_, None) => {
                 return Err(NotProven::NoCertificates("a bound was reached before the proof was found"));
             }
             (Verdict::Valid | Verdict::Vacuous, Some(Proof::Order(order))) => {
-                replay(history, &uses, &positions_lost, order)
+                replay(history, uses, order) && !is_unseen(&|_| true)
             }
             (Verdict::Invalid, Some(Proof::Reductions(reductions))) => match reductions.as_slice() {
-                [Reduction::Blind { kept }] => contradicts(history, &uses, &positions_lost, kept),
+                [Reduction::Blind { kept }] => {
+                    let is_kept = |id: OpId| kept.contains(&id);
+                    contradicts(history, uses, kept)
+                        || is_unseen(&is_kept)
+                        || has_cycle(history, &all, is_kept)
+                }
                 _ => false,
             },
             _ => false,
@@ -57,12 +70,9 @@ pub(super) fn outcome(
 }
 
 /// Executes the steps of a key in an order. Returns true if a log allows it, and if no step is missing.
-fn replay(history: &LogHistory, uses: &Uses<'_>, positions_lost: &[Option<u32>], order: &[OpId]) -> bool {
+fn replay(history: &LogHistory, uses: &Uses<'_>, order: &[OpId]) -> bool {
     let mut steps: HashMap<OpId, Vec<KeyUse<'_>>> = HashMap::default();
-    let is_visible = |key_use: &KeyUse<'_>| !matches!(key_use, KeyUse::Poll { records: [] });
-    for (id, key_use) in uses.iter().rev().filter(|(_, key_use)| is_visible(key_use)) {
-        steps.entry(*id).or_default().push(*key_use);
-    }
+    let is_visible = |key_use: &KeyUse<'_>| !matches!(key_use, KeyUse::Poll { records: [], .. });
     // A send without an offset added the record that no acknowledged send added.
     let acknowledged = uses.iter().filter_map(|(_, key_use)| match key_use {
         KeyUse::Send { offset, .. } => *offset,
@@ -71,16 +81,21 @@ fn replay(history: &LogHistory, uses: &Uses<'_>, positions_lost: &[Option<u32>],
     let acknowledged: HashSet<u64> = acknowledged.collect();
     let others = polled_records(uses).filter(|(offset, _)| !acknowledged.contains(offset));
     let polled: HashMap<&Value, u64> = others.map(|(offset, value)| (value, offset)).collect();
-    // The offsets and values of the log, and the index after each consumer's last record.
+    for (id, key_use) in uses.iter().rev().filter(|(_, key_use)| is_visible(key_use)) {
+        // A send without an offset has no place in the order if it failed, or if no poll shows its record.
+        let is_absent = matches!(key_use, KeyUse::Send { value, offset: None }
+            if history.get(*id).ending == Ending::Fail || !polled.contains_key(value));
+        steps.entry(*id).or_default().extend((!is_absent).then_some(*key_use));
+    }
+    // The offsets and values of the log.
     let (mut log, mut latest_invocation): (Vec<(u64, &Value)>, u64) = (Vec::new(), 0);
     let mut seen: HashSet<u64> = HashSet::default();
-    let mut positions: HashMap<ProcessId, (usize, Option<u32>)> = HashMap::default();
     for id in order {
         // A forged order may name any number.
         let Some(step) = steps.get_mut(id).and_then(Vec::pop) else { return false };
         let operation = history.get(*id);
         latest_invocation = latest_invocation.max(operation.invoked);
-        if operation.returned < latest_invocation || operation.ending == Ending::Fail {
+        if operation.returned < latest_invocation {
             return false;
         }
         match step {
@@ -91,34 +106,31 @@ fn replay(history: &LogHistory, uses: &Uses<'_>, positions_lost: &[Option<u32>],
                 }
                 log.push((offset, value));
             }
-            KeyUse::Poll { records } => {
+            KeyUse::Poll { records, after } => {
                 let Ok(start) = log.binary_search_by_key(&records[0].0, |(offset, _)| *offset) else {
                     return false;
                 };
-                let lost = positions_lost[id.index()];
-                let position = positions.get(&operation.process).copied();
-                let continues = position.filter(|(_, before)| lost.is_some() && lost == *before);
+                let previous = start.checked_sub(1).map(|before| log[before].0);
                 let shown = log[start..].iter().map(|(offset, value)| (*offset, *value));
                 let matches = records.len() <= log.len() - start
                     && shown.zip(records).all(|(one, (offset, value))| one == (*offset, value));
-                if !matches || continues.is_some_and(|(next, _)| next != start) {
+                if !matches || after.is_some_and(|(offset, _)| Some(offset) != previous) {
                     return false;
                 }
                 seen.extend(records.iter().map(|(offset, _)| *offset));
-                positions.insert(operation.process, (start + records.len(), lost));
             }
         }
     }
-    let is_left = |(id, left): (&OpId, &Vec<KeyUse<'_>>)| {
+    let is_left = |left: &Vec<KeyUse<'_>>| {
         let must_be_there = |key_use: &KeyUse<'_>| match key_use {
             KeyUse::Send { offset, .. } => offset.is_some(),
             KeyUse::Poll { .. } => true,
         };
-        history.get(*id).ending == Ending::Ok && left.iter().any(must_be_there)
+        left.iter().any(must_be_there)
     };
     let last = seen.iter().max();
     let is_lost = |(offset, _): &(u64, &Value)| Some(offset) < last && !seen.contains(offset);
-    !steps.iter().any(is_left) && !log.iter().any(is_lost) && !is_processed_twice(history, uses, |_| true)
+    !steps.values().any(is_left) && !log.iter().any(is_lost) && !is_processed_twice(history, uses, |_| true)
 }
 
 /// Returns true if a record was polled by two committed transactions among some operations, although that is forbidden.
@@ -131,33 +143,10 @@ fn is_processed_twice(history: &LogHistory, uses: &Uses<'_>, is_wanted: impl Fn(
     history.is_exactly_once && polled.windows(2).any(|pair| pair[0].0 == pair[1].0)
 }
 
-/// Returns for each operation the number of times that its consumer lost its position before, or `None` if the system may assign
-/// keys to it at any time.
-fn positions_lost(history: &LogHistory) -> Vec<Option<u32>> {
-    let mut consumers: HashMap<ProcessId, (u32, bool)> = HashMap::default();
-    let count = |operation: &LogOperation| {
-        let (lost, is_subscribed) = consumers.entry(operation.process).or_default();
-        let mut may_have_moved = false;
-        for step in &operation.steps {
-            match step {
-                LogStep::Assign | LogStep::Subscribe if operation.ending == Ending::Fail => {}
-                LogStep::Assign => (*lost, *is_subscribed) = (*lost + 1, false),
-                LogStep::Subscribe => *is_subscribed = true,
-                LogStep::Poll { .. } => may_have_moved = operation.ending != Ending::Ok,
-                LogStep::Send { .. } => {}
-            }
-        }
-        let before = (!*is_subscribed).then_some(*lost);
-        *lost += u32::from(may_have_moved || *is_subscribed);
-        before
-    };
-    history.operations.iter().map(count).collect()
-}
-
 fn polled_records<'h>(uses: &Uses<'h>) -> impl Iterator<Item = (u64, &'h Value)> {
     uses.iter()
         .flat_map(|(_, key_use)| match key_use {
-            KeyUse::Poll { records } => *records,
+            KeyUse::Poll { records, .. } => *records,
             KeyUse::Send { .. } => &[][..],
         })
         .map(|(offset, value)| (*offset, value))
@@ -173,7 +162,7 @@ fn sights<'h>(uses: &Uses<'h>, is_wanted: impl Fn(OpId) -> bool) -> Vec<Sight<'h
         match key_use {
             KeyUse::Send { value, offset: Some(offset) } => sights.push((*offset, *value, *id, false)),
             KeyUse::Send { .. } => {}
-            KeyUse::Poll { records } => {
+            KeyUse::Poll { records, .. } => {
                 sights.extend(records.iter().map(|(offset, value)| (*offset, value, *id, true)));
             }
         }
@@ -214,7 +203,7 @@ impl<'h> Sends<'h> {
 }
 
 /// Returns true if some operations on a key contradict the definition of a log.
-fn contradicts(history: &LogHistory, uses: &Uses<'_>, positions_lost: &[Option<u32>], kept: &[OpId]) -> bool {
+fn contradicts(history: &LogHistory, uses: &Uses<'_>, kept: &[OpId]) -> bool {
     let sends = Sends::new(history, uses);
     let mut few = sights(uses, |id| kept.contains(&id));
     few.sort_shared_by_key(|(offset, ..)| *offset);
@@ -248,7 +237,8 @@ fn contradicts(history: &LogHistory, uses: &Uses<'_>, positions_lost: &[Option<u
     has_conflict
         || few.iter().rev().any(is_impossible)
         || is_lost(uses, &few)
-        || has_wrong_position(history, uses, positions_lost, (kept, &few))
+        || has_wrong_position(uses, kept, &few)
+        || sends_back(uses, &sends, kept, &few)
         || is_processed_twice(history, uses, |id| kept.contains(&id))
 }
 
@@ -260,32 +250,80 @@ fn is_lost(uses: &Uses<'_>, few: &[Sight<'_>]) -> bool {
 }
 
 /// Returns true if one of the polls does not continue where its consumer was, or leaves out one of the records.
-fn has_wrong_position(
-    history: &LogHistory,
-    uses: &Uses<'_>,
-    positions_lost: &[Option<u32>],
-    (kept, few): (&[OpId], &[Sight<'_>]),
-) -> bool {
+fn has_wrong_position(uses: &Uses<'_>, kept: &[OpId], few: &[Sight<'_>]) -> bool {
     // The records are sorted by their offsets.
     let is_wrong = |from: u64, to: u64| {
         let next = few.partition_point(|(offset, ..)| *offset <= from);
         from >= to || few.get(next).is_some_and(|(offset, ..)| *offset < to)
     };
-    let polls: Vec<(OpId, &[PolledRecord])> = uses
-        .iter()
-        .filter_map(|(id, key_use)| match key_use {
-            KeyUse::Poll { records } if !records.is_empty() => Some((*id, *records)),
-            _ => None,
-        })
-        .collect();
-    polls.iter().enumerate().filter(|(_, (id, _))| kept.contains(id)).any(|(at, (id, records))| {
-        let process = history.get(*id).process;
-        let before = polls[..at].iter().rev().find(|(other, _)| history.get(*other).process == process);
-        let lost = positions_lost[id.index()];
-        let continues = |other: OpId| lost.is_some() && lost == positions_lost[other.index()];
-        let before = before.filter(|(other, _)| kept.contains(other) && continues(*other));
-        let end = before.and_then(|(_, records)| records.last()).map(|(offset, _)| *offset);
+    uses.iter().filter(|(id, _)| kept.contains(id)).any(|(_, key_use)| {
+        let KeyUse::Poll { records, after } = key_use else { return false };
+        let end = after.filter(|(_, before)| kept.contains(before)).map(|(offset, _)| offset);
         let offsets: Vec<u64> = end.into_iter().chain(records.iter().map(|(offset, _)| *offset)).collect();
         offsets.windows(2).any(|pair| is_wrong(pair[0], pair[1]))
     })
+}
+
+/// Returns true if a send of one of the operations added a record that is not behind one which an earlier step of it shows.
+fn sends_back(uses: &Uses<'_>, sends: &Sends<'_>, kept: &[OpId], few: &[Sight<'_>]) -> bool {
+    let offsets = |(id, key_use): &(OpId, KeyUse<'_>)| -> Vec<u64> {
+        match key_use {
+            KeyUse::Poll { records, .. } => records.iter().map(|(offset, _)| *offset).collect(),
+            KeyUse::Send { offset: Some(offset), .. } => vec![*offset],
+            KeyUse::Send { value, offset: None } => {
+                let is_own = |(offset, shown, ..): &&Sight<'_>| {
+                    shown == value && !sends.acknowledged.contains_key(&(*offset, *shown))
+                };
+                let is_only = sends.others.get(value).is_some_and(|senders| *senders == [*id]);
+                few.iter().filter(is_own).filter(|_| is_only).map(|(offset, ..)| *offset).collect()
+            }
+        }
+    };
+    let steps: Vec<_> =
+        uses.iter().filter(|(id, _)| kept.contains(id)).map(|step| (step, offsets(step))).collect();
+    steps.iter().enumerate().any(|(at, ((id, key_use), added))| {
+        let earlier = steps[..at].iter().filter(|((other, _), _)| other == id).flat_map(|(_, shown)| shown);
+        matches!(key_use, KeyUse::Send { .. }) && !added.is_empty() && earlier.max() >= added.iter().min()
+    })
+}
+
+/// Returns true if a record was never polled although it was acknowledged before the final polls of a consumer began.
+fn is_unseen(
+    history: &LogHistory,
+    finals: &[FinalPoll<'_>],
+    key: &str,
+    uses: &Uses<'_>,
+    few: &[Sight<'_>],
+) -> bool {
+    let finals = finals.iter().filter(|poll| poll.keys.iter().any(|held| **held == *key));
+    let Some(since) = finals.map(|poll| poll.since).max() else { return false };
+    let polled: HashSet<u64> = polled_records(uses).map(|(offset, _)| offset).collect();
+    few.iter().any(|(offset, _, id, _)| history.get(*id).returned < since && !polled.contains(offset))
+}
+
+/// Returns true if some of the transactions cannot commit one after the other, each after those whose records it polled.
+fn has_cycle(history: &LogHistory, keys: &UsesByKey<'_>, is_wanted: impl Fn(OpId) -> bool) -> bool {
+    let counts =
+        |id: OpId| is_wanted(id) && history.get(id).is_transaction && history.get(id).ending != Ending::Fail;
+    // For each transaction, the number of records that it waits for, and the transactions that wait for its records.
+    let mut waits = vec![(0_usize, Vec::new()); history.operations.len()];
+    for uses in keys.values() {
+        let sends = Sends::new(history, uses);
+        for (offset, value, reader, _) in sights(uses, counts).into_iter().filter(|(.., is_poll)| *is_poll) {
+            if let ([sender], Some(1)) = (sends.of(offset, value), sends.counts.get(value))
+                && counts(*sender)
+            {
+                waits[reader.index()].0 += 1;
+                waits[sender.index()].1.push(reader.index());
+            }
+        }
+    }
+    let mut ready: Vec<usize> = (0..waits.len()).filter(|index| waits[*index].0 == 0).collect();
+    while let Some(committed) = ready.pop() {
+        for reader in std::mem::take(&mut waits[committed].1) {
+            waits[reader].0 -= 1;
+            ready.extend((waits[reader].0 == 0).then_some(reader));
+        }
+    }
+    waits.iter().any(|(records, _)| *records > 0)
 }

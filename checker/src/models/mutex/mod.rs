@@ -1,9 +1,11 @@
 //! Mutexes: acquired and released in turn.
 //!
 //! An acquisition must find the mutex free, and a release must find it held. As in Knossos, it does not matter which
-//! client holds it.
+//! client holds it. `fenced` has the mutex whose operations name holders and return tokens.
 
+mod fenced;
 mod monitor;
+mod recorded;
 mod refutation;
 
 use std::borrow::Cow;
@@ -14,17 +16,9 @@ use super::KeyedAction;
 use super::recorded::unknown_operation;
 use crate::format::{InvalidOperation, RawOperation, RecordedSpec};
 use crate::history::{Completion, Operation};
-use crate::model::{ModelDefinition, read_linearizable};
 use crate::spec::{Monitor, Spec};
 
-pub(crate) const MUTEX: ModelDefinition = ModelDefinition {
-    name: "mutex",
-    aliases: &["lock"],
-    description: "acquire and release: never held twice, never released when free",
-    functions: &["acquire", "release"],
-    recognizes: |_| true,
-    read: |recorded, _| read_linearizable(recorded, |_| Mutex),
-};
+pub(crate) use recorded::{FENCED_MUTEX, MUTEX, NAMED_MUTEX};
 
 /// An action on a mutex: its acquisition or its release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -37,7 +37,7 @@ pub(crate) const QUEUE: ModelDefinition = ModelDefinition {
 
 pub(crate) const BAG: ModelDefinition = ModelDefinition {
     name: "unordered-queue",
-    aliases: &["total-queue", "bag"],
+    aliases: &["bag"],
     description: "enqueue, dequeue and drain in any order: no element lost or doubled",
     recognizes: |_| false,
     read: |recorded, _| read_typed(recorded, Queue::unordered(), check, verify),

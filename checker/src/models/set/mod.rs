@@ -23,7 +23,7 @@ use crate::value::Value;
 
 pub(crate) const SET: ModelDefinition = ModelDefinition {
     name: "set",
-    aliases: &["set-full"],
+    aliases: &[],
     description: "add and read: no element lost, stale or out of nowhere",
     functions: &["add", "read"],
     recognizes: |usage| {

@@ -1,0 +1,153 @@
+//! Finds Porcupine's operations, or its events, in JSON: in an array, in the only array of an object, or one after the other.
+
+use std::str::FromStr;
+
+use crate::format::source::Source;
+use crate::format::{FormatError, shortened};
+use crate::hash::HashMap;
+use crate::json_text::{fields, items, split_value};
+use crate::sort::SharedSort;
+
+/// The fields of operations and events, in lower case and without underscores.
+const FIELDS: [&str; 10] =
+    ["clientid", "client", "input", "call", "output", "return", "kind", "value", "id", "metadata"];
+
+/// An operation of Porcupine.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Document<'a> {
+    pub(super) client: u32,
+    pub(super) input: &'a str,
+    /// `None` if the operation never returned and has no output.
+    pub(super) output: Option<&'a str>,
+    pub(super) invoked: u64,
+    pub(super) returned: Option<u64>,
+    pub(super) line: u64,
+    pub(super) offset: usize,
+}
+
+/// The fields of an operation or an event, by their place in [`FIELDS`].
+struct EntryFields<'a>([Option<&'a str>; FIELDS.len()]);
+
+impl<'a> EntryFields<'a> {
+    fn parse(entry: &'a str) -> Result<Self, String> {
+        let mut found = [None; FIELDS.len()];
+        for (name, value) in fields(entry).ok_or("expected an object with Input, Call, Output and Return")? {
+            let plain = name.to_ascii_lowercase().replace('_', "");
+            let index = FIELDS.iter().position(|known| *known == plain).ok_or_else(|| {
+                format!("Porcupine has no field {name}, and a model would not see it; move it into Input or Output")
+            })?;
+            found[index] = Some(value);
+        }
+        Ok(Self(found))
+    }
+
+    fn get(&self, name: &str) -> Option<&'a str> {
+        FIELDS.iter().zip(self.0).find(|(known, _)| **known == name)?.1
+    }
+
+    fn number<N: FromStr>(&self, name: &str) -> Result<Option<N>, String> {
+        let parse = |text: &str| {
+            text.parse().map_err(|_| {
+                format!("the field {name} is {}; expected a whole number from 0", shortened(text, 40))
+            })
+        };
+        self.get(name).filter(|text| *text != "null").map(parse).transpose()
+    }
+}
+
+/// The operations that were found so far.
+#[derive(Default)]
+struct Documents<'a> {
+    all: Vec<Document<'a>>,
+    /// For each id of an event, the index of the operation that has not returned.
+    open: HashMap<u64, usize>,
+    events: u64,
+}
+
+impl<'a> Documents<'a> {
+    fn add(&mut self, entry: &'a str, line: u64, offset: usize) -> Result<(), String> {
+        let entry = EntryFields::parse(entry)?;
+        let client = entry.number("clientid")?.or(entry.number("client")?).unwrap_or(0);
+        let called =
+            |input, invoked| Document { client, input, output: None, invoked, returned: None, line, offset };
+        let (id, value) = (entry.number("id")?.unwrap_or(0), entry.get("value").unwrap_or("null"));
+        self.events += 1;
+        match (entry.get("kind"), entry.get("input"), entry.number("call")?) {
+            (Some("false"), None, None) => {
+                if self.open.insert(id, self.all.len()).is_some() {
+                    return Err(format!("the operation {id} is called again before it has returned"));
+                }
+                self.all.push(called(value, self.events));
+            }
+            (Some("true"), None, None) => {
+                let index = self
+                    .open
+                    .remove(&id)
+                    .ok_or_else(|| format!("the operation {id} returns without a call"))?;
+                (self.all[index].output, self.all[index].returned) = (Some(value), Some(self.events));
+            }
+            (None, Some(input), Some(invoked)) => {
+                // An operation that never returned has the largest time, or a negative one.
+                let returned = entry.number::<i64>("return")?.filter(|returned| *returned < i64::MAX);
+                let returned = returned.and_then(|returned| u64::try_from(returned).ok());
+                if returned.is_some_and(|returned| returned < invoked) {
+                    return Err(format!("the operation returns before its call at {invoked}"));
+                }
+                let output = Some(entry.get("output").unwrap_or("null"));
+                let output = output.filter(|output| returned.is_some() || *output != "null");
+                self.all.push(Document { output, returned, ..called(input, invoked) });
+            }
+            _ => {
+                return Err(
+                    "expected an operation with Input and Call, or an event whose Kind is true or false"
+                        .into(),
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the operations of a text in the order of their calls.
+pub(super) fn documents(source: Source<'_>) -> Result<Vec<Document<'_>>, FormatError> {
+    let offset_of = |part: &str| part.as_ptr() as usize - source.text.as_ptr() as usize;
+    let (mut documents, mut rest) = (Documents::default(), source.text.trim_start());
+    let (mut line, mut counted) = (1, 0);
+    while !rest.is_empty() {
+        let (value, after) = split_value(rest).map_err(|error| {
+            let skipped: usize =
+                rest.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
+            let text = error.to_string();
+            let cause = text.split(" at line ").next().unwrap_or(&text);
+            source.error(
+                offset_of(rest) + skipped + error.column().saturating_sub(1),
+                format!("{cause}; expected JSON"),
+            )
+        })?;
+        let is_whole = counted == 0 && after.is_empty();
+        let entries = items(value).or_else(|| is_whole.then(|| wrapped(value)).flatten());
+        for entry in entries.unwrap_or_else(|| vec![value]) {
+            let offset = offset_of(entry);
+            line += memchr::memchr_iter(b'\n', &source.text.as_bytes()[counted..offset]).count() as u64;
+            counted = offset;
+            documents.add(entry, line, offset).map_err(|message| source.error(offset, message))?;
+            let bound = source.limits.operations_max;
+            if documents.all.len() > bound {
+                let message =
+                    format!("the history has more than {bound} operations (operations_max); split it by key");
+                return Err(source.error(offset, message));
+            }
+        }
+        rest = after;
+    }
+    documents.all.sort_shared_by_key(|document| (document.invoked, document.returned.unwrap_or(u64::MAX)));
+    Ok(documents.all)
+}
+
+/// Returns the entries of an object that is no entry itself, if exactly one of its fields is an array of objects.
+fn wrapped(object: &str) -> Option<Vec<&str>> {
+    let fields = fields(object).filter(|_| EntryFields::parse(object).is_err())?;
+    let arrays = fields.into_iter().filter_map(|(_, value)| items(value));
+    let mut arrays = arrays.filter(|array| array.first().is_some_and(|first| first.starts_with('{')));
+    arrays.next().filter(|_| arrays.next().is_none())
+}

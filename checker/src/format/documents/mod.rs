@@ -1,0 +1,148 @@
+//! Porcupine's operations with their inputs and outputs as JSON documents, for models that interpret the documents themselves.
+//!
+//! These are model programs, etcd's store and the versioned register. Nothing in a document is dropped or renamed here.
+
+mod entries;
+mod versions;
+
+use std::sync::Arc;
+
+use super::source::Source;
+use super::{Ending, EventPlace, Format, FormatError, Limits, RawOperation, Recording};
+use crate::hash::HashMap;
+use crate::history::{OpId, ProcessId};
+use crate::json_text::{compact, fields};
+use crate::value::Value;
+use entries::{Document, documents};
+
+/// The function of an operation whose input and output are JSON texts.
+pub(crate) const DOCUMENT: &str = "document";
+/// The same in a report of etcd's robustness tests.
+pub(crate) const ETCD_REQUEST: &str = "etcd-request";
+
+/// The number of bytes by which documents are recognized.
+const SAMPLE_BYTES: usize = 1 << 14;
+
+/// The parts of an operation that a document decides.
+struct Meaning {
+    function: &'static str,
+    key: Option<Arc<str>>,
+    input: Value,
+    output: Value,
+    ending: Ending,
+}
+
+impl Meaning {
+    /// Keeps the input and the output as texts. The output is nil if none was recorded.
+    fn untouched(function: &'static str, document: &Document<'_>) -> Self {
+        let output = document.output.map_or(Value::Nil, |output| Value::text(compact(output)));
+        Self { function, key: None, input: Value::text(compact(document.input)), output, ending: Ending::Ok }
+    }
+}
+
+/// Returns the beginning of a text in lower case, if it may be JSON in Porcupine's format.
+fn sample(source: Source<'_>, format: Option<Format>) -> Option<String> {
+    let text = source.text.trim_start();
+    let sample =
+        String::from_utf8_lossy(&text.as_bytes()[..text.len().min(SAMPLE_BYTES)]).to_ascii_lowercase();
+    let has = |name: &str| sample.contains(name);
+    let has_entries = (has("\"input\"") && has("\"call\"")) || (has("\"kind\"") && has("\"id\""));
+    let is_possible = format.is_none_or(|format| format == Format::PORCUPINE) && text.starts_with(['{', '[']);
+    (is_possible && has_entries).then_some(sample)
+}
+
+/// Reads a report of etcd's robustness tests, or a history of versioned registers. `None` if the text is neither.
+pub(super) fn read_known(
+    source: Source<'_>,
+    format: Option<Format>,
+) -> Result<Option<Recording<'_>>, FormatError> {
+    let Some(sample) = sample(source, format) else { return Ok(None) };
+    if sample.contains("\"leasegrant\"") && sample.contains("\"txn\"") {
+        let documents = documents(source)?;
+        let meanings = documents.iter().map(|document| {
+            let mut output = document.output.and_then(fields).into_iter().flatten();
+            let has_failed = output.any(|(name, text)| name == "Error" && !["\"\"", "null"].contains(&text));
+            let ending = if has_failed { Ending::Info } else { Ending::Ok };
+            Meaning { ending, ..Meaning::untouched(ETCD_REQUEST, document) }
+        });
+        return Ok(Some(recording(source, &documents, meanings.collect())));
+    }
+    let Some(Ok(documents)) = sample.contains("\"version\"").then(|| documents(source)) else {
+        return Ok(None);
+    };
+    Ok(versions::meanings(&documents).map(|meanings| recording(source, &documents, meanings)))
+}
+
+/// Reads Porcupine's operations or events, whatever their inputs and outputs are. `None` if the text has another format.
+pub(crate) fn read_documents<'a>(
+    name: &'a str,
+    bytes: &'a [u8],
+    format: Option<Format>,
+    limits: Limits,
+) -> Result<Option<Recording<'a>>, FormatError> {
+    let Ok(source) = Source::new(name, bytes, limits) else { return Ok(None) };
+    if sample(source, format).is_none() {
+        return Ok(None);
+    }
+    let documents = documents(source)?;
+    let meanings = documents.iter().map(|document| Meaning::untouched(DOCUMENT, document)).collect();
+    Ok(Some(recording(source, &documents, meanings)))
+}
+
+/// Builds a recording from documents in the order of their calls. An operation that overlaps another one of its client gets a new
+/// client, because the times decide.
+fn recording<'a>(source: Source<'a>, documents: &[Document<'a>], meanings: Vec<Meaning>) -> Recording<'a> {
+    let mut unused = documents.iter().map(|document| u64::from(document.client)).max().unwrap_or(0);
+    let (mut busy_until, mut names) = (HashMap::default(), HashMap::default());
+    let operation = |(document, meaning): (&Document<'_>, Meaning)| {
+        let Document { invoked, returned, .. } = *document;
+        let mut client = u64::from(document.client);
+        if busy_until.get(&client).is_some_and(|busy| *busy > invoked) {
+            unused += 1;
+            client = unused;
+        }
+        busy_until.insert(client, returned.unwrap_or(invoked));
+        let place = EventPlace::new(document.line, document.offset, None);
+        RawOperation {
+            process: ProcessId(client),
+            function: Arc::clone(names.entry(meaning.function).or_insert_with(|| meaning.function.into())),
+            key: meaning.key,
+            input: Some(meaning.input),
+            ending: if returned.is_some() { meaning.ending } else { Ending::Info },
+            output: Some(meaning.output),
+            failure: None,
+            invoked,
+            completed: returned,
+            invocation: place,
+            completion: returned.map(|_| place),
+        }
+    };
+    Recording::from_operations(
+        source,
+        Format::PORCUPINE,
+        documents.iter().zip(meanings).map(operation).collect(),
+        0,
+    )
+}
+
+impl Recording<'_> {
+    /// Returns the fields of an event as they were recorded. `None` unless the event is a JSON object.
+    pub(crate) fn json_fields(&self, place: EventPlace) -> Option<Vec<(&str, &str)>> {
+        let text = self.source.text.get(place.offset..).filter(|_| self.format() == Format::JSON_LINES)?;
+        fields(text.trim_start())
+    }
+
+    /// Returns true if the invocation of an operation sets a flag, as `:final? true` or `"final?": true` does.
+    pub(crate) fn has_flag(&self, id: OpId, name: &str) -> bool {
+        let text = self.source.text.get(self.operation(id).invocation.offset..).unwrap_or_default();
+        let mut depth = 0;
+        let end = text.bytes().position(|byte| {
+            depth += i32::from(byte == b'{') - i32::from(byte == b'}');
+            depth <= 0 && matches!(byte, b'}' | b'\n')
+        });
+        let event = &text[..end.unwrap_or(text.len())];
+        event
+            .split_once(name)
+            .is_some_and(|(_, rest)| rest.trim_start_matches(['"', ':', ' ']).starts_with("true"))
+    }
+}

@@ -1,0 +1,66 @@
+//! Splits JSON into its parts without converting them, so that numbers of any size and the order of fields stay as they are.
+
+use serde::de::IgnoredAny;
+
+/// Splits a text into the JSON value at its beginning and the rest, both without blanks in front.
+pub(crate) fn split_value(text: &str) -> Result<(&str, &str), serde_json::Error> {
+    let text = text.trim_start();
+    let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+    values.next().unwrap_or_else(|| serde_json::from_str(""))?;
+    let (value, rest) = text.split_at(values.byte_offset());
+    Ok((value, rest.trim_start()))
+}
+
+/// Returns the items of an array. `None` if the text does not begin with one.
+pub(crate) fn items(array: &str) -> Option<Vec<&str>> {
+    let (mut rest, mut items) = (array.strip_prefix('[')?.trim_start(), Vec::new());
+    while !rest.starts_with(']') {
+        let (item, after) =
+            split_value(if items.is_empty() { rest } else { rest.strip_prefix(',')? }).ok()?;
+        items.push(item);
+        rest = after;
+    }
+    Some(items)
+}
+
+/// Returns the fields of an object: each name without its quotes, and its value. `None` if the text does not begin with an object.
+pub(crate) fn fields(object: &str) -> Option<Vec<(&str, &str)>> {
+    let (mut rest, mut fields) = (object.strip_prefix('{')?.trim_start(), Vec::new());
+    while !rest.starts_with('}') {
+        let (name, after) =
+            split_value(if fields.is_empty() { rest } else { rest.strip_prefix(',')? }).ok()?;
+        let (value, after) = split_value(after.strip_prefix(':')?).ok()?;
+        fields.push((name.strip_prefix('"')?.strip_suffix('"')?, value));
+        rest = after;
+    }
+    Some(fields)
+}
+
+/// Returns a JSON value without the blanks and line breaks between its parts.
+pub(crate) fn compact(value: &str) -> String {
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut bytes = value.as_bytes().to_vec();
+    bytes.retain(|byte| {
+        is_quoted ^= *byte == b'"' && !is_escaped;
+        is_escaped = *byte == b'\\' && !is_escaped;
+        is_quoted || !byte.is_ascii_whitespace()
+    });
+    String::from_utf8(bytes).expect("only ASCII was removed")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_keep_their_text() {
+        let object = r#"{ "b" : [1 , {"x":"]"}] , "a":340282366920938463463374607431768211455} rest"#;
+        let parts = fields(object).expect("an object");
+        assert_eq!(parts, [("b", r#"[1 , {"x":"]"}]"#), ("a", "340282366920938463463374607431768211455")]);
+        assert_eq!(items(parts[0].1), Some(vec!["1", r#"{"x":"]"}"#]));
+        assert_eq!(compact("{ \"a \\\" \\\\\" :\n 1 }"), r#"{"a \" \\":1}"#);
+        for broken in ["", "{", r#"{"a" 1}"#, r#"{"a":1,}"#, "{1:2}", r#"{"a":1 "b":2}"#] {
+            assert_eq!(fields(broken), None, "{broken}");
+        }
+    }
+}

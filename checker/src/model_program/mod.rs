@@ -1,0 +1,198 @@
+//! Models that are programs: a question goes to the program as a line of JSON, and a line of JSON comes back.
+//!
+//! ```text
+//! > {"init":true}                                  < {"states":[0]}
+//! > {"key":{"input":I,"output":O}}                 < {"key":"lamp","read_only":false}
+//! > {"state":0,"input":I,"output":O}               < {"states":[1]}
+//! ```
+//!
+//! `docs/models.md` describes the protocol. This module starts no process and reads no clock: the caller supplies the way to ask.
+
+mod dialog;
+mod spec;
+
+use std::sync::Arc;
+
+use serde_json::json;
+
+use crate::format::{
+    DOCUMENT, Ending, EventPlace, FormatError, InvalidOperation, Limits, RawOperation, Recording,
+    read_documents, read_with_columns,
+};
+use crate::history::{History, OpId, Operation, op_id};
+use crate::json_text::compact;
+use crate::judge::RecordingVerdict;
+use crate::judged_history::JudgedHistory;
+use crate::kv::{KvOp, KvRet};
+use crate::model::{JudgeOptions, Model, ModelDefinition};
+use crate::value::Value;
+use crate::verdict::{Bounds, CheckOutcome};
+use dialog::call_text;
+use spec::ProgramHistory;
+
+/// The name under which verdicts of model programs appear. It reads no recording by itself.
+const PROGRAM: ModelDefinition = ModelDefinition {
+    name: "program",
+    aliases: &[],
+    description: "the model that a program implements",
+    functions: &[],
+    recognizes: |_| false,
+    read: |recorded, _| {
+        let message = "this model needs its program; give it with --model-command";
+        let (line, column, excerpt) = (1, 1, String::new());
+        Err(FormatError {
+            file: recorded.name().to_owned(),
+            line,
+            column,
+            message: message.to_owned(),
+            excerpt,
+        })
+    },
+};
+
+/// The fields that events have in every format.
+const USUAL_FIELDS: [&str; 7] = ["f", "key", "value", "process", "type", "time", "index"];
+
+/// The way to a model program. It sends a question, and returns the answer or what happened instead, such as `ended with exit
+/// status 1`. Both are lines of JSON without their line break.
+pub type Ask = Box<dyn FnMut(&str) -> Result<String, String> + Send>;
+
+/// The reason why a model program gave no verdict.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ModelProgramError {
+    /// The recording could not be read.
+    #[error(transparent)]
+    Format(#[from] FormatError),
+    /// The program did not answer, or its answer is not one of the protocol.
+    #[error("the model program {cause}\n    the question was {question}")]
+    Answer {
+        /// The question, shortened if it is long.
+        question: String,
+        /// What the program did, and the remedy.
+        cause: String,
+    },
+}
+
+/// Reads a recorded history, and checks that it is linearizable under a model program. Of the options, the format, the columns and
+/// the limits count.
+///
+/// ```
+/// use squall_checker::judge::JudgeOptions;
+/// use squall_checker::{Bounds, Verdict, model_program};
+/// // A model that allows no operation at all.
+/// let ask = |question: &str| {
+///     let answer = match &question[..6] {
+///         r#"{"init"# => r#"{"states":[0]}"#,
+///         r#"{"key""# => r#"{"key":null}"#,
+///         _ => r#"{"states":[]}"#,
+///     };
+///     Ok(answer.to_owned())
+/// };
+/// let text = br#"[{"ClientId":0,"Input":"ping","Call":0,"Output":"pong","Return":5}]"#;
+/// let judged = model_program::judge("ping.json", text, &JudgeOptions::default(), &Bounds::default(), Box::new(ask));
+/// assert_eq!(judged.unwrap().1.outcome.verdict, Verdict::Invalid);
+/// ```
+///
+/// # Errors
+/// Returns an error if the history cannot be read, or if the program fails before [`Bounds::should_stop`] returns true.
+pub fn judge<'a>(
+    name: &'a str,
+    bytes: &'a [u8],
+    options: &JudgeOptions,
+    bounds: &Bounds<'_>,
+    ask: Ask,
+) -> Result<(Recording<'a>, RecordingVerdict<'a>), ModelProgramError> {
+    let limits = Limits { threads: bounds.threads, ..options.limits };
+    let recording = match read_documents(name, bytes, options.format, limits)? {
+        Some(recording) => recording,
+        None => read_with_columns(name, bytes, options.format, limits, &options.columns)?,
+    };
+    if recording.lacks_times() && !recording.is_empty() {
+        let message = "a model program checks linearizability, which needs times, and this format has none";
+        return Err(recording.invalid(OpId(0), &InvalidOperation::invocation(message)).into());
+    }
+    let mut calls = Vec::with_capacity(recording.len());
+    for (index, raw) in recording.operations().enumerate() {
+        let text =
+            recorded_call(&recording, &raw).map_err(|invalid| recording.invalid(op_id(index), &invalid))?;
+        let ending = if raw.is_mismatch() && raw.ending == Ending::Fail { Ending::Ok } else { raw.ending };
+        calls.push(spec::operation(raw.process, text, (raw.invoked, raw.completed), ending));
+    }
+    let history = ProgramHistory::new(calls, ask);
+    let mut outcome = history.try_check(bounds)?;
+    let operations = history.count();
+    operations.mark_vacuous(&mut outcome);
+    let (model, history) = (Model::new(&PROGRAM), Arc::new(history));
+    Ok((
+        recording,
+        RecordingVerdict { model, model_guessed: false, initial: None, operations, outcome, history },
+    ))
+}
+
+/// Checks that the history of a key-value store is linearizable under a model program. The program gets the same inputs and outputs as
+/// from a file in EDN.
+///
+/// # Errors
+/// Returns an error if the program fails before [`Bounds::should_stop`] returns true.
+pub fn check_key_value(
+    history: &History<KvOp, KvRet>,
+    bounds: &Bounds<'_>,
+    ask: Ask,
+) -> Result<CheckOutcome, ModelProgramError> {
+    let call = |operation: &Operation<KvOp, KvRet>| {
+        let (function, value) = match &operation.op {
+            KvOp::Get { .. } => ("read", json!(null)),
+            KvOp::Put { value, .. } => ("write", json!(value)),
+            KvOp::Append { value, .. } => ("append", json!(value)),
+            KvOp::Cas { expected, new, .. } => ("cas", json!([expected, new])),
+            KvOp::Delete { .. } => ("delete", json!(null)),
+        };
+        let output = operation.ret().map(|ret| match ret {
+            KvRet::Value(read) => json!({ "value": read }).to_string(),
+            KvRet::Done => json!({ "value": value }).to_string(),
+            KvRet::Mismatch(_) => json!({ "mismatch": true, "value": value }).to_string(),
+        });
+        let input = json!({ "f": function, "key": operation.op.key(), "value": value }).to_string();
+        let (stamps, ending) = ((operation.invoked, operation.returned), Ending::from(&operation.completion));
+        spec::operation(operation.process, call_text(&input, output.as_deref()), stamps, ending)
+    };
+    ProgramHistory::new(history.operations().iter().map(call).collect(), ask).try_check(bounds)
+}
+
+/// Returns the input and the output of a recorded operation, as a question has them.
+fn recorded_call(recording: &Recording<'_>, raw: &RawOperation) -> Result<String, InvalidOperation> {
+    if let (DOCUMENT, Some(Value::Text(input))) = (&*raw.function, &raw.input) {
+        let output = if let Some(Value::Text(output)) = &raw.output { Some(&**output) } else { None };
+        return Ok(call_text(input, output));
+    }
+    let recorded = |place: EventPlace| recording.json_fields(place).unwrap_or_default();
+    let (invocation, is_mismatch) =
+        (recorded(raw.invocation), raw.ending == Ending::Fail && raw.is_mismatch());
+    // Jepsen's pairs of a key and a value are split already.
+    let is_paired = raw.key.is_some() && !invocation.iter().any(|(name, _)| *name == "key");
+    let text = |value: Result<&Value, InvalidOperation>, fields: &[(&str, &str)]| match fields
+        .iter()
+        .find(|(name, _)| *name == "value" && !is_paired)
+    {
+        Some((_, recorded)) => Ok(compact(recorded)),
+        None => value.map(|value| json!(value).to_string()),
+    };
+    let function = invocation.iter().find(|(name, _)| *name == "f");
+    let function = function.map_or_else(|| json!(raw.function).to_string(), |(_, name)| (*name).to_owned());
+    let (key, value) = (json!(raw.key), text(raw.input(), &invocation)?);
+    let input = format!(r#"{{"f":{function},"key":{key},"value":{value}{}}}"#, further_fields(&invocation));
+    let Some(completion) = raw.completion.filter(|_| raw.ending == Ending::Ok || is_mismatch).map(recorded)
+    else {
+        return Ok(call_text(&input, None));
+    };
+    let (mismatch, value) =
+        (if is_mismatch { r#""mismatch":true,"# } else { "" }, text(raw.output(), &completion)?);
+    Ok(call_text(&input, Some(&format!(r#"{{{mismatch}"value":{value}{}}}"#, further_fields(&completion)))))
+}
+
+/// Returns the fields of a JSON event that no other format has, each after a comma.
+fn further_fields(event: &[(&str, &str)]) -> String {
+    let further = event.iter().filter(|(name, _)| !USUAL_FIELDS.contains(name));
+    further.flat_map(|(name, value)| [",\"", name, "\":", &compact(value)].map(str::to_owned)).collect()
+}

@@ -1,0 +1,246 @@
+//! A model program as a specification, so that the search, the explanations and the verifier are those of every other model.
+//!
+//! A state of the specification is the set of the program's states that are possible. A read can make that set smaller, so the
+//! search may treat reads as read-only only while every set has one state. The check assumes so, and starts again if it is wrong.
+
+use std::borrow::Cow;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use serde::{Deserialize, Serialize};
+
+use super::dialog::{CallKind, Dialog, number};
+use super::{Ask, ModelProgramError};
+use crate::format::Ending;
+use crate::history::{Completion, History, OpId, Operation, ProcessId};
+use crate::judged_history::JudgedHistory;
+use crate::models::last_steps;
+use crate::render::Lane;
+use crate::sort::sorted;
+use crate::spec::{Call, Pruning, Spec};
+use crate::verdict::{Bounds, CheckOutcome, LINEARIZABLE, Verdict};
+use crate::verify::{NotProven, verify_all};
+
+/// Returns an operation from the text of its call, its stamps and its ending.
+pub(super) fn operation(
+    process: ProcessId,
+    call: String,
+    (invoked, returned): (u64, Option<u64>),
+    ending: Ending,
+) -> Operation<String, ()> {
+    let completion = match ending {
+        Ending::Ok => Completion::Ok(()),
+        Ending::Fail => Completion::Fail,
+        Ending::Info => Completion::Info,
+    };
+    Operation { process, op: call, invoked, returned, completion }
+}
+
+/// An input with its output. An operation keeps its output when a reduction makes it indeterminate, so the program is asked only
+/// about calls that were recorded.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct ProgramCall {
+    number: u32,
+    key: Arc<str>,
+    is_read_only: bool,
+}
+
+/// A history with the program that judges it.
+#[derive(Debug)]
+pub(super) struct ProgramHistory {
+    dialog: Mutex<Dialog>,
+    initial: Arc<[u32]>,
+    history: History<ProgramCall, ()>,
+    /// True once the program has returned several states.
+    has_branched: AtomicBool,
+}
+
+/// The use that is made of read-only operations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ReadUse {
+    /// The search places them as soon as they are legal. It is abandoned when the program returns several states.
+    Eager,
+    /// They are operations like others.
+    Ordinary,
+    /// Only reductions remove them, which is sound for sets of states too.
+    Removable,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ProgramSpec<'h> {
+    program: &'h ProgramHistory,
+    reads: ReadUse,
+}
+
+impl ProgramHistory {
+    /// Asks the program for its initial states and for the key of each call. A failure shows in the check.
+    pub(super) fn new(calls: Vec<Operation<String, ()>>, ask: Ask) -> Self {
+        let mut dialog = Dialog::new(ask);
+        let initial = dialog.initial_states().unwrap_or_default();
+        let (mut kinds, mut operations) = (Vec::<Option<CallKind>>::new(), Vec::with_capacity(calls.len()));
+        for Operation { process, op, invoked, returned, completion } in calls {
+            let (index, _) = dialog.calls.insert_full(op);
+            kinds.resize(dialog.calls.len(), None);
+            let kind = kinds[index].get_or_insert_with(|| dialog.kind(number(index)).unwrap_or_default());
+            let is_open =
+                completion == Completion::Info || (kind.is_indeterminate && completion != Completion::Fail);
+            let (returned, completion) =
+                if is_open { (None, Completion::Info) } else { (returned, completion) };
+            let op = ProgramCall {
+                number: number(index),
+                key: Arc::clone(&kind.key),
+                is_read_only: kind.is_read_only,
+            };
+            operations.push(Operation { process, op, invoked, returned, completion });
+        }
+        let has_branched = AtomicBool::new(initial.len() > 1);
+        Self { dialog: Mutex::new(dialog), initial, history: History::from_sorted(operations), has_branched }
+    }
+
+    fn dialog(&self) -> MutexGuard<'_, Dialog> {
+        self.dialog.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn spec(&self, reads: ReadUse) -> ProgramSpec<'_> {
+        ProgramSpec { program: self, reads }
+    }
+
+    /// Checks that the history is linearizable. If the program fails after the check was to stop, the verdict is unknown.
+    pub(super) fn try_check(&self, bounds: &Bounds<'_>) -> Result<CheckOutcome, ModelProgramError> {
+        let is_full = || self.dialog().bytes > bounds.memory_bytes_max;
+        let check = |reads| {
+            let spec = self.spec(reads);
+            let should_stop = || spec.is_abandoned() || is_full() || (bounds.should_stop)();
+            // One program answers one question at a time.
+            let bounds = Bounds { should_stop: &should_stop, threads: 1, ..bounds.clone() };
+            last_steps::check(&spec, &self.history, &bounds, &|states, call| {
+                let mut dialog = self.dialog();
+                let why = dialog.step(*states.first()?, call.number, call.is_read_only)?.why?;
+                Some(why.to_string())
+            })
+        };
+        let mut outcome = check(ReadUse::Eager);
+        if self.has_branched.load(Ordering::Relaxed) {
+            outcome = check(ReadUse::Ordinary);
+        }
+        let failure = self.dialog().failure.clone();
+        match failure {
+            Some(_) if (bounds.should_stop)() => {
+                return Ok(undecided("the model program had not answered".to_owned()));
+            }
+            Some(failure) => return Err(failure),
+            None if outcome.verdict == Verdict::Unknown && is_full() => {
+                let bound = bounds.memory_bytes_max;
+                outcome.reason = Some(format!(
+                    "the answers of the model program reached the bound of {bound} bytes of memory"
+                ));
+            }
+            None => {}
+        }
+        Ok(outcome)
+    }
+}
+
+fn undecided(reason: String) -> CheckOutcome {
+    let (check, reason) = (LINEARIZABLE.to_owned(), Some(reason));
+    CheckOutcome { check, verdict: Verdict::Unknown, violations: Vec::new(), reason, partitions: Vec::new() }
+}
+
+impl JudgedHistory for ProgramHistory {
+    fn len(&self) -> usize {
+        self.history.len()
+    }
+
+    fn check(&self, bounds: &Bounds<'_>) -> CheckOutcome {
+        self.try_check(bounds).unwrap_or_else(|failure| undecided(failure.to_string()))
+    }
+
+    fn describe(&self, id: OpId) -> String {
+        let operation = self.history.get(id);
+        self.spec(ReadUse::Ordinary).describe(&operation.op, operation.ret())
+    }
+
+    fn ending(&self, id: OpId) -> Ending {
+        Ending::from(&self.history.get(id).completion)
+    }
+
+    fn lane(&self, id: OpId) -> Lane {
+        Lane::new(&self.spec(ReadUse::Ordinary), id, self.history.get(id))
+    }
+
+    fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {
+        let verified = verify_all(&self.spec(ReadUse::Removable), &self.history, outcome, bounds);
+        match self.dialog().failure {
+            Some(_) => Err(NotProven::NoCertificates("the model program failed during the verification")),
+            None => verified,
+        }
+    }
+}
+
+impl ProgramSpec<'_> {
+    /// Returns true if the result of the search will not be used.
+    fn is_abandoned(&self) -> bool {
+        let has_branched = self.reads == ReadUse::Eager && self.program.has_branched.load(Ordering::Relaxed);
+        has_branched || self.program.dialog().failure.is_some()
+    }
+}
+
+impl Spec for ProgramSpec<'_> {
+    type Op = ProgramCall;
+    type Ret = ();
+    /// The numbers of the possible states, in ascending order.
+    type State = Arc<[u32]>;
+
+    fn init(&self) -> Arc<[u32]> {
+        Arc::clone(&self.program.initial)
+    }
+
+    fn step(&self, states: &Arc<[u32]>, call: &ProgramCall, _: Option<&()>) -> Option<Arc<[u32]>> {
+        let mut next = Vec::new();
+        if !self.is_abandoned() {
+            let mut dialog = self.program.dialog();
+            for state in states.iter() {
+                let successors = dialog.step(*state, call.number, call.is_read_only).unwrap_or_default();
+                next.extend_from_slice(&successors.states);
+            }
+        }
+        next.sort_unstable();
+        next.dedup();
+        self.program.has_branched.fetch_or(next.len() > 1, Ordering::Relaxed);
+        // In an abandoned search every operation is legal, so that it ends at once and reports no violation.
+        if self.is_abandoned() { Some(Arc::clone(states)) } else { (!next.is_empty()).then(|| next.into()) }
+    }
+
+    fn partition<'a>(&self, call: &'a ProgramCall) -> Option<Cow<'a, str>> {
+        (!call.key.is_empty()).then_some(Cow::Borrowed(&call.key))
+    }
+
+    fn describe(&self, call: &ProgramCall, _: Option<&()>) -> String {
+        let object = format!("{{{}}}", self.program.dialog().calls[call.number as usize]);
+        let parts = crate::json_text::fields(&object).expect("a call has the fields of an object");
+        parts.iter().map(|(_, text)| *text).collect::<Vec<_>>().join(" -> ")
+    }
+
+    fn describe_state(&self, states: &Arc<[u32]>) -> String {
+        let dialog = self.program.dialog();
+        sorted(states.iter().map(|state| dialog.states[*state as usize].as_str())).join(" or ")
+    }
+
+    fn pruning(&self) -> &impl Pruning<Self> {
+        self
+    }
+}
+
+impl Pruning<Self> for ProgramSpec<'_> {
+    fn is_read_only(&self, call: &ProgramCall, _: Option<&()>) -> bool {
+        call.is_read_only && self.reads != ReadUse::Ordinary
+    }
+
+    fn is_interchangeable(&self, (one, _): Call<'_, Self>, (other, _): Call<'_, Self>) -> bool {
+        one.number == other.number
+    }
+
+    fn state_bytes(&self, states: &Arc<[u32]>) -> usize {
+        size_of_val(&**states)
+    }
+}

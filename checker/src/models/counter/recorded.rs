@@ -1,0 +1,129 @@
+//! Reads recorded operations on counters, whose additions may return the sum.
+//!
+//! ```text
+//! add 5 -> 5      add 5 -> 5         the completions repeat the invocations
+//! add 5 -> 5      add 5 -> 10        the sum after the addition, as INCRBY of Redis returns it
+//! add 5 -> 0      add 5 -> 5         the sum before it, as fetch-and-add returns it
+//! ```
+//!
+//! One of these holds for all additions of a recording.
+
+use std::borrow::Cow;
+
+use super::{Counter, CounterAction, CounterOp, CounterRet};
+use crate::format::{FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording};
+use crate::history::{Completion, History};
+use crate::model::{JudgeOptions, ModelHistory};
+use crate::models::readings::{acknowledgement, assuming, convert, is_illegal, judged_at};
+use crate::spec::{Call, Pruning, Spec};
+use crate::value::Value;
+
+type CounterHistory = History<CounterOp, CounterRet>;
+
+/// The specification of a counter whose additions return the sum.
+#[derive(Clone, Copy, Debug)]
+struct ReturningCounter {
+    /// True if an addition returns the sum before it, false if it returns the sum after it.
+    returns_old_sum: bool,
+}
+
+impl Spec for ReturningCounter {
+    type Op = CounterOp;
+    type Ret = CounterRet;
+    type State = i128;
+
+    fn init(&self) -> i128 {
+        0
+    }
+
+    fn step(&self, sum: &i128, op: &CounterOp, ret: Option<&CounterRet>) -> Option<i128> {
+        let next = Counter.step(sum, op, None)?;
+        let Some(CounterRet::Sum(returned)) = ret else { return Some(next) };
+        (i128::from(*returned) == if self.returns_old_sum { *sum } else { next }).then_some(next)
+    }
+
+    fn partition<'a>(&self, op: &'a CounterOp) -> Option<Cow<'a, str>> {
+        op.partition()
+    }
+
+    fn describe(&self, op: &CounterOp, ret: Option<&CounterRet>) -> String {
+        Counter.describe(op, ret)
+    }
+
+    fn pruning(&self) -> &impl Pruning<Self> {
+        self
+    }
+}
+
+impl Pruning<Self> for ReturningCounter {
+    fn is_read_only(&self, op: &CounterOp, ret: Option<&CounterRet>) -> bool {
+        Counter.is_read_only(op, ret)
+    }
+
+    fn is_interchangeable(&self, one: Call<'_, Self>, other: Call<'_, Self>) -> bool {
+        one == other
+    }
+}
+
+/// Reads a recording as that of a counter whose additions return sums, if one of them does.
+pub(super) fn read<'a>(
+    recording: &Recording<'a>,
+    options: &JudgeOptions,
+) -> Result<ModelHistory<'a>, FormatError> {
+    if !recording.operations().any(|raw| is_sum(&raw)) {
+        return Ok(judged_at(options.level, Counter, without_sums(recording)?));
+    }
+    let history = convert(recording, |_, raw| match returned_number(raw) {
+        Some(sum) => Ok((Counter::read(raw)?.0, Completion::Ok(CounterRet::Sum(sum)))),
+        None => without_sum(raw),
+    })?;
+    let sums = || {
+        let additions = history.iter().filter(|(_, it)| it.op.action != CounterAction::Read);
+        additions.filter_map(
+            |(id, it)| if let Some(CounterRet::Sum(sum)) = it.ret() { Some((id, *sum)) } else { None },
+        )
+    };
+    let returns_old_sum = sums().any(|(_, sum)| sum == 0);
+    let (likely, other) =
+        (ReturningCounter { returns_old_sum }, ReturningCounter { returns_old_sum: !returns_old_sum });
+    let is_unlikely = is_illegal(&likely, &history);
+    let spec = if is_unlikely && !is_illegal(&other, &history) { other } else { likely };
+    // A statement of SQL returns the number of rows that it changed.
+    if let Some((id, _)) = sums().nth(1).filter(|_| is_unlikely && sums().all(|(_, sum)| sum == 1)) {
+        let plain = convert(recording, |_, raw| Counter::read(raw))?;
+        if !is_illegal(&Counter, &plain) {
+            let message = "every addition returns 1, which may be the sum or a flag, and the verdict depends on it; \
+                           record a flag as true, or judge the history with --model-command";
+            return Err(recording.invalid(id, &InvalidOperation::completion(message)));
+        }
+    }
+    let assumption = match spec.returns_old_sum {
+        true => "an addition returns the sum before it",
+        false => "an addition returns the sum after it",
+    };
+    Ok(assuming(assumption, judged_at(options.level, spec, history)))
+}
+
+/// Reads a recording whose additions return no sums.
+pub(in crate::models) fn without_sums(recording: &Recording<'_>) -> Result<CounterHistory, FormatError> {
+    convert(recording, |_, raw| without_sum(raw))
+}
+
+fn without_sum(raw: &RawOperation) -> Result<(CounterOp, Completion<CounterRet>), InvalidOperation> {
+    let (op, completion) = Counter::read(raw)?;
+    let is_refused = op.action != CounterAction::Read && acknowledgement(raw)? == Completion::Fail;
+    Ok((op, if is_refused { Completion::Fail } else { completion }))
+}
+
+/// Returns true for an addition that completed with another number than it was invoked with.
+pub(super) fn is_sum(raw: &RawOperation) -> bool {
+    returned_number(raw).is_some() && raw.output != raw.input
+}
+
+/// Returns the number with which an addition completed.
+fn returned_number(raw: &RawOperation) -> Option<i64> {
+    match raw.completed(|| raw.output()) {
+        Ok(Completion::Ok(Value::Int(number))) if raw.function.as_ref() != "read" => Some(*number),
+        _ => None,
+    }
+}

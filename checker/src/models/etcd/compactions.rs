@@ -1,0 +1,67 @@
+//! Checks compactions against each other and against reads of old revisions, by real time.
+//!
+//! ```text
+//! compact 9 -> done        get a at revision 7 -> "x"        illegal: revision 7 is gone
+//! ```
+//!
+//! Reports have no revision for the response to a compaction, so compactions have no place in the schedule.
+
+use super::{EtcdHistory, EtcdResponse, Objection};
+use crate::hash::HashMap;
+use crate::history::{Completion, OpId};
+use crate::sort::sorted;
+
+pub(super) fn check(history: &EtcdHistory) -> Result<(), Objection> {
+    let compactions =
+        || history.0.iter().filter_map(|(id, operation)| Some((id, operation, operation.op.compacts?)));
+    let done = || compactions().filter(|(_, operation, _)| operation.ret() == Some(&EtcdResponse::Done));
+    let finished =
+        Maxima::new(done().filter_map(|(id, operation, revision)| Some((operation.returned?, revision, id))));
+    let possible = compactions()
+        .filter(|(_, it, _)| matches!(it.completion, Completion::Info | Completion::Ok(EtcdResponse::Done)));
+    let begun = Maxima::new(possible.map(|(id, operation, revision)| (operation.invoked, revision, id)));
+    let mut compacted = HashMap::default();
+    for (id, operation) in history.0.iter() {
+        let gone = operation.invoked.checked_sub(1).and_then(|before| finished.until(before));
+        let other = match (operation.ret(), operation.op.compacts) {
+            (Some(EtcdResponse::Executed { stale: Some(stale), .. }), _) => {
+                gone.filter(|(revision, _)| revision > stale).map(|(_, other)| other)
+            }
+            (Some(EtcdResponse::Done), Some(own)) => compacted
+                .insert(own, id)
+                .or(gone.filter(|(revision, _)| *revision >= own).map(|(_, other)| other)),
+            (Some(EtcdResponse::AlreadyCompacted), Some(own @ 0..)) => {
+                let largest = operation.returned.and_then(|returned| begun.until(returned));
+                if largest.is_none_or(|(revision, _)| revision < own) {
+                    let message =
+                        format!("{} is refused although no compaction had got that far", history.by(id));
+                    return Err(Objection::invalid("phantom", message, [id]));
+                }
+                None
+            }
+            _ => None,
+        };
+        if let Some(other) = other {
+            let message =
+                format!("{} succeeds although {} removed that revision", history.by(id), history.by(other));
+            return Err(Objection::invalid("compacted", message, [other, id]));
+        }
+    }
+    Ok(())
+}
+
+/// For ascending stamps, the largest revision up to each and its request.
+struct Maxima(Vec<(u64, i64, OpId)>);
+
+impl Maxima {
+    fn new(events: impl Iterator<Item = (u64, i64, OpId)>) -> Self {
+        let mut events = sorted(events);
+        events.dedup_by(|later, kept| later.1 <= kept.1);
+        Self(events)
+    }
+
+    fn until(&self, stamp: u64) -> Option<(i64, OpId)> {
+        let count = self.0.partition_point(|(at, ..)| *at <= stamp);
+        self.0[..count].last().map(|(_, revision, id)| (*revision, *id))
+    }
+}

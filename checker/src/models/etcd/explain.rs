@@ -1,0 +1,76 @@
+//! Puts a dead end of the search in words.
+
+use super::Objection;
+use super::facts::Fact;
+use super::schedule::{Gap, Schedule, Step};
+use super::store::Contradiction;
+use crate::history::OpId;
+use crate::phrases::brief;
+
+/// The number of possible contents of a key that a message lists.
+const LISTED_MAX: usize = 2;
+
+/// The step at which the store could not go on, and the contradiction. A gap without a possible write has none.
+pub(super) type DeadEnd = (usize, Option<Contradiction>);
+
+/// Returns the violation that a dead end proves. Its message begins with `preface`.
+pub(super) fn explain(schedule: &Schedule<'_>, (index, contradiction): DeadEnd, preface: &str) -> Objection {
+    let history = schedule.history;
+    let (id, revision) = match &schedule.steps[index] {
+        Step::Request { id, revision, .. } => (*id, revision),
+        Step::Gap(gap) => return explain_gap(schedule, gap, preface),
+    };
+    let mut witness = vec![id];
+    let state = match contradiction.expect("a request ends a search only by a contradiction") {
+        Contradiction::Key(key, contents) => {
+            let words =
+                contents.iter().map(|entry| entry.as_ref().map_or("absent".to_owned(), ToString::to_string));
+            let mut words = words.take(LISTED_MAX).collect::<Vec<_>>().join(" or ");
+            if contents.len() > LISTED_MAX {
+                words += &format!(" or one of {} more contents", contents.len() - LISTED_MAX);
+            }
+            let writer = last_writer(schedule, index, &key);
+            witness.extend(writer);
+            let cause =
+                writer.map(|writer| format!("; its last acknowledged write is {}", history.by(writer)));
+            format!("the key {} is {words}{}", brief(&format!("{key:?}")), cause.unwrap_or_default())
+        }
+        Contradiction::Count(least, most) if least == most => {
+            format!("the number of keys in the range is {least}")
+        }
+        Contradiction::Count(least, most) => format!("the range has {least} to {most} keys"),
+        Contradiction::Conditions => "all its conditions are true".to_owned(),
+        Contradiction::Lease(lease) => format!("the lease {lease} does not exist"),
+    };
+    let message = format!("{preface}{} does not fit revision {revision}: {state}", history.by(id));
+    Objection::invalid("wrong-response", message, witness)
+}
+
+fn explain_gap(schedule: &Schedule<'_>, gap: &Gap<'_>, preface: &str) -> Objection {
+    let (revision, by) = (gap.revision, |id| schedule.history.by(id));
+    let Some((key, _, reader)) = gap.pins.first() else {
+        let message = format!(
+            "{preface}no write can have made revision {revision}, which {} has passed",
+            by(gap.deadline.1)
+        );
+        return Objection::invalid("phantom", message, [gap.deadline.1]);
+    };
+    let message = format!(
+        "{preface}{} shows {} with revision {revision}, but no write can have made that",
+        by(*reader),
+        brief(&format!("{key:?}"))
+    );
+    let suppliers =
+        schedule.candidates.iter().filter(|it| it.branches.iter().any(|branch| gap.is_supplied_by(branch)));
+    let readers = gap.pins.iter().map(|(.., reader)| *reader);
+    Objection::invalid("phantom", message, readers.chain(suppliers.take(1).map(|candidate| candidate.id)))
+}
+
+/// Returns the last completed request before a step that wrote a key.
+fn last_writer(schedule: &Schedule<'_>, before: usize, key: &str) -> Option<OpId> {
+    let writes = |fact: &Fact| fact.writes() && fact.key().is_some_and(|written| **written == *key);
+    schedule.steps[..before].iter().rev().find_map(|step| match step {
+        Step::Request { id, facts, .. } => facts.iter().any(writes).then_some(*id),
+        Step::Gap(_) => None,
+    })
+}

@@ -1,0 +1,164 @@
+//! etcd's store: keys with revisions and versions, ranges, conditional transactions, leases and compactions.
+//!
+//! ```text
+//! put a 1 -> revision 2      put b 2 (indeterminate)      get a -> 1 at revision 3        the put of b made revision 3
+//! ```
+//!
+//! Every response has the revision of the store, so the completed requests have a known order (`schedule`). What remains is to
+//! find the indeterminate write that made each other revision (`search`). The store is empty at revision 1, and leases do not expire.
+
+mod compactions;
+mod explain;
+mod facts;
+mod lookahead;
+mod report;
+mod schedule;
+mod search;
+mod store;
+
+use std::sync::Arc;
+
+use super::decided_outcome;
+use super::refutation::Explanation;
+use crate::format::{ETCD_REQUEST, Ending};
+use crate::history::{History, OpId, Operation};
+use crate::judged_history::JudgedHistory;
+use crate::model::ModelDefinition;
+use crate::models::readings::convert;
+use crate::phrases::by_process;
+use crate::render::Lane;
+use crate::verdict::{Bounds, CheckOutcome, LINEARIZABLE, PartitionOutcome, Verdict, Violation};
+use crate::verify::NotProven;
+use facts::{Branch, Fact};
+use schedule::Schedule;
+
+pub(crate) const ETCD: ModelDefinition = ModelDefinition {
+    name: "etcd",
+    aliases: &["etcd-robustness"],
+    description: "the reports of etcd's robustness tests: revisions, ranges, transactions, leases and compactions",
+    functions: &[ETCD_REQUEST],
+    recognizes: |usage| usage.functions.contains_key(ETCD_REQUEST),
+    read: |recorded, _| Ok(Arc::new(EtcdHistory(convert(recorded, |_, raw| report::read(raw))?))),
+};
+
+/// A request to the store.
+#[derive(Debug)]
+struct EtcdRequest {
+    /// The request and its response in words.
+    words: String,
+    /// The ways in which the request can make a revision. A completed transaction has none, because its response shows the way.
+    branches: Vec<Branch>,
+    /// The lease that the request grants, or 0.
+    grants: i64,
+    /// The revision that the request compacts.
+    compacts: Option<i64>,
+}
+
+/// The response to a request.
+#[derive(Debug, PartialEq)]
+enum EtcdResponse {
+    /// The request found and left the store as the facts say.
+    Executed {
+        /// The revision of the store after the request.
+        revision: i64,
+        /// The earlier revision that a range asked for.
+        stale: Option<i64>,
+        facts: Vec<Fact>,
+    },
+    /// A compaction or a defragmentation was done. The report has no revision for them.
+    Done,
+    /// A compaction was refused, because its revision was compacted before.
+    AlreadyCompacted,
+    /// A compaction was refused, because the store had not reached its revision.
+    FutureRevision,
+    /// The response is not one to this request.
+    Unfitting,
+}
+
+type EtcdOperation = Operation<EtcdRequest, EtcdResponse>;
+
+#[derive(Debug)]
+struct EtcdHistory(History<EtcdRequest, EtcdResponse>);
+
+/// The reason why a history is not valid.
+enum Objection {
+    Invalid(Box<Violation>),
+    Undecided(String),
+}
+
+impl Objection {
+    fn invalid(kind: &'static str, message: String, operations: impl IntoIterator<Item = OpId>) -> Self {
+        let explanation = Explanation::from_steps(kind, message, Vec::new());
+        Self::Invalid(explanation.violation(LINEARIZABLE, None, operations.into_iter().collect()).into())
+    }
+}
+
+impl EtcdHistory {
+    /// Describes an operation with its process.
+    fn by(&self, id: OpId) -> String {
+        by_process(&self.0.get(id).op.words, self.0.get(id).process)
+    }
+
+    fn decide(&self, bounds: &Bounds<'_>) -> Result<(), Objection> {
+        let schedule = Schedule::new(self)?;
+        compactions::check(self)?;
+        search::decide(&schedule, bounds)
+    }
+}
+
+impl JudgedHistory for EtcdHistory {
+    fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    fn check(&self, bounds: &Bounds<'_>) -> CheckOutcome {
+        let is_executed =
+            |operation: &EtcdOperation| matches!(operation.ret(), Some(EtcdResponse::Executed { .. }));
+        let vacuous = (!self.0.operations().iter().any(is_executed))
+            .then_some("no response has a revision: nothing to judge");
+        let mut outcome = decided_outcome(LINEARIZABLE, Vec::new(), Vec::new(), vacuous);
+        match self.decide(bounds) {
+            Ok(()) => drop(
+                outcome.reason.get_or_insert("the requests were judged, the watches were not".to_owned()),
+            ),
+            Err(Objection::Invalid(violation)) => {
+                outcome = decided_outcome(LINEARIZABLE, vec![*violation], Vec::new(), None);
+            }
+            Err(Objection::Undecided(reason)) => {
+                (outcome.verdict, outcome.reason) = (Verdict::Unknown, Some(reason))
+            }
+        }
+        let (operations, verdict) = (self.len(), outcome.verdict);
+        outcome.partitions.push(PartitionOutcome {
+            key: String::new(),
+            operations,
+            verdict,
+            certificate: None,
+        });
+        outcome
+    }
+
+    fn describe(&self, id: OpId) -> String {
+        self.0.get(id).op.words.clone()
+    }
+
+    fn ending(&self, id: OpId) -> Ending {
+        Ending::from(&self.0.get(id).completion)
+    }
+
+    fn lane(&self, id: OpId) -> Lane {
+        let Operation { process, invoked, returned, .. } = *self.0.get(id);
+        Lane {
+            id,
+            process,
+            words: self.describe(id),
+            invoked,
+            returned,
+            failed: self.ending(id) == Ending::Fail,
+        }
+    }
+
+    fn verify(&self, _: &CheckOutcome, _: &Bounds<'_>) -> Result<(), NotProven> {
+        Err(NotProven::NoCertificates("the model etcd writes none"))
+    }
+}

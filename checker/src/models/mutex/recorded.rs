@@ -1,0 +1,170 @@
+//! Reads recorded operations on mutexes, whose values may be names of locks, holders or fencing tokens.
+//!
+//! ```text
+//! acquire "a" by process 1      acquire "b" by process 2       two locks, or two holders of one lock?
+//! ```
+//!
+//! Values that several processes acquire are names. Otherwise the recording does not tell, and it is refused if the verdict
+//! depends on the answer.
+
+use super::fenced::{FencedMutex, HolderOp, plain};
+use super::{Mutex, MutexAction};
+use crate::format::{FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording, key_of, pair};
+use crate::hash::{HashMap, HashSet};
+use crate::history::{Completion, History, OpId, Operation};
+use crate::model::{JudgeOptions, ModelDefinition, ModelHistory};
+use crate::models::readings::{
+    acknowledgement, assuming, convert, is_consent, is_illegal, is_refusal, judged_at,
+};
+use crate::value::Value;
+
+pub(crate) const MUTEX: ModelDefinition = ModelDefinition {
+    name: "mutex",
+    aliases: &["lock"],
+    description: "acquire and release: never held twice, never released when free",
+    functions: &["acquire", "release"],
+    recognizes: |_| true,
+    read: detect,
+};
+
+pub(crate) const NAMED_MUTEX: ModelDefinition = ModelDefinition {
+    name: "named-mutex",
+    aliases: &["named-lock"],
+    description: "the same; the value of an operation is the name of its lock",
+    functions: MUTEX.functions,
+    recognizes: |_| false,
+    read: |recorded, options| Ok(judged(read(recorded, ValueMeaning::Name)?, options)),
+};
+
+pub(crate) const FENCED_MUTEX: ModelDefinition = ModelDefinition {
+    name: "fenced-mutex",
+    aliases: &["owned-mutex", "fenced-lock"],
+    description: "the same; the value of an operation is the holder, and fencing tokens must grow",
+    functions: MUTEX.functions,
+    recognizes: |_| false,
+    read: |recorded, options| Ok(judged(read(recorded, ValueMeaning::Holder)?, options)),
+};
+
+type HolderHistory = History<HolderOp, Value>;
+
+/// The meaning of the value with which an operation is invoked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ValueMeaning {
+    Name,
+    Holder,
+}
+
+/// Reads a recording whose values have no given meaning.
+fn detect<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHistory<'a>, FormatError> {
+    let held = read(recording, ValueMeaning::Holder)?;
+    let refuse = |id: OpId, message: &str| recording.invalid(id, &InvalidOperation::invocation(message));
+    if let Some(id) = repeated_flag(&held) {
+        let message = "all acquisitions return 0 or 1, which may be flags or fencing tokens; record flags as true and false, \
+                       or choose --model fenced-mutex";
+        return Err(refuse(id, message));
+    }
+    let acquisitions = || {
+        let valued = held.iter().filter(|(_, operation)| operation.op.holder != Value::Nil);
+        valued.filter(|(_, operation)| operation.op.op.action == MutexAction::Acquire)
+    };
+    let Some((first, _)) = acquisitions().next() else { return Ok(judged(held, options)) };
+    let is_anonymous = |it: &Operation<HolderOp, Value>| it.op.holder == Value::Nil;
+    let has_anonymous = held.operations().iter().any(is_anonymous);
+    let named = read(recording, ValueMeaning::Name)?;
+    // A client continues as a new process after an indeterminate operation, and may keep its name as a holder.
+    let indeterminate = held.operations().iter().filter(|operation| operation.returned.is_none());
+    let crashed: HashSet<_> = indeterminate.map(|operation| operation.process).collect();
+    let mut users = HashMap::default();
+    let is_shared = acquisitions().any(|(_, it)| {
+        let earlier = users.insert((&it.op.op.key, &it.op.holder), it.process);
+        earlier.is_some_and(|earlier| earlier != it.process && !crashed.contains(&earlier))
+    });
+    let are_processes = acquisitions()
+        .all(|(_, it)| i64::try_from(it.process.0).is_ok_and(|n| it.op.holder == Value::Int(n)));
+    if is_shared && !has_anonymous {
+        let assumption = "values are names of locks, because several processes acquire the same; \
+                          --model fenced-mutex reads them as holders";
+        return Ok(assuming(assumption, judged(named, options)));
+    }
+    if !are_processes && is_illegal(&FencedMutex, &held) && !is_illegal(&FencedMutex, &named) {
+        let message = "the values may be names of locks or holders of one lock, and the verdict depends on it; choose \
+                       --model named-mutex or --model fenced-mutex";
+        return Err(refuse(first, message));
+    }
+    Ok(judged(held, options))
+}
+
+/// Returns the first acquisition that repeats the result of another one, if all results are 0 or 1.
+fn repeated_flag(history: &HolderHistory) -> Option<OpId> {
+    let (mut seen, mut repeated) = (HashMap::default(), None);
+    for (id, operation) in history.iter() {
+        match operation.ret() {
+            Some(Value::Int(flag @ (0 | 1))) => {
+                repeated = repeated.or(seen.insert((&operation.op.op.key, *flag), id).map(|_| id));
+            }
+            Some(Value::Int(_)) => return None,
+            _ => {}
+        }
+    }
+    repeated
+}
+
+/// Returns a history as that of a plain mutex if it has neither holders nor results.
+fn judged<'a>(history: HolderHistory, options: &JudgeOptions) -> ModelHistory<'a> {
+    let mut operations = history.operations().iter();
+    if operations.any(|it| it.op.holder != Value::Nil || it.ret().is_some_and(|ret| *ret != Value::Nil)) {
+        return judged_at(options.level, FencedMutex, history);
+    }
+    judged_at(options.level, Mutex, History::from_sorted(history.operations().iter().map(plain).collect()))
+}
+
+fn read(recording: &Recording<'_>, meaning: ValueMeaning) -> Result<HolderHistory, FormatError> {
+    convert(recording, |_, raw| {
+        let (mut op, _) = Mutex::read(raw)?;
+        let mut holder = raw.input()?.clone();
+        if meaning == ValueMeaning::Name && holder != Value::Nil {
+            let name = key_of(&holder).unwrap_or_else(|| holder.to_string().into());
+            op.key = if op.key.is_empty() { name } else { format!("{}/{name}", op.key).into() };
+            holder = Value::Nil;
+        }
+        let completion = match (op.action, raw.completed(|| raw.output())?) {
+            (MutexAction::Acquire, Completion::Ok(output)) if is_result(raw, output) => {
+                Completion::Ok(result(raw, output)?)
+            }
+            // A release may return its holder or its token.
+            (MutexAction::Release, Completion::Ok(output))
+                if is_result(raw, output) && holder == Value::Nil =>
+            {
+                holder = result(raw, output)?;
+                Completion::Ok(Value::Nil)
+            }
+            _ => match acknowledgement(raw)? {
+                Completion::Ok(()) => Completion::Ok(Value::Nil),
+                Completion::Fail => Completion::Fail,
+                Completion::Info => Completion::Info,
+            },
+        };
+        Ok((HolderOp { op, holder }, completion))
+    })
+}
+
+/// Returns true if a completion says more than whether the operation was done.
+fn is_result(raw: &RawOperation, output: &Value) -> bool {
+    !is_consent(output) && !is_refusal(output) && raw.input.as_ref() != Some(output)
+}
+
+/// Returns the token or the handle in a result: the result itself, the second of a pair that repeats the invocation, or the
+/// field `fence` or `token` of a map.
+fn result(raw: &RawOperation, output: &Value) -> Result<Value, InvalidOperation> {
+    let Value::List(items) = output else { return Ok(output.clone()) };
+    let is_token = |name: &Value| key_of(name).is_some_and(|name| ["fence", "token"].contains(&&*name));
+    let field = items.iter().filter_map(pair).find(|(name, _)| is_token(name));
+    match field.or(pair(output).filter(|(first, _)| raw.input.as_ref() == Some(first))) {
+        Some((_, token @ Value::Int(_))) => Ok(token.clone()),
+        _ => Err(InvalidOperation::completion(format!(
+            "the model cannot judge the result {output} of {}; record a fencing token as a number, or judge it with \
+             --model-command",
+            raw.function
+        ))),
+    }
+}

@@ -1,0 +1,144 @@
+//! Readings of a recording: conversions that depend on all its operations, such as whether additions return sums.
+//!
+//! If a recording allows two readings, the verdict names the one that it assumes.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use super::last_steps;
+use crate::format::{Ending, FormatError, InvalidOperation, RawOperation, Recording};
+use crate::history::{Completion, History, OpId, Operation, op_id};
+use crate::isolation::IsolationLevel;
+use crate::judged_history::{JudgedHistory, OperationCounts, TypedHistory};
+use crate::model::ModelHistory;
+use crate::render::Lane;
+use crate::search::{Decision, Search};
+use crate::sequential;
+use crate::spec::{Monitor, MonitorVerdict, Spec};
+use crate::value::Value;
+use crate::verdict::{Bounds, CheckOutcome};
+use crate::verify::{NotProven, verify_all};
+
+/// The search steps per partition that the choice between two readings may take.
+const CHOICE_STEPS_MAX: u64 = 1_000_000;
+
+/// Converts the recorded operations one by one.
+pub(super) fn convert<O, R>(
+    recording: &Recording<'_>,
+    mut read: impl FnMut(OpId, &RawOperation) -> Result<(O, Completion<R>), InvalidOperation>,
+) -> Result<History<O, R>, FormatError> {
+    let mut operations = Vec::with_capacity(recording.len());
+    for (index, raw) in recording.operations().enumerate() {
+        let id = op_id(index);
+        let (op, completion) = read(id, &raw).map_err(|invalid| recording.invalid(id, &invalid))?;
+        let returned = raw.completed.filter(|_| !matches!(completion, Completion::Info));
+        operations.push(Operation { process: raw.process, op, invoked: raw.invoked, returned, completion });
+    }
+    Ok(History::from_sorted(operations))
+}
+
+/// Returns how an operation without a result ended. Its completion repeats the invocation, or says that the operation was done
+/// (nil, true, ok) or refused (false).
+pub(super) fn acknowledgement(raw: &RawOperation) -> Result<Completion<()>, InvalidOperation> {
+    match raw.completed(|| raw.output())? {
+        Completion::Ok(output) if is_refusal(output) => Ok(Completion::Fail),
+        Completion::Ok(output) if is_consent(output) || raw.input.as_ref() == Some(output) => {
+            Ok(Completion::Ok(()))
+        }
+        Completion::Ok(output) => Err(InvalidOperation::completion(format!(
+            "the model cannot judge the result {output} of {}; record nil, true or false, or judge it with --model-command",
+            raw.function
+        ))),
+        Completion::Fail => Ok(Completion::Fail),
+        Completion::Info => Ok(Completion::Info),
+    }
+}
+
+/// Returns true for a result that only says that the operation was done.
+pub(super) fn is_consent(output: &Value) -> bool {
+    match output {
+        Value::Nil => true,
+        Value::Literal(word) | Value::Text(word) => {
+            let is_word = |known: &&str| word.trim_start_matches(':').eq_ignore_ascii_case(known);
+            ["", "true", "ok", "done", "success"].iter().any(is_word)
+        }
+        Value::Int(_) | Value::List(_) => false,
+    }
+}
+
+/// Returns true for a result that says that the operation was not done.
+pub(super) fn is_refusal(output: &Value) -> bool {
+    matches!(output, Value::Literal(word) if &**word == "false")
+}
+
+/// Returns true if a short check proves that a history is not linearizable.
+pub(super) fn is_illegal<S: Spec>(spec: &S, history: &History<S::Op, S::Ret>) -> bool {
+    let (mut search, bounds) =
+        (Search::new(spec), Bounds { steps_max: CHOICE_STEPS_MAX, ..Bounds::default() });
+    history.partitions(|op| spec.partition(op)).values().any(|ids| {
+        let operations: Vec<_> = ids.iter().map(|id| history.get(*id)).collect();
+        match spec.monitor().decide(&operations) {
+            Some(verdict) => matches!(verdict, MonitorVerdict::Illegal(_)),
+            None => matches!(search.decide(&operations, &bounds), Decision::Illegal { .. }),
+        }
+    })
+}
+
+/// Returns a history that is judged for linearizability, or for sequential consistency if that is the level.
+pub(super) fn judged_at<'a, S: Spec + Debug + Send + 'static>(
+    level: IsolationLevel,
+    spec: S,
+    history: History<S::Op, S::Ret>,
+) -> ModelHistory<'a> {
+    let history = Arc::new(history);
+    if level == IsolationLevel::StrongSessionSerializable {
+        return sequential::judged(spec, history);
+    }
+    let checker = |spec: &S, history: &History<S::Op, S::Ret>, bounds: &Bounds<'_>| {
+        last_steps::check(spec, history, bounds, &|_, _| None)
+    };
+    Arc::new(TypedHistory { spec, history, checker, verifier: verify_all })
+}
+
+/// Returns a history whose verdict says what was assumed.
+pub(super) fn assuming<'a>(assumption: &'static str, history: ModelHistory<'a>) -> ModelHistory<'a> {
+    Arc::new(AssumingHistory { assumption, history })
+}
+
+#[derive(Debug)]
+struct AssumingHistory<'a> {
+    assumption: &'static str,
+    history: ModelHistory<'a>,
+}
+
+impl JudgedHistory for AssumingHistory<'_> {
+    fn len(&self) -> usize {
+        self.history.len()
+    }
+
+    fn check(&self, bounds: &Bounds<'_>) -> CheckOutcome {
+        let outcome = self.history.check(bounds);
+        let before = outcome.reason.as_ref().map_or(String::new(), |reason| format!("{reason}; "));
+        CheckOutcome { reason: Some(format!("{before}assumed: {}", self.assumption)), ..outcome }
+    }
+
+    fn describe(&self, id: OpId) -> String {
+        self.history.describe(id)
+    }
+
+    fn ending(&self, id: OpId) -> Ending {
+        self.history.ending(id)
+    }
+
+    fn lane(&self, id: OpId) -> Lane {
+        self.history.lane(id)
+    }
+
+    fn count(&self) -> OperationCounts {
+        self.history.count()
+    }
+
+    fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {
+        self.history.verify(outcome, bounds)
+    }
+}

@@ -1,0 +1,137 @@
+//! Model programs, as closures: the questions that they get, and their verdicts against brute force.
+
+use std::sync::{Arc, Mutex};
+
+use serde_json::{Value as Json, json};
+use squall_checker::judge::JudgeOptions;
+use squall_checker::model_program::{Ask, ModelProgramError, judge};
+use squall_checker::{Bounds, Completion, Operation, ProcessId, Verdict};
+
+use super::versioned::{JsonOperation, porcupine_json};
+use super::{cases, interval};
+use crate::common::{Random, brute_force_by};
+
+/// A register with reads (`null`), writes (`[n]`), and writes of any of several values (`[n, m]`).
+fn successors(state: &Json, input: &Json, output: Option<&Json>) -> Vec<Json> {
+    match input.as_array() {
+        Some(values) => values.clone(),
+        None => output.is_none_or(|output| output == state).then(|| state.clone()).into_iter().collect(),
+    }
+}
+
+fn register(question: &str) -> Result<String, String> {
+    let question: Json = serde_json::from_str(question).unwrap();
+    let answer = match (question.get("init"), question.get("key")) {
+        (Some(_), _) => json!({"states": [0]}),
+        (_, Some(call)) => json!({"key": null, "read_only": call["input"].is_null()}),
+        _ => {
+            json!({"states": successors(&question["state"], &question["input"], question.get("output")), "why": "not so"})
+        }
+    };
+    Ok(answer.to_string())
+}
+
+#[test]
+fn a_nondeterministic_program_agrees_with_brute_force() {
+    let mut counts = [0, 0];
+    for number in cases(1_000) {
+        let mut random = Random(number);
+        let stretch = 1 + random.below(16);
+        let operation = |index: u64| {
+            let values = [random.below(3), random.below(3)];
+            let (op, output) = match random.below(4) {
+                0 => (json!([values[0]]), json!(true)),
+                1 => (json!(values), json!(true)),
+                _ => (Json::Null, json!(values[0])),
+            };
+            let ((invoked, returned), is_open) =
+                (interval(&mut random, 4 * index, stretch), index > 0 && random.one_in(6));
+            let (returned, completion) =
+                if is_open { (None, Completion::Info) } else { (Some(returned), Completion::Ok(output)) };
+            Operation { process: ProcessId(index), op, invoked, returned, completion }
+        };
+        let operations: Vec<JsonOperation> = (0..3 + number % 5).map(operation).collect();
+        let is_legal =
+            brute_force_by(&json!(0), &|state, it| successors(state, &it.op, it.ret()), &operations);
+        let (text, bounds) =
+            (porcupine_json(&operations), Bounds { certificates: true, ..Bounds::default() });
+        let (_, judged) =
+            judge("h.json", text.as_bytes(), &JudgeOptions::default(), &bounds, Box::new(register)).unwrap();
+        assert_eq!(judged.outcome.verdict != Verdict::Invalid, is_legal, "case {number}:\n{text}");
+        judged
+            .history
+            .verify(&judged.outcome, &bounds)
+            .unwrap_or_else(|error| panic!("case {number}: {error}"));
+        counts[usize::from(is_legal)] += 1;
+    }
+    assert!(counts.iter().all(|count| *count > 200), "{counts:?}");
+}
+
+/// Returns the calls in the questions for keys, under a model that allows everything.
+fn calls(name: &str, text: &str) -> Vec<String> {
+    let questions = Arc::new(Mutex::new(Vec::new()));
+    let asked = Arc::clone(&questions);
+    let ask: Ask = Box::new(move |question| {
+        let call = question.strip_prefix(r#"{"key":"#);
+        asked.lock().unwrap().extend(call.map(|call| call[..call.len() - 1].to_owned()));
+        Ok(if call.is_some() { r#"{"key":null}"# } else { r#"{"states":[0]}"# }.to_owned())
+    });
+    judge(name, text.as_bytes(), &JudgeOptions::default(), &Bounds::default(), ask).unwrap();
+    questions.lock().unwrap().clone()
+}
+
+#[test]
+fn inputs_and_outputs_pass_untouched() {
+    let wrapped = r#"{"name": "t", "history": [{"client_id": 1, "input": {"z": 1, "a": 340282366920938463463374607431768211455},
+        "call": 0, "output": {"Err": "a  b"}, "return": 3}, {"input": 2, "call": 1, "return": -1}]}"#;
+    let expected = [
+        r#"{"input":{"z":1,"a":340282366920938463463374607431768211455},"output":{"Err":"a  b"}}"#,
+        r#"{"input":2}"#,
+    ];
+    assert_eq!(calls("h.json", wrapped), expected);
+    let events =
+        r#"[{"ClientId":0,"Kind":false,"Value":"a","Id":4},{"ClientId":0,"Kind":true,"Value":null,"Id":4}]"#;
+    assert_eq!(calls("h.json", events), [r#"{"input":"a","output":null}"#]);
+    let lines = r#"{"process":0,"type":"invoke","f":"Lock","key":"k","value":{"b":1},"ttl":5}
+        {"process":0,"type":"ok","f":"Lock","key":"k","value":null,"token":9}"#;
+    let expected =
+        r#"{"input":{"f":"Lock","key":"k","value":{"b":1},"ttl":5},"output":{"value":null,"token":9}}"#;
+    assert_eq!(calls("h.jsonl", lines), [expected]);
+    let edn = super::recorded::events(
+        "0 invoke cas [k [1 2]]\n0 fail cas [k [1 2]], :error :precondition\n0 invoke read [k nil]",
+    );
+    let expected = [
+        r#"{"input":{"f":"cas","key":"k","value":[1,2]},"output":{"mismatch":true,"value":[1,2]}}"#,
+        r#"{"input":{"f":"read","key":"k","value":null}}"#,
+    ];
+    assert_eq!(calls("h.edn", &edn), expected);
+}
+
+#[test]
+fn nonsense_is_an_error_and_no_verdict() {
+    let text = br#"[{"Input":null,"Call":0,"Output":1,"Return":1}]"#;
+    let judged = |prefix: &'static str, answer: &'static str| {
+        let ask = move |question: &str| {
+            if question.starts_with(prefix) { Ok(answer.to_owned()) } else { register(question) }
+        };
+        judge("h.json", text, &JudgeOptions::default(), &Bounds::default(), Box::new(ask))
+            .map(|(_, it)| it.outcome)
+    };
+    assert!(judged("none", "").unwrap().violations[0].message.ends_with("at first: not so"));
+    for (prefix, answer, expected) in [
+        (r#"{"init"#, r#"{"states":[]}"#, "needs an initial state"),
+        (r#"{"init"#, "hello", "write other output to stderr"),
+        (r#"{"key"#, "{}", r#"expected {"key": ...}"#),
+        (r#"{"key"#, r#"{"key":1,"read_only":1}"#, "true or false"),
+        (r#"{"state"#, r#"{"state":[0]}"#, "the fields of this answer are: states, why"),
+        (r#"{"state"#, r#"{"states":0}"#, r#"expected {"states": [...]}"#),
+        (r#"{"state"#, r#"{"states":[0]} {}"#, "one JSON object"),
+        (r#"{"state"#, r#"{"states":[1]}"#, "read-only"),
+        (r#"{"state"#, r#"{"error":"no such operation"}"#, "reported the error \"no such operation\""),
+    ] {
+        let Err(ModelProgramError::Answer { question, cause, .. }) = judged(prefix, answer) else {
+            panic!("{answer}")
+        };
+        assert!(question.starts_with(prefix) && cause.contains(expected), "{question}: {cause}");
+    }
+}
