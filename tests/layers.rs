@@ -87,6 +87,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
         &[
             "clocks determinism store story",
             "experiment patched_tokio",
+            "model_program",
             "explore programs",
             "replay shrink",
             "soak",

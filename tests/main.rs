@@ -24,6 +24,7 @@ mod guide;
 #[cfg(feature = "io-faults")]
 mod io_faults;
 mod layers;
+mod model_programs;
 mod numbers;
 mod own_systems;
 mod panics;

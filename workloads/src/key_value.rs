@@ -31,6 +31,8 @@ pub enum Flavour {
 pub struct KeyValue {
     flavour: Flavour,
     keys: Keys,
+    /// Creates the check that replaces the usual ones.
+    own_check: Option<fn() -> Box<dyn Check<KvSpec>>>,
 }
 
 /// Creates the workload `register` over `keys` registers at a time.
@@ -49,13 +51,20 @@ pub fn kv(keys: u32) -> KeyValue {
 }
 
 impl KeyValue {
+    /// Replaces the checks of the workload by the one that a function creates.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn judged_by(self, check: fn() -> Box<dyn Check<KvSpec>>) -> Self {
+        Self { own_check: Some(check), ..self }
+    }
+
     /// Creates the workload of this flavour over `keys` keys at a time.
     ///
     /// # Panics
     ///
     /// If `keys` is 0.
     pub fn new(flavour: Flavour, keys: u32) -> Self {
-        Self { flavour, keys: Keys::new(keys) }
+        Self { flavour, keys: Keys::new(keys), own_check: None }
     }
 
     /// Returns the flavour of the workload, which decides the operations that it issues.
@@ -215,6 +224,9 @@ impl Workload for KeyValue {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check<KvSpec>>> {
+        if let Some(check) = self.own_check {
+            return vec![check()];
+        }
         match self.flavour {
             Flavour::Append => vec![Box::new(ExactlyOnce), KvSpec::linearizable()],
             Flavour::Register | Flavour::Kv => vec![KvSpec::linearizable()],

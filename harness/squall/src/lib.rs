@@ -185,6 +185,7 @@ pub mod determinism;
 pub mod experiment;
 pub mod explore;
 pub mod guided;
+mod model_program;
 pub mod mutants;
 mod patched_tokio;
 pub mod programs;

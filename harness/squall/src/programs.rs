@@ -10,6 +10,7 @@ pub use squall_programs::{ClusterFile, ClusterFileError, MaelstromSystem, Server
 use squall_workloads::{MaelstromWorkload, Workload, register};
 
 use crate::experiment::{Experiment, TrialSubject, UnknownName};
+use crate::model_program;
 use crate::nemesis::Selection;
 use crate::store::identify_program;
 use crate::trial::run_summary::{OwnSystem, offer_commands_by, shell_quote};
@@ -143,8 +144,10 @@ impl TestedPrograms {
             files.push(file(&program).ok_or(ProgramError::Missing(program))?);
         }
         files.extend(cluster.files());
-        let (registers, commands) =
-            (cluster.has_registers().then(|| register(REGISTERS)), cluster.test_commands());
+        let (registers, commands) = (
+            cluster.has_registers().then(|| model_program::judged(register(REGISTERS))),
+            cluster.test_commands(),
+        );
         let system = ServerSystem::new(cluster);
         let system = if is_in_real_time { system.in_real_time() } else { system };
         let nodes = system.nodes();
@@ -156,6 +159,7 @@ impl TestedPrograms {
                 experiment(config(SERVERS_MODE, nodes, &registers), None, system, registers)
             }
             (_, Some(commands)) if commands.name() == name => {
+                model_program::refuse(name)?;
                 let usual = config(SERVERS_MODE, nodes, &commands);
                 let config = RunConfig {
                     clients: COMMAND_CLIENTS,
@@ -167,7 +171,8 @@ impl TestedPrograms {
             }
             _ => return Err(UnknownName::new("workload of these servers", name, &possible).into()),
         };
-        let options = format!("--programs {}", shell_quote(&path.to_string_lossy()));
+        let options =
+            format!("--programs {}{}", shell_quote(&path.to_string_lossy()), model_program::option());
         Ok(Self { experiment, files, options })
     }
 

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use crate::model_program::ModelCommand;
 use crate::programs::{Programs, test_programs};
 use crate::replay;
 use crate::trial::{MAELSTROM_MODE, SERVERS_MODE};
@@ -21,6 +22,9 @@ pub(super) struct ProgramFlag {
     /// Run the programs in real time, where this machine cannot simulate it; failures may not repeat
     #[arg(long)]
     real_time: bool,
+    /// A program that judges the operations of the clients of servers, such as 'python3 model.py'
+    #[arg(long, value_name = "COMMAND", requires = "programs")]
+    model_command: Option<ModelCommand>,
 }
 
 impl ProgramFlag {
@@ -32,6 +36,7 @@ impl ProgramFlag {
     /// Lets this process test the program under a workload, if a program was given.
     pub(super) fn test(&self, workload: Option<&str>) -> anyhow::Result<()> {
         if let Some(servers) = &self.programs {
+            self.model_command.iter().try_for_each(ModelCommand::judge_runs)?;
             return Ok(test_programs(Programs::Servers(servers), workload, self.real_time)?);
         }
         if self.program.is_empty() {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
-use super::cobra;
+use super::{cobra, etcd_report};
 
 /// The possible names of the history in the result folder of a test, the best first.
 const HISTORY_NAMES: [&str; 5] =
@@ -80,6 +80,7 @@ impl HistorySource {
                 io::stdin().read_to_end(&mut bytes).context("cannot read stdin")?;
                 bytes
             }
+            Self::File(path) if etcd_report::is_report(path) => etcd_report::read(path)?,
             Self::File(path) => fs::read(path)
                 .with_context(|| format!("cannot read {name}; give the file of a recorded history"))?,
             Self::Cobra(folder) => cobra::read(folder)?.into_bytes(),
@@ -129,6 +130,7 @@ pub(in crate::cli) fn find_histories(argument: &Path) -> anyhow::Result<Vec<Hist
         return Ok(vec![HistorySource::Stdin]);
     }
     if !argument.is_dir() {
+        etcd_report::ensure_whole(argument)?;
         return Ok(vec![HistorySource::File(argument.to_owned())]);
     }
     if cobra::is_history(argument) {
@@ -146,6 +148,10 @@ pub(in crate::cli) fn find_histories(argument: &Path) -> anyhow::Result<Vec<Hist
 }
 
 fn collect(folder: &Path, depth: usize, found: &mut Vec<PathBuf>) -> anyhow::Result<()> {
+    if etcd_report::is_report(folder) {
+        found.push(folder.to_owned());
+        return Ok(());
+    }
     let shown = folder.display();
     anyhow::ensure!(
         depth <= DEPTH_MAX,

@@ -2,6 +2,7 @@
 
 mod appends;
 mod cobra;
+mod etcd_report;
 mod initial;
 pub(super) mod inputs;
 mod output;
@@ -18,9 +19,10 @@ use squall_checker::format::{Columns, Format, Limits, read_with_columns};
 use squall_checker::judge::{CertifiedVerdict, FailedCas, JudgeOptions, Model, judge};
 use squall_checker::kv::InitialValues;
 use squall_checker::transactions::IsolationLevel;
-use squall_checker::{Bounds, Verdict};
+use squall_checker::{Bounds, Verdict, model_program};
 
 use crate::experiment::UnknownName;
+use crate::model_program::ModelCommand;
 use crate::report::history_page;
 use crate::store::{StoreError, ensure_different, write_file};
 use crate::trial::run_summary::pluralize;
@@ -54,6 +56,10 @@ pub(super) struct CheckCommand {
     /// The model that the histories must satisfy, or auto; `squall list models` shows all models
     #[arg(long, value_name = "NAME", default_value = "auto", value_parser = model)]
     model: OrAuto<Model>,
+    /// A program that is the model, such as 'python3 model.py'; docs/models.md describes its questions and answers
+    #[arg(long, value_name = "COMMAND")]
+    #[arg(conflicts_with_all = ["model", "initial", "failed_cas", "level", "certificate", "convert"])]
+    model_command: Option<ModelCommand>,
     /// The value of every register before the first operation, such as 0, or {"x":1,"y":2}, or @FILE with such JSON [default:
     /// nil, unless the first reads show another value]
     #[arg(long, value_name = "VALUE", value_parser = initial::parse)]
@@ -272,6 +278,7 @@ impl CheckCommand {
     fn check(&self, console: &Console, source: &HistorySource, watchdog: &Watchdog) -> anyhow::Result<()> {
         let name = source.name();
         let progress = CheckProgress::start(console, watchdog, &name);
+        let program = self.model_command.as_ref().map(|command| command.start(self.timeout)).transpose()?;
         let (bytes, compression) = source.read()?;
         let is_over = || progress.is_over();
         let bounds = Bounds {
@@ -291,7 +298,12 @@ impl CheckCommand {
             initial: self.initial.clone(),
             ..JudgeOptions::default()
         };
-        let result = judge(&name, &bytes, &options, &bounds);
+        let result = match program {
+            Some(ask) => {
+                model_program::judge(&name, &bytes, &options, &bounds, ask).map_err(anyhow::Error::from)
+            }
+            None => judge(&name, &bytes, &options, &bounds).map_err(anyhow::Error::from),
+        };
         let elapsed = progress.finish();
         let (recorded, mut judged) = result?;
         let (verdict, operations) = (judged.outcome.verdict, judged.operations.total());
