@@ -92,10 +92,10 @@ fn inputs_and_outputs_pass_untouched() {
     let events =
         r#"[{"ClientId":0,"Kind":false,"Value":"a","Id":4},{"ClientId":0,"Kind":true,"Value":null,"Id":4}]"#;
     assert_eq!(calls("h.json", events), [r#"{"input":"a","output":null}"#]);
-    let lines = r#"{"process":0,"type":"invoke","f":"Lock","key":"k","value":{"b":1},"ttl":5}
+    let lines = r#"{"process":0,"type":"invoke","f":"Lock","key":"k","value":{"input":1},"call":5}
         {"process":0,"type":"ok","f":"Lock","key":"k","value":null,"token":9}"#;
     let expected =
-        r#"{"input":{"f":"Lock","key":"k","value":{"b":1},"ttl":5},"output":{"value":null,"token":9}}"#;
+        r#"{"input":{"f":"Lock","key":"k","value":{"input":1},"call":5},"output":{"value":null,"token":9}}"#;
     assert_eq!(calls("h.jsonl", lines), [expected]);
     let edn = super::recorded::events(
         "0 invoke cas [k [1 2]]\n0 fail cas [k [1 2]], :error :precondition\n0 invoke read [k nil]",

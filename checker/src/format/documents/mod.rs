@@ -46,7 +46,9 @@ fn sample(source: Source<'_>, format: Option<Format>) -> Option<String> {
     let sample =
         String::from_utf8_lossy(&text.as_bytes()[..text.len().min(SAMPLE_BYTES)]).to_ascii_lowercase();
     let has = |name: &str| sample.contains(name);
-    let has_entries = (has("\"input\"") && has("\"call\"")) || (has("\"kind\"") && has("\"id\""));
+    let has_calls = has("\"kind\":false") || has("\"kind\": false");
+    // The values of Jepsen's events may have fields with the same names.
+    let has_entries = (has_calls || (has("\"input\"") && has("\"call\""))) && !has("\"invoke\"");
     let is_possible = format.is_none_or(|format| format == Format::PORCUPINE) && text.starts_with(['{', '[']);
     (is_possible && has_entries).then_some(sample)
 }
