@@ -61,6 +61,7 @@ fn a_program_that_fails_gets_an_error_or_an_unknown_verdict() {
         ("", "sh -c 'echo oops >&2; exit 7'", 2, "ended without an answer (exit status: 7)"),
         ("", "sh -c 'read line; echo hello'", 2, "answered `hello`"),
         ("--timeout 300ms", "sleep 1000", 3, "unknown"),
+        ("--timeout 300ms", "sh -c 'while printf .; do sleep 0.01; done'", 3, "unknown"),
         ("--level sequential", "sh", 2, "cannot be used with"),
     ] {
         let (code, text) = check(PUTS, flags, model);
@@ -71,7 +72,7 @@ fn a_program_that_fails_gets_an_error_or_an_unknown_verdict() {
 #[test]
 #[ignore = "slow: .ci/long model-programs"]
 fn a_program_that_hangs_gets_an_error() {
-    let (code, text) = check(PUTS, "", r#"sh -c 'echo {\"states\":[0]}; exec sleep 1000'"#);
+    let (code, text) = check(PUTS, "", r#"sh -c 'read line; echo {\"states\":[0]}; exec sleep 1000'"#);
     assert!(
         code == 2 && text.contains("did not answer within 10s") && text.contains(r#"was {"key":"#),
         "{text}"

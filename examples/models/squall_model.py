@@ -32,11 +32,12 @@ def serve(
     object starts in the state `initial`. `read_only` is true for an operation that never changes
     the state. `indeterminate` is true for one that may take effect after its return, or never.
     """
-    encode = json.JSONEncoder(sort_keys=True, allow_nan=False).encode
+    decode = json.JSONDecoder().raw_decode
+    encode = json.JSONEncoder(sort_keys=True, allow_nan=False, check_circular=False).encode
     # What the model prints must not be taken for an answer.
     answers, sys.stdout = sys.stdout.buffer, sys.stderr
     for line in sys.stdin.buffer:
-        question = json.loads(line.decode())
+        question = decode(line.decode())[0]
         call = question.get("key", question)
         operation = Operation(call.get("input"), call.get("output"), "output" in call)
         answer: dict[str, Any]

@@ -2,6 +2,7 @@
 //!
 //! Each history gets a process of its own. The checker asks the questions; see [`squall_checker::model_program`].
 
+#[cfg_attr(not(unix), path = "other_platforms.rs")]
 mod process;
 
 use std::borrow::Cow;

@@ -1,10 +1,13 @@
 //! The process of a model program: it gets questions on its standard input, and answers on its standard output.
 //!
-//! Its standard error is that of the command. A thread does the reading and writing, so that no program can block the check.
+//! Both are a socket, which has timeouts, so that no program can block the check. A thread behind a pipe would cost more time per
+//! question than most models do. The standard error of the program is that of the command.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::io::{self, BufRead, BufReader, ErrorKind, Write};
+use std::net::Shutdown;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::process::{Child, Command, ExitStatus};
 use std::thread;
 use std::time::Duration;
 
@@ -16,16 +19,16 @@ const FIRST_ANSWER_TIME: Duration = Duration::from_secs(60);
 const ANSWER_TIME: Duration = Duration::from_secs(10);
 /// The time in which a program must end by itself after its input or its output was closed.
 const EXIT_TIME: Duration = Duration::from_secs(1);
+/// The longest wait between two readings of the clock.
+const PAUSE: Duration = Duration::from_millis(20);
 /// The largest size of an answer.
-const ANSWER_BYTES_MAX: u64 = 64 << 20;
+const ANSWER_BYTES_MAX: usize = 64 << 20;
 
 /// A running model program. It is ended when this is dropped.
 #[derive(Debug)]
 pub(super) struct ModelProcess {
     child: Child,
-    /// `None` once the program is to end.
-    questions: Option<Sender<String>>,
-    answers: Receiver<io::Result<Vec<u8>>>,
+    socket: BufReader<UnixStream>,
     answer_time: Duration,
     /// The time limit of the whole check.
     timeout: Option<Duration>,
@@ -34,51 +37,69 @@ pub(super) struct ModelProcess {
 
 impl ModelProcess {
     pub(super) fn start(words: &[String], timeout: Option<Duration>) -> io::Result<Self> {
-        let mut command = Command::new(&words[0]);
-        let mut child = command.args(&words[1..]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let (mut input, output) = child.stdin.take().zip(child.stdout.take()).expect("both are piped");
-        let ((questions, asked), (answered, answers)) = (channel::<String>(), channel());
-        thread::spawn(move || {
-            let mut output = BufReader::new(output);
-            asked
-                .iter()
-                .try_for_each(|question| answered.send(exchange(&question, &mut input, &mut output)).ok())
-        });
-        let (questions, stopwatch) = (Some(questions), Stopwatch::start());
-        Ok(Self { child, questions, answers, answer_time: FIRST_ANSWER_TIME, timeout, stopwatch })
+        let (own, other) = UnixStream::pair()?;
+        own.set_read_timeout(Some(PAUSE))?;
+        own.set_write_timeout(Some(PAUSE))?;
+        let (input, output) = (OwnedFd::from(other.try_clone()?), OwnedFd::from(other));
+        let child = Command::new(&words[0]).args(&words[1..]).stdin(input).stdout(output).spawn()?;
+        let (socket, stopwatch) = (BufReader::new(own), Stopwatch::start());
+        Ok(Self { child, socket, answer_time: FIRST_ANSWER_TIME, timeout, stopwatch })
     }
 
     /// Asks a question. The error continues the words "the model program".
     pub(super) fn ask(&mut self, question: &str) -> Result<String, String> {
-        let left = self.timeout.map(|timeout| timeout.saturating_sub(self.stopwatch.wall()));
-        let time = std::mem::replace(&mut self.answer_time, ANSWER_TIME).min(left.unwrap_or(Duration::MAX));
-        let is_sent =
-            self.questions.as_ref().is_some_and(|questions| questions.send(format!("{question}\n")).is_ok());
-        match self.answers.recv_timeout(if is_sent { time } else { Duration::ZERO }) {
-            Ok(Ok(line)) if line.len() as u64 >= ANSWER_BYTES_MAX => Err(format!(
+        let time = std::mem::replace(&mut self.answer_time, ANSWER_TIME);
+        let deadline = (self.stopwatch.wall() + time).min(self.timeout.unwrap_or(Duration::MAX));
+        match self.exchange([question, "\n"].concat().as_bytes(), deadline) {
+            Ok(line) => String::from_utf8(line)
+                .map_err(|_| "answered with bytes that are not UTF-8; expected JSON".to_owned()),
+            Err(ErrorKind::OutOfMemory) => Err(format!(
                 "answered with more than {ANSWER_BYTES_MAX} bytes in one line; keep its states smaller"
             )),
-            Ok(Ok(line)) if !line.is_empty() => String::from_utf8(line)
-                .map_err(|_| "answered with bytes that are not UTF-8; expected JSON".to_owned()),
-            Ok(_) => Err(match self.end(EXIT_TIME) {
+            Err(ErrorKind::TimedOut) => {
+                self.end(Duration::ZERO);
+                let seconds = time.as_secs();
+                Err(format!(
+                    "did not answer within {seconds}s; it must write one line per question, and flush its output"
+                ))
+            }
+            Err(_) => Err(match self.end(EXIT_TIME) {
                 Some(status) => {
                     format!("ended without an answer ({status}); it must answer until its input ends")
                 }
-                None => "closed its input or its output without an answer".to_owned(),
+                None => "closed its input and its output without an answer".to_owned(),
             }),
-            Err(_) => {
-                self.end(Duration::ZERO);
-                let time = humantime::format_duration(time);
-                Err(format!(
-                    "did not answer within {time}; it must write one line per question, and flush its output"
-                ))
-            }
         }
     }
 
+    /// Writes a question and reads the next line.
+    fn exchange(&mut self, mut question: &[u8], deadline: Duration) -> Result<Vec<u8>, ErrorKind> {
+        let mut line = Vec::new();
+        while line.last() != Some(&b'\n') {
+            let moved = match question {
+                _ if self.stopwatch.wall() >= deadline => return Err(ErrorKind::TimedOut),
+                _ if line.len() > ANSWER_BYTES_MAX => return Err(ErrorKind::OutOfMemory),
+                // One read at a time, so that a program which writes without end still meets the deadline.
+                [] => {
+                    let read =
+                        self.socket.fill_buf().and_then(|mut bytes| bytes.read_until(b'\n', &mut line));
+                    read.inspect(|count| self.socket.consume(*count))
+                }
+                _ => self.socket.get_mut().write(question).inspect(|count| question = &question[*count..]),
+            };
+            match moved.map_err(|error| error.kind()) {
+                Ok(0) => return Err(ErrorKind::UnexpectedEof),
+                Ok(_) | Err(ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted) => {}
+                Err(other) => return Err(other),
+            }
+        }
+        Ok(line)
+    }
+
     /// Closes the input of the program, and kills the program unless it ends in time. Returns the status of its own end.
-    fn end(&mut self, time: Duration) -> Option<std::process::ExitStatus> {
-        self.questions = None;
+    fn end(&mut self, time: Duration) -> Option<ExitStatus> {
+        // The only error here and below is that the program has ended already.
+        let _ = self.socket.get_ref().shutdown(Shutdown::Write);
         let stopwatch = Stopwatch::start();
         loop {
             match self.child.try_wait() {
@@ -87,7 +108,6 @@ impl ModelProcess {
                 _ => break,
             }
         }
-        // The only error is that the program has ended meanwhile.
         let _ = self.child.kill().and_then(|()| self.child.wait());
         None
     }
@@ -97,16 +117,4 @@ impl Drop for ModelProcess {
     fn drop(&mut self) {
         self.end(EXIT_TIME);
     }
-}
-
-/// Writes a question and reads the next line, which is empty if the output has ended.
-fn exchange(
-    question: &str,
-    input: &mut ChildStdin,
-    output: &mut BufReader<ChildStdout>,
-) -> io::Result<Vec<u8>> {
-    input.write_all(question.as_bytes())?;
-    let mut line = Vec::new();
-    output.take(ANSWER_BYTES_MAX).read_until(b'\n', &mut line)?;
-    Ok(line)
 }
