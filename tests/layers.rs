@@ -13,7 +13,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
     (
         "checker",
         &[
-            "hash parallel sort value",
+            "hash json_text parallel sort value",
             "history",
             "certificate kv",
             "verdict",
@@ -28,6 +28,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "transactions",
             "models",
             "judge registry",
+            "model_program",
         ],
     ),
     (
@@ -88,6 +89,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "clocks determinism invocation",
             "store story",
             "experiment patched_tokio",
+            "model_program",
             "explore programs",
             "replay shrink",
             "soak",

@@ -25,6 +25,7 @@ mod guide;
 mod io_faults;
 mod layers;
 mod manual;
+mod model_programs;
 mod numbers;
 mod own_systems;
 mod panics;

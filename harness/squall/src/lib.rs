@@ -190,6 +190,7 @@ pub mod explore;
 #[doc(hidden)]
 pub mod guided;
 mod invocation;
+mod model_program;
 #[doc(hidden)]
 pub mod mutants;
 mod patched_tokio;

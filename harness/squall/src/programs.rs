@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use squall_conductor::{Command, LaunchError, gain_network_rights, isolate_network, self_check};
 pub use squall_programs::{ClusterFile, ClusterFileError, MaelstromSystem, ServerSystem};
-use squall_workloads::{MaelstromWorkload, Workload, register};
+use squall_workloads::{KeyValue, MaelstromWorkload, Workload, register};
 
 use crate::experiment::{Experiment, TestedSystem, TrialSubject, UnknownName};
 use crate::invocation::Invocation;
+use crate::model_program::ModelCommand;
 use crate::nemesis::Selection;
 use crate::trial::run_summary::{self, shell_quote};
 use crate::trial::{
@@ -92,6 +93,7 @@ impl TestedPrograms {
     fn new(
         programs: Programs<'_>,
         workload: Option<&str>,
+        model: Option<&ModelCommand>,
         is_in_real_time: bool,
     ) -> Result<Self, ProgramError> {
         if !is_in_real_time {
@@ -103,7 +105,7 @@ impl TestedPrograms {
             Programs::Maelstrom(program) => {
                 Self::maelstrom(program, workload.unwrap_or_default(), is_in_real_time)
             }
-            Programs::Servers(path) => Self::servers(path, workload, is_in_real_time),
+            Programs::Servers(path) => Self::servers(path, workload, model, is_in_real_time),
         }?;
         if is_in_real_time {
             tested.options.insert_str(0, "--real-time ");
@@ -138,16 +140,24 @@ impl TestedPrograms {
         })
     }
 
-    /// Creates the cluster of servers that a file describes.
-    fn servers(path: &Path, workload: Option<&str>, is_in_real_time: bool) -> Result<Self, ProgramError> {
+    /// Creates the cluster of servers that a file describes. A model program judges its runs, if one is given.
+    fn servers(
+        path: &Path,
+        workload: Option<&str>,
+        model: Option<&ModelCommand>,
+        is_in_real_time: bool,
+    ) -> Result<Self, ProgramError> {
         let cluster = ClusterFile::read(path)?;
         let mut files = vec![path.to_owned()];
         for program in cluster.programs() {
             files.push(file(&program).ok_or(ProgramError::Missing(program))?);
         }
         files.extend(cluster.files());
+        let judged = |workload: KeyValue| {
+            model.into_iter().fold(workload, |workload, model| workload.judged_by(Arc::new(model.clone())))
+        };
         let (registers, commands) =
-            (cluster.has_registers().then(|| register(REGISTERS)), cluster.test_commands());
+            (cluster.has_registers().then(|| judged(register(REGISTERS))), cluster.test_commands());
         let system = ServerSystem::new(cluster);
         let system = if is_in_real_time { system.in_real_time() } else { system };
         let nodes = system.nodes();
@@ -159,6 +169,9 @@ impl TestedPrograms {
                 experiment(config(SERVERS_MODE, nodes, &registers), None, system, registers)
             }
             (_, Some(commands)) if commands.name() == name => {
+                if model.is_some() {
+                    return Err(UnknownName::new("workload for --model-command", name, &["register"]).into());
+                }
                 let usual = config(SERVERS_MODE, nodes, &commands);
                 let config = RunConfig {
                     clients: COMMAND_CLIENTS,
@@ -170,7 +183,11 @@ impl TestedPrograms {
             }
             _ => return Err(UnknownName::new("workload of these servers", name, &possible).into()),
         };
-        let options = format!("--programs {}", shell_quote(&path.to_string_lossy()));
+        let options = format!(
+            "--programs {}{}",
+            shell_quote(&path.to_string_lossy()),
+            model.map(ModelCommand::option).unwrap_or_default()
+        );
         Ok(Self { experiment, files, options })
     }
 
@@ -184,9 +201,10 @@ impl TestedPrograms {
 pub(crate) fn tested_system(
     programs: Programs<'_>,
     workload: Option<&str>,
+    model: Option<&ModelCommand>,
     is_in_real_time: bool,
 ) -> Result<TestedSystem, ProgramError> {
-    TestedPrograms::new(programs, workload, is_in_real_time).map(TestedPrograms::into_system)
+    TestedPrograms::new(programs, workload, model, is_in_real_time).map(TestedPrograms::into_system)
 }
 
 /// Lets the commands of this process test a cluster of programs, in simulated time or in that of the world.
@@ -202,7 +220,7 @@ pub fn test_programs(
     workload: Option<&str>,
     is_in_real_time: bool,
 ) -> Result<(), ProgramError> {
-    let system = tested_system(programs, workload, is_in_real_time)?;
+    let system = tested_system(programs, workload, None, is_in_real_time)?;
     #[expect(deprecated, reason = "both are deprecated for the same reason")]
     system.invocation().own_system().cloned().into_iter().for_each(run_summary::offer_commands_by);
     if system.imply() { Ok(()) } else { Err(ProgramError::Occupied) }
@@ -217,11 +235,11 @@ pub fn test_programs(
 #[doc(hidden)]
 pub fn experiment_with(build: &str, mode: &str, workload: &str) -> Result<Experiment, ProgramError> {
     let programs = match mode {
-        SERVERS_MODE => TestedPrograms::new(Programs::Servers(Path::new(build)), Some(workload), false),
+        SERVERS_MODE => TestedPrograms::new(Programs::Servers(Path::new(build)), Some(workload), None, false),
         MAELSTROM_MODE => {
             let program = shlex::split(build).filter(|program| !program.is_empty());
             let program = program.ok_or_else(|| ProgramError::Command(build.into()))?;
-            TestedPrograms::new(Programs::Maelstrom(&program), Some(workload), false)
+            TestedPrograms::new(Programs::Maelstrom(&program), Some(workload), None, false)
         }
         _ => Err(ProgramError::NoPrograms(mode.into())),
     };

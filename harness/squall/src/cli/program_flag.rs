@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use crate::experiment::TestedSystem;
+use crate::model_program::ModelCommand;
 use crate::programs::{Programs, tested_system};
 use crate::replay;
 use crate::trial::{MAELSTROM_MODE, SERVERS_MODE};
@@ -22,6 +23,9 @@ pub(super) struct ProgramFlag {
     /// Run the programs in real time, where this machine cannot simulate it; failures may not repeat
     #[arg(long)]
     real_time: bool,
+    /// A program that judges the operations of the clients of servers, such as 'python3 model.py'
+    #[arg(long, value_name = "COMMAND", requires = "programs")]
+    model_command: Option<ModelCommand>,
 }
 
 impl ProgramFlag {
@@ -37,7 +41,9 @@ impl ProgramFlag {
         workload: Option<&str>,
     ) -> anyhow::Result<TestedSystem> {
         if let Some(servers) = &self.programs {
-            return Ok(tested_system(Programs::Servers(servers), workload, self.real_time)?);
+            self.model_command.iter().try_for_each(ModelCommand::try_out)?;
+            let model = self.model_command.as_ref();
+            return Ok(tested_system(Programs::Servers(servers), workload, model, self.real_time)?);
         }
         if self.program.is_empty() {
             anyhow::ensure!(
@@ -51,7 +57,7 @@ impl ProgramFlag {
                 "a program needs a workload, such as --workload lin-kv; `squall maelstrom` lists them"
             );
         };
-        Ok(tested_system(Programs::Maelstrom(&self.program), Some(workload), self.real_time)?)
+        Ok(tested_system(Programs::Maelstrom(&self.program), Some(workload), None, self.real_time)?)
     }
 
     /// Returns the given programs under the workload of a stored run, or else the `default` system.
