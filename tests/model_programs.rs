@@ -70,7 +70,7 @@ fn a_program_that_fails_gets_an_error_or_an_unknown_verdict() {
 }
 
 #[test]
-#[ignore = "slow: .ci/long model-programs"]
+#[ignore = "slow: .ci/long models"]
 fn a_program_that_hangs_gets_an_error() {
     let (code, text) = check(PUTS, "", r#"sh -c 'read line; echo {\"states\":[0]}; exec sleep 1000'"#);
     assert!(
@@ -80,7 +80,7 @@ fn a_program_that_hangs_gets_an_error() {
 }
 
 #[test]
-#[ignore = "slow: .ci/long model-programs"]
+#[ignore = "slow: .ci/long models"]
 fn a_model_of_porcupine_judges_through_the_adapter() {
     let directory = folder();
     let program = directory.path().join("kv-model");

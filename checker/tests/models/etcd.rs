@@ -263,7 +263,7 @@ fn many_indeterminate_writes_are_decided() {
 }
 
 #[test]
-#[ignore = "slow: .ci/long etcd-model"]
+#[ignore = "slow: .ci/long models"]
 fn long_histories_are_decided() {
     let mut undecided = Vec::new();
     for seed in cases(8) {
