@@ -122,7 +122,7 @@ fn transactions_that_only_read_registers_are_judged() {
 }
 
 #[test]
-fn an_unknown_verdict_names_no_steps_that_were_not_taken() {
+fn write_skew_is_proven_at_snapshot_isolation_and_unknown_at_a_bracketed_level() {
     let folder = folder();
     let event = |process: u8, kind: &str| {
         let (read, written) = if process == 0 { ("x", "y") } else { ("y", "x") };
@@ -132,6 +132,13 @@ fn an_unknown_verdict_names_no_steps_that_were_not_taken() {
     };
     let history = [event(0, "invoke"), event(1, "invoke"), event(0, "ok"), event(1, "ok")].concat();
     put(folder.path(), "h.jsonl", &history);
-    let text = result(folder.path(), "check h.jsonl --level snapshot-isolation");
-    assert!(text.ends_with("the order of some writes could not be recovered\nexit 3"), "{text}");
+    let text = result(folder.path(), "check h.jsonl --level update-serializable");
+    assert!(text.ends_with("check read-committed or serializable\nexit 3"), "{text}");
+    for level in ["snapshot-isolation", "strong-session-snapshot-isolation"] {
+        let text =
+            result(folder.path(), &format!("check h.jsonl --level {level} --certificate {level}.json"));
+        assert!(text.ends_with("exit 0"), "{text}");
+        let text = result(folder.path(), &format!("verify h.jsonl {level}.json"));
+        assert!(text.ends_with("exit 0"), "{text}");
+    }
 }

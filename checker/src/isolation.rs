@@ -25,7 +25,10 @@
 //!
 //! The four session guarantees are those of Terry and others ("Session Guarantees for Weakly Consistent Replicated Data", PDIS
 //! 1994), on top of read committed. Read atomic is from Bailis and others ("Scalable Atomic Visibility with RAMP Transactions",
-//! SIGMOD 2014).
+//! SIGMOD 2014). [`Level`] has these levels and the further ones that Elle names.
+
+mod level;
+mod statuses;
 
 use std::fmt;
 use std::str::FromStr;
@@ -33,6 +36,8 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::format::UnknownName;
+pub use level::Level;
+pub use statuses::LevelStatuses;
 
 /// An isolation level that a history of transactions can be checked against. No level is weaker than one before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -197,15 +202,8 @@ impl FromStr for IsolationLevel {
     type Err = UnknownName;
 
     fn from_str(name: &str) -> Result<Self, UnknownName> {
-        // Single operations are transactions of one step, whose levels have names of their own.
-        let name = match name {
-            "sequential" => Self::StrongSessionSerializable.name(),
-            "linearizable" => Self::StrictSerializable.name(),
-            name => name,
-        };
-        let is_named = |level: &Self| level.name() == name;
-        let unknown = || UnknownName::new("level", name, &Self::ALL.map(Self::name));
-        Self::ALL.into_iter().find(is_named).ok_or_else(unknown)
+        let level = name.parse().ok().filter(|level: &Level| Level::from(level.base()) == *level);
+        level.map(Level::base).ok_or_else(|| UnknownName::new("level", name, &Self::ALL.map(Self::name)))
     }
 }
 
@@ -316,6 +314,21 @@ impl Anomaly {
         }
     }
 
+    /// Returns the same anomaly among dependencies alone.
+    fn without_scope(mut self) -> Self {
+        if let Self::LostAppend(scope)
+        | Self::G0(scope)
+        | Self::G1c(scope)
+        | Self::GSingle(scope)
+        | Self::GNonadjacent(scope)
+        | Self::G2Item(scope)
+        | Self::NoSerialOrder(scope) = &mut self
+        {
+            *scope = CycleScope::Dependencies;
+        }
+        self
+    }
+
     /// Returns the weakest levels that forbid the anomaly.
     pub fn forbidden_by(self) -> &'static [IsolationLevel] {
         match self.scope() {
@@ -364,90 +377,4 @@ pub enum LevelStatus {
     Unknown,
     /// The history violates this level.
     Violated,
-}
-
-/// The result of checking a history against every isolation level.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LevelStatuses {
-    statuses: [LevelStatus; IsolationLevel::ALL.len()],
-}
-
-impl LevelStatuses {
-    /// Returns statuses in which every level is undecided.
-    pub(super) fn unknown() -> Self {
-        Self { statuses: [LevelStatus::Unknown; IsolationLevel::ALL.len()] }
-    }
-
-    /// Returns the status of one level.
-    pub fn status(&self, level: IsolationLevel) -> LevelStatus {
-        self.statuses[level as usize]
-    }
-
-    /// Marks every level that an anomaly violates.
-    pub(super) fn mark_violated(&mut self, anomaly: Anomaly) {
-        for level in IsolationLevel::ALL.into_iter().filter(|level| anomaly.violates(*level)) {
-            self.statuses[level as usize] = LevelStatus::Violated;
-        }
-    }
-
-    /// Marks a level that does not hold, and every level that implies it.
-    pub(super) fn mark_broken(&mut self, weak: IsolationLevel) {
-        for level in IsolationLevel::ALL.into_iter().filter(|level| level.implies(weak)) {
-            self.statuses[level as usize] = LevelStatus::Violated;
-        }
-    }
-
-    /// Marks a level that holds, and every level that it implies.
-    pub(super) fn mark_held(&mut self, strong: IsolationLevel) {
-        for level in IsolationLevel::ALL.into_iter().filter(|level| strong.implies(*level)) {
-            assert!(
-                self.status(level) != LevelStatus::Violated,
-                "{level} is violated, so {strong} cannot hold"
-            );
-            self.statuses[level as usize] = LevelStatus::Holds;
-        }
-    }
-
-    /// Returns the strongest levels that hold; several if they are not comparable.
-    pub fn strongest_held(&self) -> Vec<IsolationLevel> {
-        self.extremes(LevelStatus::Holds, |level, other| other.implies(level))
-    }
-
-    /// Returns the weakest levels that are violated; several if they are not comparable.
-    pub fn weakest_violated(&self) -> Vec<IsolationLevel> {
-        self.extremes(LevelStatus::Violated, IsolationLevel::implies)
-    }
-
-    /// Returns the levels with this status that no other such level exceeds.
-    fn extremes(
-        &self,
-        status: LevelStatus,
-        is_exceeded_by: impl Fn(IsolationLevel, IsolationLevel) -> bool,
-    ) -> Vec<IsolationLevel> {
-        let all: Vec<IsolationLevel> =
-            IsolationLevel::ALL.into_iter().filter(|level| self.status(*level) == status).collect();
-        let is_exceeded =
-            |level: IsolationLevel| all.iter().any(|other| *other != level && is_exceeded_by(level, *other));
-        all.iter().copied().filter(|level| !is_exceeded(*level)).collect()
-    }
-}
-
-impl fmt::Display for LevelStatuses {
-    /// Writes `serializable holds; strict-serializable does not`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = |levels: &[IsolationLevel]| {
-            levels.iter().map(|level| level.name()).collect::<Vec<_>>().join(" and ")
-        };
-        let (held, violated) = (self.strongest_held(), self.weakest_violated());
-        let do_not = if violated.len() > 1 { "do not" } else { "does not" };
-        match (held.as_slice(), violated.as_slice()) {
-            ([], []) => f.write_str("no level could be decided"),
-            ([], _) => write!(f, "{} {do_not} hold", names(&violated)),
-            (_, []) => write!(f, "{} holds", names(&held)),
-            _ => {
-                let holds = if held.len() > 1 { "hold" } else { "holds" };
-                write!(f, "{} {holds}; {} {do_not}", names(&held), names(&violated))
-            }
-        }
-    }
 }

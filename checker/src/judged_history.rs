@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::format::Ending;
 use crate::history::{Completion, History, OpId, op_id};
+use crate::isolation::Level;
 use crate::render::{Lane, render};
 use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, Verdict, Violation};
@@ -31,6 +32,13 @@ pub trait JudgedHistory: Debug + Send + Sync {
 
     /// Returns the parts of an operation that the drawing of a violation shows.
     fn lane(&self, id: OpId) -> Lane;
+
+    /// Sets the level of a history of transactions, which was read for the [`Level::base`] of it. `has_times` is false if the
+    /// recording has only the order of each process. Returns false if the operations are no transactions.
+    #[doc(hidden)]
+    fn set_level(&mut self, _level: Level, _has_times: bool) -> bool {
+        false
+    }
 
     /// Renders a violation as text, see [`crate::render`].
     fn render(&self, violation: &Violation) -> String {

@@ -1,4 +1,4 @@
-//! Judges transactions from the test suites of other checkers at the levels that a commit order decides, and compares the
+//! Judges transactions from the test suites of other checkers, and compares the
 //! verdicts with the manifest of the corpus.
 //!
 //! The corpus is not part of the repository, see `format_corpus.rs`. Its small histories are also in
@@ -7,17 +7,18 @@
 use std::io::Read as _;
 use std::{fs, mem};
 
-use squall_checker::judge::{JudgeOptions, Model, judge};
-use squall_checker::transactions::IsolationLevel;
+use squall_checker::judge::{JudgeOptions, Model, judge_at_level};
+use squall_checker::transactions::{IsolationLevel, Level};
 use squall_checker::{Bounds, Verdict};
 
 use crate::format_corpus::corpus;
 
 /// Returns the verdict on a file at a level, whose proof was verified.
-fn verdict(file: &str, bytes: &[u8], model: Model, level: IsolationLevel) -> Verdict {
-    let options = JudgeOptions { model: Some(model), level, ..JudgeOptions::default() };
+fn verdict(file: &str, bytes: &[u8], model: Model, level: Level) -> Verdict {
+    let options = JudgeOptions { model: Some(model), ..JudgeOptions::default() };
     let bounds = Bounds { certificates: true, ..Bounds::default() };
-    let (_, judged) = judge(file, bytes, &options, &bounds).unwrap_or_else(|error| panic!("{error}"));
+    let (_, judged) =
+        judge_at_level(file, bytes, &options, level, &bounds).unwrap_or_else(|error| panic!("{error}"));
     let proven = judged.history.verify(&judged.outcome, &Bounds::default());
     assert_eq!(proven, Ok(()), "{file} at {level}: {:?}", judged.outcome);
     judged.outcome.verdict
@@ -34,7 +35,7 @@ fn levels_of_foreign_transactions_are_those_of_the_manifest() {
     let manifest = fs::read_to_string(folder.join("manifest.tsv")).unwrap();
     let (registers, lists): (Model, Model) = ("rw-register".parse().unwrap(), "list-append".parse().unwrap());
     let mut wrong = Vec::new();
-    let mut expect = |file: &str, model: Model, level: IsolationLevel, holds: bool| {
+    let mut expect = |file: &str, model: Model, level: Level, holds: bool| {
         let mut bytes = fs::read(folder.join(file)).unwrap();
         if file.ends_with(".gz") {
             let packed = mem::take(&mut bytes);
@@ -54,20 +55,30 @@ fn levels_of_foreign_transactions_are_those_of_the_manifest() {
             let strongest = names.iter().position(|name| *name == strongest);
             for (at, level) in [BiswasEneaReadCommitted, BiswasEneaReadAtomic, Causal].into_iter().enumerate()
             {
-                expect(row[0], registers, level, strongest.is_some_and(|strongest| at <= strongest));
+                expect(row[0], registers, level.into(), strongest.is_some_and(|strongest| at <= strongest));
             }
         }
     }
     assert_eq!(rows, 18);
-    // Their serializability keeps the order of each session.
+    // Their serializability and snapshot isolation keep the order of each session.
     let rows = fs::read_to_string(folder.join("registers/manifest.tsv")).unwrap();
     for row in rows.lines().skip(1).map(|line| line.split('\t').collect::<Vec<_>>()) {
         let file = format!("registers/{}", row[0]);
-        expect(&file, registers, IsolationLevel::StrongSessionSerializable, row[3].starts_with("valid"));
+        expect(
+            &file,
+            registers,
+            IsolationLevel::StrongSessionSerializable.into(),
+            row[3].starts_with("valid"),
+        );
+        // All are runs of a database with snapshot isolation, also those that other checkers did not decide.
+        expect(&file, registers, Level::STRONG_SESSION_SNAPSHOT_ISOLATION, true);
     }
-    expect("one-transaction.edn", registers, ReadCommitted, false);
-    expect("indeterminate-may-have-aborted.edn", lists, ReadUncommitted, true);
-    expect("gossip-txn-76.jsonl", registers, BiswasEneaReadCommitted, false);
-    expect("gossip-txn-76.jsonl", registers, ReadCommitted, true);
+    for file in ["yugabyte-21.jsonl", "dgraph-800.jsonl.gz"] {
+        expect(file, registers, Level::STRONG_SESSION_SNAPSHOT_ISOLATION, false);
+    }
+    expect("one-transaction.edn", registers, ReadCommitted.into(), false);
+    expect("indeterminate-may-have-aborted.edn", lists, ReadUncommitted.into(), true);
+    expect("gossip-txn-76.jsonl", registers, BiswasEneaReadCommitted.into(), false);
+    expect("gossip-txn-76.jsonl", registers, ReadCommitted.into(), true);
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

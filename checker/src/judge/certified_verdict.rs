@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{JudgeError, JudgeOptions, LikelyInitial, Model, RecordingVerdict, interpret};
 use crate::certificate::{Certificate, Proof};
 use crate::format::{Columns, Format, Recording, UnknownName};
-use crate::isolation::IsolationLevel;
+use crate::isolation::Level;
 use crate::kv::InitialValues;
 use crate::model::FailedCas;
 use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Verdict};
@@ -28,7 +28,7 @@ pub struct CertifiedVerdict {
     columns: Columns,
     model: String,
     failed_cas: FailedCas,
-    level: IsolationLevel,
+    level: Level,
     /// The values of registers before the first operation, given or assumed.
     #[serde(default, skip_serializing_if = "InitialValues::is_absent")]
     initial: InitialValues,
@@ -52,11 +52,22 @@ impl CertifiedVerdict {
             columns: options.columns.clone(),
             model: judged.model.name().to_owned(),
             failed_cas: options.failed_cas,
-            level: options.level,
+            level: options.level.into(),
             initial: options.initial.clone().or_else(|| recording.initial()).unwrap_or(assumed),
             verdict: judged.outcome.verdict,
             certificates: certificates.collect(),
         }
+    }
+
+    /// Sets the level, for a verdict of [`judge_at_level`](super::judge_at_level).
+    #[must_use]
+    pub fn at_level(self, level: Level) -> Self {
+        Self { level, ..self }
+    }
+
+    /// Returns the level of the verdict.
+    pub fn level(&self) -> Level {
+        self.level
     }
 
     /// Returns the columns of a table whose names were given.
@@ -75,12 +86,12 @@ impl CertifiedVerdict {
         Ok((self.format.parse()?, self.model.parse()?))
     }
 
-    /// Returns the options under which the history has this verdict.
+    /// Returns the options under which the history has this verdict at [`Self::level`].
     pub fn options(&self, model: Model) -> JudgeOptions {
         JudgeOptions {
             model: Some(model),
             failed_cas: self.failed_cas,
-            level: self.level,
+            level: self.level.base(),
             initial: Some(self.initial.clone()),
             ..JudgeOptions::default()
         }
@@ -96,7 +107,7 @@ impl CertifiedVerdict {
         model: Model,
         bounds: &Bounds<'_>,
     ) -> Result<Result<(), NotProven>, JudgeError> {
-        let history = interpret(recording, &self.options(model))?.history;
+        let history = interpret(recording, &self.options(model), self.level)?.history;
         let is_empty = |certificate: &Certificate| certificate.proof == Proof::Order(Vec::new());
         let is_vacuous = history.count().ok == 0 || self.certificates.iter().all(is_empty);
         let partition = |certificate: &Certificate| PartitionOutcome {

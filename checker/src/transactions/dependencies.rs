@@ -20,7 +20,7 @@ pub(super) struct Dependencies<'h> {
     pub(super) unknown_order: Option<String>,
     /// The key and the transaction of each write that took effect, but whose place in the version order is open.
     pub(super) unordered_writes: Vec<(u32, u32)>,
-    /// The index of all writes, if a search may be needed to find a serial order.
+    /// The index of all writes, once the inference is done.
     pub(super) writes: Option<WriteIndex>,
 }
 

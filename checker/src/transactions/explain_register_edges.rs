@@ -60,7 +60,8 @@ fn state(explainer: &EdgeExplainer<'_>, key: u32, edge: TransactionEdge) -> Opti
     }
     let own = *explainer.written(from, key).last()?;
     chain.writers.push(from);
-    chain.values.push(own);
+    // A read of a value that others wrote too need not have observed this write.
+    chain.values.extend(explainer.writer(key, own).map(|_| own));
     if let Some(read) = read {
         follow(explainer, key, read.external.first().copied(), &mut chain);
     }
@@ -77,6 +78,7 @@ fn by_snapshot(explainer: &EdgeExplainer<'_>, key: u32, edge: TransactionEdge) -
     let name = history.key(key);
     if let (Some(one), Some(other)) = (explainer.read(from, key), explainer.read(to, key))
         && one.external == other.external
+        && one.external.iter().all(|value| explainer.writer(key, *value).is_some())
     {
         let read = describe_read(history, key, one.external);
         let reason = match explainer.written(from, key).last() {

@@ -10,7 +10,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::hash::IndexSet;
+use crate::hash::{HashMap, IndexSet};
 use crate::history::{Completion, Malformed, OpId, ProcessId, op_id};
 use crate::kv::InitialValues;
 use crate::value::Value;
@@ -161,7 +161,8 @@ pub(super) struct StoredStep {
 pub(super) enum StepEffect<'h> {
     /// The step appends or writes this value.
     Write(u32),
-    /// The step observed the elements of a list, or the value of a register (no value if it was the initial one).
+    /// The step observed the elements of a list, or the value of a register (no value if it was the initial one, and
+    /// no transaction writes that).
     Read(&'h [u32]),
     /// The step read an unknown value.
     UnknownRead,
@@ -188,6 +189,11 @@ pub struct TransactionHistory {
     datatype: Datatype,
     /// The values of registers before the first transaction. Lists are empty.
     initial: InitialValues,
+    /// For each register to which a transaction writes its initial value, the number of that value. Reads observe it as
+    /// they observe any written value.
+    written_initial: HashMap<u32, u32>,
+    /// False if the stamps say no more than the order of each process.
+    has_times: bool,
     transactions: Vec<StoredTransaction>,
     /// The steps of all transactions, one transaction after the other.
     pub(super) steps: Vec<StoredStep>,
@@ -265,6 +271,21 @@ impl TransactionHistory {
             (Datatype::Register, []) => self.initial.get(self.key(key)).clone(),
             (Datatype::Register, [value, ..]) => self.value(*value).clone(),
         }
+    }
+
+    /// Returns what a read observes of a key before the first transaction.
+    pub(super) fn initial_state(&self, key: u32) -> &[u32] {
+        self.written_initial.get(&key).map_or(&[], std::slice::from_ref)
+    }
+
+    /// Returns true if the stamps of different processes can be compared.
+    pub(super) fn has_times(&self) -> bool {
+        self.has_times
+    }
+
+    /// Marks the stamps as made up, so that no check says anything about real time.
+    pub(super) fn forget_times(&mut self) {
+        self.has_times = false;
     }
 
     /// Returns the number of transactions as a `u32`, the type of their indices.

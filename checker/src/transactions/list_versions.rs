@@ -115,7 +115,7 @@ pub(super) fn infer<'h>(history: &'h TransactionHistory, stop: &'h StopSignal<'h
     versions.add_write_dependencies();
     versions.add_read_edges();
     versions.add_edges_to_unread_appends();
-    versions.dependencies
+    Dependencies { writes: Some(versions.writes), ..versions.dependencies }
 }
 
 impl<'h> ListVersions<'h> {

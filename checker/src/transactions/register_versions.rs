@@ -84,7 +84,9 @@ pub(super) fn infer<'h>(history: &'h TransactionHistory, stop: &'h StopSignal<'h
     versions.find_chains();
     versions.add_anti_dependencies();
     versions.add_edges_behind_initial_chains();
-    versions.add_edges_of_real_time();
+    if history.has_times() {
+        versions.add_edges_of_real_time();
+    }
     Dependencies { writes: Some(versions.writes), ..versions.dependencies }
 }
 
@@ -103,9 +105,14 @@ impl RegisterVersions<'_> {
             self.add_version(key, NONE);
         }
         if let Some((key, value)) = self.writes.repeated().min() {
+            let again = if history.initial_state(key) == [value] {
+                "after it began with that value"
+            } else {
+                "more than once"
+            };
             let (key, value) = (history.key(key), history.value(value));
             self.dependencies.unknown_order = Some(format!(
-                "{value} was written to {key} more than once, so a read of it does not tell whose write it saw"
+                "{value} was written to {key} {again}, so a read of it does not tell whose write it saw"
             ));
         }
         for (at, step) in (0u32..).zip(&history.steps) {

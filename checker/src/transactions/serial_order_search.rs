@@ -1,7 +1,7 @@
 //! Searches for a serial order of transactions on registers, whose version order is only partly known.
 //!
-//! It is for histories that [`super::write_order_search`] leaves undecided: those with values that were written more than
-//! once, and very long ones.
+//! It is fast where most orders fit: for few values that were written many times, and for long histories whose transactions
+//! are nearly in order. [`super::event_search`] decides what it leaves open.
 //!
 //! The search appends one transaction after the other to the order. A transaction is possible once all transactions
 //! are placed that the graph puts before it, its reads observe the current state, and no other transaction still has
@@ -14,6 +14,7 @@
 use std::collections::BTreeSet;
 use std::mem;
 
+use super::event_search::Answer;
 use super::graph::DependencyGraph;
 use super::history::{StepEffect, TransactionHistory};
 use super::key_changes::{KeyChange, KeyChanges, NIL, NOTHING};
@@ -21,19 +22,6 @@ use super::write_index::{ValueWriter, WriteIndex};
 use crate::hash::HashMap;
 use crate::history::OpId;
 use crate::verdict::StopSignal;
-
-/// The result of a search for a serial order.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum SerialOrder {
-    Found(Vec<OpId>),
-    /// No serial order explains the reads.
-    Impossible,
-    /// The search reached a bound after so many steps, before it found an answer.
-    Undecided {
-        /// The number of steps that the search took.
-        steps: u64,
-    },
-}
 
 /// A change of the search's state, in the form that reverts it.
 #[derive(Debug)]
@@ -85,22 +73,28 @@ pub(super) fn search(
     graph: &DependencyGraph,
     steps_max: u64,
     stop: &StopSignal<'_>,
-) -> SerialOrder {
+) -> Answer<OpId> {
     let mut search = SerialOrderSearch::new(history, writes, took_effect, graph, stop);
     let count = took_effect.iter().filter(|took_effect| **took_effect).count();
     let (mut steps, mut branches) = (0u64, Vec::new());
     loop {
         steps += 1 + search.place_forced();
         if search.order.len() == count {
-            return SerialOrder::Found(search.order.into_iter().map(OpId).collect());
+            return Answer::Found(search.order.into_iter().map(OpId).collect());
         }
         let mut candidates = search.candidates(history);
         steps += 1 + search.ready.len() as u64;
         if stop.is_set() {
-            return SerialOrder::Undecided { steps };
+            return Answer::Undecided;
         }
         while candidates.is_empty() {
-            let Some(Branch { untried, log_length }) = branches.pop() else { return SerialOrder::Impossible };
+            let Some(Branch { untried, log_length }) = branches.pop() else {
+                return if has_hidden_writes(history, writes, took_effect) {
+                    Answer::Undecided
+                } else {
+                    Answer::Impossible
+                };
+            };
             search.revert_to(log_length);
             candidates = untried;
         }
@@ -108,7 +102,7 @@ pub(super) fn search(
         branches.push(Branch { untried: candidates, log_length: search.log.len() });
         search.place(next);
         if steps > steps_max {
-            return SerialOrder::Undecided { steps };
+            return Answer::Undecided;
         }
     }
 }
@@ -128,7 +122,10 @@ impl<'s> SerialOrderSearch<'s> {
             took_effect,
             readers: HashMap::default(),
             repeated: writes.repeated().collect(),
-            state: vec![NIL; history.keys.len()],
+            state: (0..)
+                .take(history.keys.len())
+                .map(|key| history.initial_state(key).first().copied().unwrap_or(NIL))
+                .collect(),
             incoming: vec![0; graph.nodes() as usize],
             ready: BTreeSet::new(),
             order: Vec::new(),
@@ -269,11 +266,7 @@ impl<'s> SerialOrderSearch<'s> {
 
 /// Returns true if a read may have observed an indeterminate transaction that is not known to have taken effect,
 /// because other transactions wrote the same value. Then a failed search proves nothing.
-pub(super) fn has_hidden_writes(
-    history: &TransactionHistory,
-    writes: &WriteIndex,
-    took_effect: &[bool],
-) -> bool {
+fn has_hidden_writes(history: &TransactionHistory, writes: &WriteIndex, took_effect: &[bool]) -> bool {
     let is_open = |id: &u32| !took_effect[*id as usize] && !history.is_aborted(*id);
     let mut steps = (0..history.count()).filter(is_open).flat_map(|id| history.steps(id));
     steps.any(|step| match history.effect(*step) {

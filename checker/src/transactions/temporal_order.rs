@@ -11,35 +11,49 @@
 //! T3             |--|
 //! ```
 
-use super::dependencies::Dependencies;
-use super::graph::label;
+use super::graph::{EdgeList, label};
 use super::history::TransactionHistory;
 use crate::hash::HashMap;
 
-/// Adds the edges between the transactions that took effect.
-pub(super) fn add_edges(history: &TransactionHistory, dependencies: &mut Dependencies<'_>) {
-    let mut returns: Vec<(u64, u32)> =
-        history.committed().map(|id| (history.stored(id).returned, id)).collect();
+/// Adds the edges between the transactions that took effect. `nodes` is the number of nodes; helper nodes raise it.
+pub(super) fn add_edges(
+    history: &TransactionHistory,
+    took_effect: &[bool],
+    real_time: bool,
+    nodes: &mut u32,
+    edges: &mut EdgeList,
+) {
+    let ids: Vec<u32> = (0..history.count()).filter(|id| took_effect[*id as usize]).collect();
+    find_edges(history, &ids, real_time, nodes, &mut |from, to, label| edges.push(from, to, label));
+}
+
+/// Passes the edges between some transactions, which are in ascending order, to `add` with their labels.
+pub(super) fn find_edges(
+    history: &TransactionHistory,
+    ids: &[u32],
+    real_time: bool,
+    nodes: &mut u32,
+    add: &mut dyn FnMut(u32, u32, u16),
+) {
+    let returning = ids.iter().filter(|id| real_time && history.is_committed(**id));
+    let mut returns: Vec<(u64, u32)> = returning.map(|id| (history.stored(*id).returned, *id)).collect();
     returns.sort_unstable();
     let mut returns = returns.into_iter().peekable();
     let mut latest_helper = None;
     let mut latest_of_process: HashMap<u64, u32> = HashMap::default();
-    for id in 0..history.count() {
-        if !dependencies.took_effect[id as usize] {
-            continue;
-        }
+    for id in ids.iter().copied() {
         let stored = history.stored(id);
         let mut helper = None;
         while let Some((_, returned)) = returns.next_if(|(returned, _)| *returned < stored.invoked) {
-            let node = *helper.get_or_insert_with(|| dependencies.add_helper());
-            dependencies.edges.push(returned, node, label::REAL_TIME);
+            let node = *helper.get_or_insert_with(|| std::mem::replace(nodes, *nodes + 1));
+            add(returned, node, label::REAL_TIME);
         }
         if let (Some(before), Some(helper)) = (latest_helper, helper) {
-            dependencies.edges.push(before, helper, label::FROM_HELPER);
+            add(before, helper, label::FROM_HELPER);
         }
         latest_helper = helper.or(latest_helper);
         if let Some(helper) = latest_helper {
-            dependencies.edges.push(helper, id, label::FROM_HELPER);
+            add(helper, id, label::FROM_HELPER);
         }
         // An indeterminate transaction may take effect after the next transaction of its process.
         let before = if history.is_committed(id) {
@@ -48,7 +62,7 @@ pub(super) fn add_edges(history: &TransactionHistory, dependencies: &mut Depende
             latest_of_process.get(&stored.process).copied()
         };
         if let Some(before) = before {
-            dependencies.edges.push(before, id, label::SESSION);
+            add(before, id, label::SESSION);
         }
     }
 }

@@ -1,10 +1,11 @@
 //! Chooses the transactions of a certificate: as few as possible that have no serial order.
 
+use super::event_search::EventSearch;
 use super::history::{Datatype, StepEffect, TransactionHistory};
-use super::verify::no_serial_order;
+use super::verify::no_order;
 use crate::hash::HashSet;
 use crate::history::OpId;
-use crate::isolation::IsolationLevel;
+use crate::isolation::Level;
 use crate::sort::sorted_unique;
 use crate::verdict::{StopSignal, Violation};
 
@@ -14,20 +15,25 @@ const REDUCED_MAX: usize = 1_000;
 const POSITIONS_MAX: usize = 10_000;
 
 /// Returns transactions that have no serial order: those of an explanation, with the writers of what they read, or else
-/// what is left of all transactions after every part was removed that is not needed.
+/// what is left of all transactions after every part was removed that is not needed. A search, with its steps, does that
+/// much faster than the verifier.
 pub(super) fn find(
     history: &TransactionHistory,
-    level: IsolationLevel,
+    level: Level,
     violations: &[Violation],
+    search: Option<(EventSearch<'_>, u64)>,
     stop: &StopSignal<'_>,
 ) -> Vec<OpId> {
-    let is_proof = |kept: &[OpId]| no_serial_order(history, level, kept, POSITIONS_MAX, stop).is_ok();
+    let is_proof = |kept: &[OpId]| no_order(history, level, kept, POSITIONS_MAX, stop).is_ok();
     for violation in violations.iter().filter(|violation| violation.operations.len() < REDUCED_MAX) {
         let with_writers = with_writers(history, &violation.operations);
         let named = [violation.operations.clone(), with_writers];
         if let Some(kept) = named.into_iter().find(|kept| is_proof(kept)) {
             return kept;
         }
+    }
+    if let Some((search, steps_max)) = search {
+        return search.reduce(steps_max);
     }
     let mut kept: Vec<OpId> = (0..history.count()).filter(|id| !history.is_aborted(*id)).map(OpId).collect();
     let mut size = if kept.len() > REDUCED_MAX { 0 } else { kept.len().div_ceil(2) };

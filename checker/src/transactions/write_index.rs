@@ -14,7 +14,7 @@ use crate::hash::{HashMap, KeyedState};
 pub(super) enum ValueWriter {
     /// Exactly one step of a committed or indeterminate transaction wrote the value.
     Step(u32),
-    /// Several steps of committed or indeterminate transactions wrote the value.
+    /// Several steps of committed or indeterminate transactions wrote the value, or one did and it is the initial value.
     Several,
     /// Only aborted transactions wrote the value. This is the first step that did.
     Aborted(u32),
@@ -31,7 +31,7 @@ pub(super) struct WriteIndex {
     valid: HashMap<u64, u32>,
     /// For each written value, the first step that wrote it in an aborted transaction.
     aborted: HashMap<u64, u32>,
-    /// The number of valid writes of a value, for values that were written more than once.
+    /// The number of valid writes of a value, for values that were written more than once. An initial value counts as one.
     repeats: HashMap<u64, u32>,
 }
 
@@ -59,7 +59,9 @@ impl WriteIndex {
                     (entry(step.key, value), u32::try_from(at).expect("steps fit into 32 bits"));
                 if aborted {
                     index.aborted.entry(entry).or_insert(at);
-                } else if index.valid.insert(entry, at).is_some() {
+                } else if index.valid.insert(entry, at).is_some()
+                    || history.initial_state(step.key) == [value]
+                {
                     *index.repeats.entry(entry).or_insert(1) += 1;
                 }
             }

@@ -192,7 +192,7 @@ fn lists_agree_with_brute_force() {
         }
     }
     println!("{kinds:#?} {statuses:?}, snapshot isolation undecided: {undecided}");
-    assert!(undecided <= cases / 500, "{undecided} undecided");
+    assert_eq!(undecided, 0);
     assert!(statuses.values().all(|count| *count > cases / 100), "both results are common: {statuses:?}");
 }
 
@@ -237,15 +237,13 @@ impl Tally {
 #[test]
 fn decided_levels_of_registers_agree_with_brute_force() {
     let mut tally = Tally::default();
-    let numbers = cases(100_000);
-    let cases = numbers.end - numbers.start;
-    for number in numbers {
+    for number in cases(100_000) {
         let mut random = Random(number);
         let repeats = random.one_in(4);
         tally.compare(&mut random, number, Datatype::Register, repeats);
     }
     println!("{tally:#?}");
-    assert!(tally.undecided <= cases / 100, "{} undecided", tally.undecided);
+    assert_eq!(tally.undecided, 0);
 }
 
 #[test]

@@ -2,10 +2,12 @@
 
 mod brute_force;
 mod commit_orders;
+mod event_orders;
 mod explanations;
 mod forged_proofs;
+mod further_levels;
 mod known_levels;
 mod random_history;
-mod script;
+pub(crate) mod script;
 mod single_objects;
 mod verified;

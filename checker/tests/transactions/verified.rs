@@ -1,15 +1,21 @@
 //! Checks a history, and has the verifier confirm everything that the result claims.
 
-use squall_checker::transactions::{self, IsolationLevel, IsolationOutcome, TransactionHistory, verify};
-use squall_checker::{Bounds, NotProven};
+use squall_checker::Bounds;
+use squall_checker::transactions::{
+    self, IsolationLevel, IsolationOutcome, Level, TransactionHistory, verify,
+};
 
 /// Returns the verified result of checking a history against a level.
 pub(crate) fn check_verified(history: &TransactionHistory, level: IsolationLevel) -> IsolationOutcome {
-    let checked = transactions::check(history, level, &Bounds { certificates: true, ..Bounds::default() });
-    match verify::outcome(history, level, &checked.outcome, &Bounds::default()) {
-        Err(NotProven::NoCertificates(_)) if level == IsolationLevel::SnapshotIsolation => {}
-        proven => assert_eq!(proven, Ok(()), "{level}: {:#?}", checked.outcome),
-    }
+    check_level_verified(history, level.into())
+}
+
+/// Does the same for any level.
+pub(crate) fn check_level_verified(history: &TransactionHistory, level: Level) -> IsolationOutcome {
+    let checked =
+        transactions::check_level(history, level, &Bounds { certificates: true, ..Bounds::default() });
+    let proven = verify::outcome_of_level(history, level, &checked.outcome, &Bounds::default());
+    assert_eq!(proven, Ok(()), "{level}: {:#?}", checked.outcome);
     if let Some((proven, order)) = &checked.order {
         assert_eq!(verify::serial_order(history, *proven, order), Ok(()));
     }
@@ -17,9 +23,10 @@ pub(crate) fn check_verified(history: &TransactionHistory, level: IsolationLevel
         assert!(violation.operations.is_sorted() && !violation.operations.is_empty());
         assert!(!violation.message.is_empty() && !violation.steps.is_empty());
         // An exhaustive search leaves no proof that the verifier could check.
-        let is_search = violation.kind.starts_with("no-serial-order");
+        let is_search =
+            ["no-serial-order", "no-snapshot-order"].iter().any(|kind| violation.kind.starts_with(kind));
         if let (Err(invalid), false) =
-            (verify::violation(history, level, violation, &Bounds::default()), is_search)
+            (verify::violation_of_level(history, level, violation, &Bounds::default()), is_search)
         {
             panic!("{invalid}: {violation:#?}");
         }

@@ -34,7 +34,7 @@ pub(super) fn read<'a>(
     let level = options.level;
     let is_sequential = level == IsolationLevel::StrongSessionSerializable;
     match single_steps(&spec, &history, is_sequential) {
-        Ok(history) => Ok(Arc::new(JudgedTransactions { history, level })),
+        Ok(history) => Ok(Arc::new(JudgedTransactions { history, level: level.into() })),
         Err(_) if is_sequential => Ok(sequential::judged(spec, history)),
         Err((id, cause)) => {
             let message = format!("the level {level} cannot be judged: {cause}");

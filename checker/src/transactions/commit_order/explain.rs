@@ -40,10 +40,18 @@ impl<'a, 'h> Explainer<'a, 'h> {
 
     /// Returns the violation that a cycle of transactions proves.
     pub(super) fn cycle(&self, cycle: &[TransactionEdge]) -> Violation {
-        let scope = CycleScope::Dependencies;
         let has = |labels: u16| cycle.iter().any(|edge| edge.label & labels != 0);
+        let scope = match () {
+            () if has(label::REAL_TIME) => CycleScope::RealTimeOrder,
+            () if has(label::SESSION) => CycleScope::SessionOrder,
+            () => CycleScope::Dependencies,
+        };
+        // Up to read committed, only the strong levels have edges of time.
+        let has_demands = self.observations.level > IsolationLevel::ReadCommitted;
         let anomaly = match () {
-            () if has(!(label::WW | label::WR)) => Anomaly::MissedWrite(self.observations.level),
+            () if has_demands && has(!(label::WW | label::WR)) => {
+                Anomaly::MissedWrite(self.observations.level)
+            }
             () if has(label::WR) => Anomaly::G1c(scope),
             () => Anomaly::G0(scope),
         };
@@ -60,6 +68,9 @@ impl<'a, 'h> Explainer<'a, 'h> {
                 let process = self.observations.history.stored(from).process;
                 let reason = format!("process {process} had finished T{from} when it issued T{to}");
                 (EdgeKind::Process, Some((reason, Vec::new())))
+            }
+            label::REAL_TIME => {
+                (EdgeKind::RealTime, Some((format!("T{from} had finished before T{to} began"), Vec::new())))
             }
             label::FORCED => (EdgeKind::MustPrecede, self.demand_of(from, to)),
             label::READ_BEFORE => (EdgeKind::MustPrecede, self.read_before(from, to)),

@@ -20,8 +20,9 @@ use super::graph::{DependencyGraph, EdgeList, label};
 use super::history::{Datatype, TransactionHistory};
 use super::shortest_cycle::{CycleShape, shortest_cycle};
 use super::subgraph::Subgraph;
+use super::temporal_order;
 use crate::history::OpId;
-use crate::isolation::IsolationLevel;
+use crate::isolation::{CycleScope, IsolationLevel, Level};
 use crate::verdict::{StopSignal, Violation};
 use demands::{Demand, Demands};
 use explain::Explainer;
@@ -44,12 +45,8 @@ pub(super) enum CommitOrder {
 }
 
 /// Finds a commit order of a level, or the reasons why there is none.
-pub(super) fn find(
-    history: &TransactionHistory,
-    level: IsolationLevel,
-    stop: &StopSignal<'_>,
-) -> CommitOrder {
-    let mut observations = Observations::new(history, level, stop);
+pub(super) fn find(history: &TransactionHistory, level: Level, stop: &StopSignal<'_>) -> CommitOrder {
+    let mut observations = Observations::new(history, level.base(), stop);
     let (mut edges, mut nodes) = (EdgeList::default(), history.count());
     let lists = match history.datatype() {
         Datatype::ListAppend => Some(ListOrder::new(&mut observations)),
@@ -67,6 +64,10 @@ pub(super) fn find(
         add_demands(&observations, &mut demands);
     }
     let Demands { ordering, missed, .. } = demands;
+    if level.scope() > CycleScope::Dependencies {
+        let real_time = level.scope() == CycleScope::RealTimeOrder;
+        temporal_order::add_edges(history, &observations.took_effect, real_time, &mut nodes, &mut edges);
+    }
     if stop.ask() {
         return CommitOrder::Undecided;
     }

@@ -27,6 +27,8 @@ pub struct TransactionHistoryBuilder {
     history: TransactionHistory,
     /// The start and length of the longest observed list of each key, in the arena.
     longest: Vec<(u32, u32)>,
+    /// True if a step has written its initial value to a register.
+    writes_initial_value: bool,
 }
 
 impl TransactionHistoryBuilder {
@@ -34,6 +36,8 @@ impl TransactionHistoryBuilder {
         let history = TransactionHistory {
             datatype,
             initial: InitialValues::ABSENT,
+            written_initial: HashMap::default(),
+            has_times: true,
             transactions: Vec::new(),
             steps: Vec::new(),
             by_key: Vec::new(),
@@ -41,7 +45,7 @@ impl TransactionHistoryBuilder {
             keys: IndexSet::default(),
             values: IndexSet::default(),
         };
-        Self { history, longest: Vec::new() }
+        Self { history, longest: Vec::new(), writes_initial_value: false }
     }
 
     /// Sets the values of registers before the first transaction. Call it before any transaction is added.
@@ -146,7 +150,32 @@ impl TransactionHistoryBuilder {
             *busy = if stored.returned == NEVER { stored.invoked } else { stored.returned };
         }
         self.sort_long_transactions();
+        self.number_written_initial_values()?;
         Ok(self.history)
+    }
+
+    /// Finds the registers to which a transaction that did not abort writes the initial value. A read of that value may have
+    /// observed the write, so it gets the number of the value.
+    fn number_written_initial_values(&mut self) -> Result<(), TransactionHistoryError> {
+        let history = &mut self.history;
+        let valid = history.transactions.iter().filter(|stored| stored.completion != Completion::Fail);
+        for stored in valid.filter(|_| self.writes_initial_value) {
+            for step in &history.steps[stored.first_step as usize..stored.end_step as usize] {
+                if step.len == WRITE
+                    && history.values[step.start as usize]
+                        == *history.initial.get(&history.keys[step.key as usize])
+                {
+                    history.written_initial.insert(step.key, step.start);
+                }
+            }
+        }
+        for step in history.steps.iter_mut().filter(|step| self.writes_initial_value && step.len == 0) {
+            if let Some(value) = history.written_initial.get(&step.key) {
+                (step.start, step.len) = (number(history.arena.len())?, 1);
+                history.arena.push(*value);
+            }
+        }
+        Ok(())
     }
 
     /// Sorts the positions of the steps of each long transaction by key.
@@ -169,13 +198,12 @@ impl TransactionHistoryBuilder {
     ) -> Result<(), TransactionHistoryError> {
         let step = match (input, self.history.datatype) {
             (StepInput::Read(None), _) => StoredStep { key: self.intern_key(key)?, start: 0, len: UNKNOWN },
-            (StepInput::Write(value), datatype)
-                if *value == Value::Nil
-                    || (datatype == Datatype::Register && value == self.history.initial.get(key)) =>
-            {
+            (StepInput::Write(value @ Value::Nil), Datatype::ListAppend) => {
                 return Err(self.wrong_step(format!("write {key} {value}")));
             }
-            (StepInput::Write(value), _) => {
+            (StepInput::Write(value), datatype) => {
+                self.writes_initial_value |=
+                    datatype == Datatype::Register && value == self.history.initial.get(key);
                 let (key, start) = (self.intern_key(key)?, self.intern_value(value)?);
                 StoredStep { key, start, len: WRITE }
             }
@@ -204,7 +232,7 @@ impl TransactionHistoryBuilder {
     fn wrong_step(&self, step: String) -> TransactionHistoryError {
         let expected = match self.history.datatype {
             Datatype::ListAppend => "lists, whose elements are not nil",
-            Datatype::Register => "registers, to which nil and the initial value are never written",
+            Datatype::Register => "registers",
         };
         TransactionHistoryError::Step { place: self.history.transactions.len() as u64, step, expected }
     }

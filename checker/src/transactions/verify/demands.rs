@@ -45,7 +45,7 @@ impl<'a> DemandClaim<'a> {
             for step in history.steps(id) {
                 let StepEffect::Write(value) = history.effect(*step) else { continue };
                 if let Some(writer) = writers.get_mut(&(step.key, value))
-                    && writer.replace(id).is_some()
+                    && (writer.replace(id).is_some() || history.initial_state(step.key) == [value])
                 {
                     repeated.push((step.key, value));
                 }

@@ -3,15 +3,15 @@
 
 use super::super::history::{Datatype, StepEffect, TransactionHistory};
 use crate::history::OpId;
-use crate::isolation::{Anomaly, IsolationLevel};
+use crate::isolation::{Anomaly, IsolationLevel, Level};
 use crate::verdict::{Edge, EdgeKind, StopSignal};
 
-/// Returns true if an edge follows from its transactions and its evidence. It may use the rules of all levels that
-/// forbid the anomaly. The result means nothing if the verification was stopped.
+/// Returns true if an edge follows from its transactions and its evidence. It may use the rules that the
+/// level shares with all levels which forbid the anomaly. The result means nothing if the verification was stopped.
 pub(super) fn follows(
     history: &TransactionHistory,
     edge: &Edge,
-    anomaly: Anomaly,
+    (anomaly, level): (Anomaly, Level),
     stop: &StopSignal<'_>,
 ) -> bool {
     let (OpId(from), OpId(to)) = (edge.from, edge.to);
@@ -26,7 +26,8 @@ pub(super) fn follows(
         evidence: &edge.evidence,
         real_time: !anomaly.violates(IsolationLevel::StrongSessionSerializable),
         snapshots: !matches!(anomaly, Anomaly::MissedWrite(_))
-            && !anomaly.violates(IsolationLevel::ReadAtomic),
+            && !anomaly.violates(IsolationLevel::ReadAtomic)
+            && level.forbids(Anomaly::LostUpdate),
     };
     let (first, second) = (history.stored(from), history.stored(to));
     match edge.kind {
@@ -42,6 +43,21 @@ pub(super) fn follows(
         },
         EdgeKind::ReadsFrom | EdgeKind::MustPrecede => false,
     }
+}
+
+/// Returns true if two transactions read the same version of a key, and both wrote the key.
+pub(super) fn is_lost_update(history: &TransactionHistory, edge: &Edge, stop: &StopSignal<'_>) -> bool {
+    let (OpId(from), OpId(to)) = (edge.from, edge.to);
+    let claim = EdgeClaim { history, stop, from, to, evidence: &[], real_time: false, snapshots: false };
+    history.steps(from).iter().any(|step| {
+        let [one, other] = [from, to].map(|id| {
+            history.external_state(id, step.key).filter(|_| !history.writes(id, step.key).is_empty())
+        });
+        one == other
+            && one.is_some_and(|state| {
+                state.last().is_none_or(|value| claim.only_writer(step.key, *value).is_some())
+            })
+    })
 }
 
 /// The claim that the transaction `from` must precede the transaction `to`.
@@ -71,7 +87,7 @@ impl EdgeClaim<'_> {
 
     /// Returns the only transaction that can have written a value. `None` if the verification was stopped.
     fn only_writer(&self, key: u32, value: u32) -> Option<u32> {
-        if self.stop.is_set_after(self.history.len()) {
+        if self.stop.is_set_after(self.history.len()) || self.history.initial_state(key) == [value] {
             return None;
         }
         let valid = (0..self.history.count()).filter(|id| !self.history.is_aborted(*id));

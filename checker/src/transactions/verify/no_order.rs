@@ -1,11 +1,13 @@
-//! Verifies that some transactions have no serial order, by trying all of their orders.
+//! Verifies that some transactions have no serial order, or no snapshot order, by trying all of their orders.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
 
 use super::super::history::{Datatype, StepEffect, StoredStep, TransactionHistory};
 use crate::hash::HashSet;
 use crate::history::{Completion, OpId, Operation, ProcessId};
-use crate::isolation::IsolationLevel;
+use crate::isolation::{CycleScope, IsolationLevel, Level};
 use crate::spec::Spec;
 use crate::verdict::StopSignal;
 use crate::verify::{NotProven, ReducedOperation, try_all_orders};
@@ -13,7 +15,7 @@ use crate::verify::{NotProven, ReducedOperation, try_all_orders};
 /// The largest number of values in all states that are tried. It bounds the memory.
 const VALUES_MAX: usize = 32_000_000;
 
-/// Verifies that the transactions in `kept` have no serial order of a level, see
+/// Verifies that the transactions in `kept` have no order of a level, see
 /// [`Reduction::Transactions`](crate::Reduction::Transactions). Then neither has the history.
 ///
 /// Left out are aborted transactions, and from all lists the elements that other transactions appended. A read of a
@@ -21,16 +23,17 @@ const VALUES_MAX: usize = 32_000_000;
 ///
 /// # Errors
 /// [`NotProven`] if there is an order, if there are too many to try, or if the level needs none.
-pub(in super::super) fn no_serial_order(
+pub(in super::super) fn no_order(
     history: &TransactionHistory,
-    level: IsolationLevel,
+    level: Level,
     kept: &[OpId],
     positions_max: usize,
     stop: &StopSignal<'_>,
 ) -> Result<(), NotProven> {
     // Repeatable read is serializability, if transactions name their keys.
-    if !level.implies(IsolationLevel::RepeatableRead) {
-        return Err(NotProven::NoCertificates("the level does not require a serial order"));
+    let is_serial = level.base().implies(IsolationLevel::RepeatableRead);
+    if !is_serial && level.base() != IsolationLevel::SnapshotIsolation {
+        return Err(NotProven::NoCertificates("the level requires neither a serial order nor snapshots"));
     }
     let effective = (0..history.count()).filter(|id| !history.is_aborted(*id));
     let (kept, others): (Vec<u32>, Vec<u32>) =
@@ -48,30 +51,80 @@ pub(in super::super) fn no_serial_order(
         let StepEffect::Write(value) = history.effect(*step) else { return None };
         Some((step.key, value)).filter(|write| named.contains(write))
     });
-    let execution = SerialExecution { history, level, hidden: written.collect() };
-    let operations: Vec<_> = kept.iter().map(|id| execution.operation(*id)).collect();
+    let execution = Execution { history, scope: level.scope(), hidden: written.collect() };
+    let mut operations = Vec::new();
+    for id in &kept {
+        let parts: &[Part] = if is_serial || !execution.reads_and_writes(*id) {
+            &[Part::Whole]
+        } else {
+            &[Part::Begin, Part::Commit]
+        };
+        operations.extend(parts.iter().map(|part| execution.operation(*id, *part)));
+    }
     let positions_max = positions_max.min(VALUES_MAX / (steps.len() + kept.len()).max(1));
     try_all_orders(&execution, &operations, positions_max, stop)
 }
 
-/// The specification of transactions that run one after the other. An operation is the number of a transaction.
-struct SerialExecution<'h> {
+/// The part of a transaction that has one place in an order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Part {
+    /// The transaction takes its snapshot and reads.
+    Begin,
+    /// Its writes take effect.
+    Commit,
+    /// Both at once.
+    Whole,
+}
+
+/// The state of all keys and processes between two parts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct Moment {
+    /// The values of the keys that were written, ordered by key.
+    values: Vec<(u32, u32)>,
+    /// The latest transaction that each process has begun.
+    latest: BTreeMap<u64, u32>,
+    /// The transactions that have begun and not committed.
+    open: BTreeSet<u32>,
+}
+
+/// The specification of transactions that begin and commit. An operation is a transaction's number with a part.
+struct Execution<'h> {
     history: &'h TransactionHistory,
-    level: IsolationLevel,
+    scope: CycleScope,
     /// The keys and values that transactions outside of the order wrote.
     hidden: HashSet<(u32, u32)>,
 }
 
-impl SerialExecution<'_> {
+impl Execution<'_> {
+    /// Returns true if a transaction both writes and observes. Any other one may as well commit when it begins.
+    fn reads_and_writes(&self, id: u32) -> bool {
+        let effects = || self.history.steps(id).iter().map(|step| self.history.effect(*step));
+        self.history.is_committed(id)
+            && effects().any(|effect| matches!(effect, StepEffect::Write(_)))
+            && effects().any(|effect| matches!(effect, StepEffect::Read(_)))
+    }
+
+    /// Returns true if two transactions write the same key.
+    fn conflict(&self, one: u32, other: u32) -> bool {
+        let mut writes = self
+            .history
+            .steps(one)
+            .iter()
+            .filter(|step| matches!(self.history.effect(**step), StepEffect::Write(_)));
+        writes.any(|step| {
+            self.history.effects(other, step.key).any(|effect| matches!(effect, StepEffect::Write(_)))
+        })
+    }
+
     /// Returns a transaction with its interval, which is the same for all if the level does not keep real-time order.
-    fn operation(&self, id: u32) -> ReducedOperation<Self> {
+    fn operation(&self, id: u32, part: Part) -> ReducedOperation<Self> {
         let stored = self.history.stored(id);
         let is_committed = self.history.is_committed(id);
-        let keeps_time = self.level.implies(IsolationLevel::StrictSerializable);
+        let keeps_time = self.scope == CycleScope::RealTimeOrder;
         let (invoked, returned) = if keeps_time { (stored.invoked, stored.returned) } else { (0, 0) };
         let operation = Operation {
             process: ProcessId(stored.process),
-            op: id,
+            op: (id, part),
             invoked,
             returned: is_committed.then_some(returned),
             completion: if is_committed { Completion::Ok(()) } else { Completion::Info },
@@ -80,7 +133,7 @@ impl SerialExecution<'_> {
     }
 
     /// Runs a step on the values of all keys. Returns false if it cannot have observed them.
-    fn run(&self, step: StoredStep, is_committed: bool, values: &mut Vec<(u32, u32)>) -> bool {
+    fn run(&self, step: StoredStep, observes: bool, values: &mut Vec<(u32, u32)>) -> bool {
         let is_hidden = |value: &u32| self.hidden.contains(&(step.key, *value));
         let is_register = self.history.datatype() == Datatype::Register;
         match self.history.effect(step) {
@@ -91,37 +144,50 @@ impl SerialExecution<'_> {
                 values.insert(values.partition_point(|(key, _)| *key <= step.key), (step.key, value));
                 true
             }
-            StepEffect::Read(observed)
-                if is_committed && !(is_register && observed.iter().any(is_hidden)) =>
-            {
+            StepEffect::Read(observed) if observes && !(is_register && observed.iter().any(is_hidden)) => {
                 let current = values.iter().filter(|(key, _)| *key == step.key).map(|(_, value)| value);
-                current.eq(observed.iter().filter(|value| !is_hidden(value)))
+                let is_unwritten = current.clone().next().is_none();
+                let initial = self.history.initial_state(step.key).iter().filter(|_| is_unwritten);
+                current.chain(initial).eq(observed.iter().filter(|value| !is_hidden(value)))
             }
             _ => true,
         }
     }
 }
 
-impl Spec for SerialExecution<'_> {
-    type Op = u32;
+impl Spec for Execution<'_> {
+    type Op = (u32, Part);
     type Ret = ();
-    /// The values of all keys, ordered by key, and the latest transaction of each process.
-    type State = (Vec<(u32, u32)>, BTreeMap<u64, u32>);
+    type State = Moment;
 
-    fn init(&self) -> Self::State {
-        Self::State::default()
+    fn init(&self) -> Moment {
+        Moment::default()
     }
 
-    fn step(&self, state: &Self::State, id: &u32, returned: Option<&()>) -> Option<Self::State> {
-        let (mut values, mut latest) = state.clone();
-        if self.level.implies(IsolationLevel::StrongSessionSerializable) {
-            let latest = latest.entry(self.history.stored(*id).process).or_default();
+    fn step(&self, before: &Moment, (id, part): &Self::Op, returned: Option<&()>) -> Option<Moment> {
+        let is_possible = match part {
+            Part::Commit => before.open.contains(id),
+            Part::Begin | Part::Whole => !before.open.iter().any(|open| self.conflict(*open, *id)),
+        };
+        let mut after = is_possible.then(|| before.clone())?;
+        if self.scope >= CycleScope::SessionOrder {
+            let latest = after.latest.entry(self.history.stored(*id).process).or_default();
             if returned.is_some() && *id < *latest {
                 return None;
             }
             *latest = (*latest).max(*id);
         }
-        let mut steps = self.history.steps(*id).iter();
-        steps.all(|step| self.run(*step, returned.is_some(), &mut values)).then_some((values, latest))
+        let observes = returned.is_some() && *part != Part::Commit;
+        self.history
+            .steps(*id)
+            .iter()
+            .all(|step| self.run(*step, observes, &mut after.values))
+            .then_some(())?;
+        after.open.remove(id);
+        if *part == Part::Begin {
+            after.values.clone_from(&before.values);
+            after.open.insert(*id);
+        }
+        Some(after)
     }
 }

@@ -24,7 +24,8 @@ pub(super) fn anomaly(history: &TransactionHistory, violation: &Violation) -> Op
     if ids.iter().any(|id| *id >= history.count()) {
         return None;
     }
-    let mut valid_writes = HashMap::default();
+    let mut valid_writes: HashMap<u32, usize> =
+        history.initial_state(key).iter().map(|value| (*value, 1)).collect();
     for id in 0..history.count() {
         for value in history.writes(id, key) {
             *valid_writes.entry(value).or_default() += usize::from(!history.is_aborted(id));
@@ -43,7 +44,7 @@ struct ReadClaim<'h> {
     history: &'h TransactionHistory,
     key: u32,
     ids: Vec<u32>,
-    /// For each value that transactions wrote to the key, how many of these writes did not abort.
+    /// For each value that transactions wrote to the key, how many of these writes did not abort. An initial value counts as one.
     valid_writes: HashMap<u32, usize>,
 }
 

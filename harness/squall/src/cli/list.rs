@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
 use squall_checker::format::Format;
 use squall_checker::judge::Model;
-use squall_checker::transactions::IsolationLevel;
+use squall_checker::transactions::Level;
 use squall_cluster::bugs::Bug;
 
 use crate::experiment::{MODES, SCENARIOS, cluster_workloads, parse_bug};
@@ -64,9 +64,7 @@ impl Topic {
             Self::Bugs => Bug::ALL.iter().map(|bug| (bug.name(), bug.summary())).collect(),
             Self::Models => Model::all().iter().map(|model| (model.name(), model.description())).collect(),
             Self::Formats => Format::ALL.iter().map(|format| (format.name(), format.description())).collect(),
-            Self::Levels => {
-                IsolationLevel::ALL.iter().map(|level| (level.name(), level.description())).collect()
-            }
+            Self::Levels => Level::all().map(|level| (level.name(), level.description())).collect(),
             Self::Scenarios => SCENARIOS.iter().map(|scenario| (scenario.name, scenario.about)).collect(),
         }
     }

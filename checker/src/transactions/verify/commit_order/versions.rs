@@ -44,7 +44,11 @@ impl<'h> Versions<'h> {
                 let is_write = |at: usize| matches!(history.effect(history.steps[at]), StepEffect::Write(_));
                 let is_last = !later.into_iter().any(is_write);
                 let write = written.entry((key, value));
-                let write = write.or_insert(WrittenValue { place: 0, is_last, writes: 0 });
+                let write = write.or_insert(WrittenValue {
+                    place: 0,
+                    is_last,
+                    writes: u32::from(history.initial_state(key) == [value]),
+                });
                 write.writes += u32::from(!history.is_aborted(id));
                 if places[id as usize] != 0 {
                     (write.place, write.is_last) = (places[id as usize], is_last);
@@ -98,6 +102,9 @@ impl<'h> Versions<'h> {
         };
         if own.last() == Some(value) {
             return Some((place, place));
+        }
+        if self.level == IsolationLevel::ReadUncommitted && self.history.initial_state(key) == observed {
+            return Some((0, 0));
         }
         let write = self.written.get(&(key, *value))?;
         let is_allowed = match () {

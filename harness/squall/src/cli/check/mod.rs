@@ -15,9 +15,9 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use squall_checker::format::{Columns, Format, Limits, read_with_columns};
-use squall_checker::judge::{CertifiedVerdict, FailedCas, JudgeOptions, Model, judge};
+use squall_checker::judge::{CertifiedVerdict, FailedCas, JudgeOptions, Model, judge_at_level};
 use squall_checker::kv::InitialValues;
-use squall_checker::transactions::IsolationLevel;
+use squall_checker::transactions::Level;
 use squall_checker::{Bounds, Verdict};
 
 use crate::experiment::UnknownName;
@@ -63,7 +63,7 @@ pub(super) struct CheckCommand {
     failed_cas: FailedCas,
     /// The level that the histories must satisfy, such as causal or sequential; `squall list levels` shows all levels
     #[arg(long, value_name = "NAME", default_value = "strict-serializable", value_parser = level)]
-    level: IsolationLevel,
+    level: Level,
     /// The time limit per history; its verdict is then unknown
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     timeout: Option<Duration>,
@@ -122,10 +122,8 @@ fn model(text: &str) -> Result<OrAuto<Model>, String> {
     or_auto("model", text, &Model::all().iter().map(|model| model.name()).collect::<Vec<_>>())
 }
 
-fn level(text: &str) -> Result<IsolationLevel, String> {
-    let unknown =
-        |_| UnknownName::new("level", text, &IsolationLevel::ALL.map(IsolationLevel::name)).to_string();
-    text.parse().map_err(unknown)
+fn level(text: &str) -> Result<Level, String> {
+    text.parse().map_err(|unknown: UnknownName| unknown.to_string())
 }
 
 fn or_auto<T: std::str::FromStr>(
@@ -287,11 +285,10 @@ impl CheckCommand {
             columns: self.map.clone().unwrap_or_default(),
             model: self.model.0,
             failed_cas: self.failed_cas,
-            level: self.level,
             initial: self.initial.clone(),
             ..JudgeOptions::default()
         };
-        let result = judge(&name, &bytes, &options, &bounds);
+        let result = judge_at_level(&name, &bytes, &options, self.level, &bounds);
         let elapsed = progress.finish();
         let (recorded, mut judged) = result?;
         let (verdict, operations) = (judged.outcome.verdict, judged.operations.total());
@@ -319,7 +316,7 @@ impl CheckCommand {
             OpenFlag { open: self.open }.show(path);
         }
         if let Some(path) = &self.certificate {
-            let certified = CertifiedVerdict::new(&recorded, &options, &judged);
+            let certified = CertifiedVerdict::new(&recorded, &options, &judged).at_level(self.level);
             write_file(path, serde_json::to_string(&certified)?.as_bytes())?;
             console.say(format!("  proof:     {} ({})", path.display(), proof::describe(&judged)));
         }

@@ -1,0 +1,285 @@
+//! Every level that a history can be checked against: those of [`IsolationLevel`], and the further ones that Elle names.
+//!
+//! A further level is of one of two kinds. A *strong* level is an [`IsolationLevel`] that also keeps session order or
+//! real-time order; it is decided exactly. A *bracketed* level lies between two levels that are decided: it holds if the
+//! stronger one does, and it is violated if the weaker one is or if an anomaly is found that it forbids.
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::LazyLock;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::CycleScope::{Dependencies, RealTimeOrder, SessionOrder};
+use super::IsolationLevel::{
+    Causal, ReadAtomic, ReadCommitted, ReadUncommitted, Serializable, SnapshotIsolation, StrictSerializable,
+    StrongSessionSerializable,
+};
+use super::{Anomaly, CycleScope, IsolationLevel};
+use crate::format::UnknownName;
+
+/// A level that a history can be checked against. Every [`IsolationLevel`] converts to one, and [`Level::all`] has more.
+///
+/// ```
+/// use squall_checker::isolation::{IsolationLevel, Level};
+/// let level: Level = "strong-session-snapshot-isolation".parse()?;
+/// assert!(level.implies(IsolationLevel::Causal.into()));
+/// # Ok::<(), squall_checker::format::UnknownName>(())
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Level(usize);
+
+/// The definition of a level that is no [`IsolationLevel`].
+struct FurtherLevel {
+    name: &'static str,
+    description: &'static str,
+    /// The level that this one adds to.
+    base: IsolationLevel,
+    scope: CycleScope,
+    /// For a bracketed level, the level that proves it, and the anomalies that it forbids beyond its base.
+    bracket: Option<(IsolationLevel, &'static [Anomaly])>,
+}
+
+const fn strong(
+    name: &'static str,
+    base: IsolationLevel,
+    scope: CycleScope,
+    description: &'static str,
+) -> FurtherLevel {
+    FurtherLevel { name, description, base, scope, bracket: None }
+}
+
+const fn bracketed(
+    name: &'static str,
+    (base, proof): (IsolationLevel, IsolationLevel),
+    forbids: &'static [Anomaly],
+    description: &'static str,
+) -> FurtherLevel {
+    FurtherLevel { name, description, base, scope: Dependencies, bracket: Some((proof, forbids)) }
+}
+
+const LOST_UPDATE: &[Anomaly] = &[Anomaly::LostUpdate];
+const G_SINGLE: &[Anomaly] = &[Anomaly::LostUpdate, Anomaly::GSingle(Dependencies)];
+const COMMITTED_TO_SNAPSHOT: (IsolationLevel, IsolationLevel) = (ReadCommitted, SnapshotIsolation);
+const ATOMIC_TO_SNAPSHOT: (IsolationLevel, IsolationLevel) = (ReadAtomic, SnapshotIsolation);
+
+#[rustfmt::skip]
+static FURTHER: [FurtherLevel; 17] = [
+    strong("strong-session-snapshot-isolation", SnapshotIsolation, SessionOrder,
+        "snapshot isolation in which a snapshot has all earlier transactions of its process (Daudjee and Salem)"),
+    strong("strong-snapshot-isolation", SnapshotIsolation, RealTimeOrder,
+        "snapshot isolation in which a snapshot has all transactions that had finished (Daudjee and Salem)"),
+    strong("strong-session-read-committed", ReadCommitted, SessionOrder,
+        "read committed, and no write or observed write contradicts the order of a process (Elle)"),
+    strong("strong-read-committed", ReadCommitted, RealTimeOrder,
+        "read committed, and no write or observed write contradicts real time (Elle)"),
+    strong("strong-session-read-uncommitted", ReadUncommitted, SessionOrder,
+        "read uncommitted, and no write contradicts the order of a process (Elle)"),
+    strong("strong-read-uncommitted", ReadUncommitted, RealTimeOrder,
+        "read uncommitted, and no write contradicts real time (Elle)"),
+    bracketed("monotonic-atomic-view", (ReadCommitted, ReadAtomic), &[],
+        "between read-committed and read-atomic (Bailis and others); may be unknown"),
+    bracketed("cursor-stability", COMMITTED_TO_SNAPSHOT, LOST_UPDATE,
+        "read committed without lost updates (Adya, PL-CS); may be unknown"),
+    bracketed("monotonic-view", COMMITTED_TO_SNAPSHOT, &[],
+        "between read-committed and snapshot-isolation (Adya, PL-2L); may be unknown"),
+    bracketed("monotonic-snapshot-read", COMMITTED_TO_SNAPSHOT, &[],
+        "between read-committed and snapshot-isolation (Adya, PL-MSR); may be unknown"),
+    bracketed("consistent-view", COMMITTED_TO_SNAPSHOT, G_SINGLE,
+        "read committed without G-single (Adya, PL-2+); may be unknown"),
+    bracketed("forward-consistent-view", COMMITTED_TO_SNAPSHOT, G_SINGLE,
+        "between consistent-view and snapshot-isolation (Adya, PL-FCV); may be unknown"),
+    bracketed("update-serializable", (ReadCommitted, Serializable), G_SINGLE,
+        "between consistent-view and serializable (Adya, PL-3U); may be unknown"),
+    bracketed("causal-cerone", ATOMIC_TO_SNAPSHOT, &[],
+        "causal consistency without sessions (Cerone and others); may be unknown"),
+    bracketed("prefix", ATOMIC_TO_SNAPSHOT, &[],
+        "snapshots of one order, in which writes may conflict (Cerone and others); may be unknown"),
+    bracketed("rola", ATOMIC_TO_SNAPSHOT, LOST_UPDATE,
+        "read atomic without lost updates (Liu and others); may be unknown"),
+    bracketed("parallel-snapshot-isolation", ATOMIC_TO_SNAPSHOT, G_SINGLE,
+        "snapshot isolation that allows long forks (Cerone and others); may be unknown"),
+];
+
+/// Other names of levels, in lower case, each with the name that is printed.
+const ALIASES: [(&str, &str); 21] = [
+    ("sequential", "strong-session-serializable"),
+    ("linearizable", "strict-serializable"),
+    ("strong-serializable", "strict-serializable"),
+    ("conflict-serializable", "serializable"),
+    ("view-serializable", "serializable"),
+    ("pl-1", "read-uncommitted"),
+    ("pl-2", "read-committed"),
+    ("pl-2l", "monotonic-view"),
+    ("pl-2+", "consistent-view"),
+    ("pl-2.99", "repeatable-read"),
+    ("pl-3", "serializable"),
+    ("pl-3u", "update-serializable"),
+    ("pl-cs", "cursor-stability"),
+    ("pl-fcv", "forward-consistent-view"),
+    ("pl-msr", "monotonic-snapshot-read"),
+    ("pl-si", "snapshot-isolation"),
+    ("pl-ss", "strict-serializable"),
+    ("strong-session-pl-1", "strong-session-read-uncommitted"),
+    ("strong-session-pl-2", "strong-session-read-committed"),
+    ("strong-pl-1", "strong-read-uncommitted"),
+    ("strong-pl-2", "strong-read-committed"),
+];
+
+/// The number of levels that are an [`IsolationLevel`]. They come first.
+const CLASSIC: usize = IsolationLevel::ALL.len();
+
+/// For each level, one bit for each level that it implies.
+static IMPLIED: LazyLock<Vec<u64>> = LazyLock::new(|| {
+    let implied =
+        |level: Level| Level::all().filter(|weaker| level.entails(*weaker)).map(|weaker| 1 << weaker.0).sum();
+    Level::all().map(implied).collect()
+});
+
+impl Level {
+    /// Snapshot isolation in which each snapshot has the earlier transactions of its process.
+    pub const STRONG_SESSION_SNAPSHOT_ISOLATION: Self = Self(CLASSIC);
+    /// Snapshot isolation in which each snapshot has all transactions that finished before its transaction began.
+    pub const STRONG_SNAPSHOT_ISOLATION: Self = Self(CLASSIC + 1);
+
+    pub(super) const COUNT: usize = CLASSIC + FURTHER.len();
+
+    /// Returns all levels.
+    pub fn all() -> impl Iterator<Item = Self> + Clone {
+        (0..Self::COUNT).map(Self)
+    }
+
+    pub(super) fn index(self) -> usize {
+        self.0
+    }
+
+    fn further(self) -> Option<&'static FurtherLevel> {
+        self.0.checked_sub(CLASSIC).map(|index| &FURTHER[index])
+    }
+
+    /// Returns the level's name, as printed and as read from the command line.
+    pub fn name(self) -> &'static str {
+        self.further().map_or_else(|| self.base().name(), |further| further.name)
+    }
+
+    /// Returns a description of the level in one line, with the source of its definition.
+    pub fn description(self) -> &'static str {
+        self.further().map_or_else(|| self.base().description(), |further| further.description)
+    }
+
+    /// Returns the [`IsolationLevel`] that this level is, or that it adds to.
+    pub fn base(self) -> IsolationLevel {
+        self.further().map_or_else(|| IsolationLevel::ALL[self.0], |further| further.base)
+    }
+
+    /// Returns true if every history of this level also has the level `weaker`, as far as checks rely on it. A level
+    /// implies itself.
+    pub fn implies(self, weaker: Self) -> bool {
+        IMPLIED[self.0] >> weaker.0 & 1 == 1
+    }
+
+    fn entails(self, weaker: Self) -> bool {
+        match weaker.further() {
+            Some(FurtherLevel { bracket: Some((proof, _)), .. }) => {
+                self == weaker || self.base().implies(*proof)
+            }
+            Some(strong) => self.base().implies(strong.base) && self.scope() >= strong.scope,
+            None => {
+                let is_causal = self.base() == SnapshotIsolation && self.scope() >= SessionOrder;
+                self.base().implies(weaker.base()) || (is_causal && Causal.implies(weaker.base()))
+            }
+        }
+    }
+
+    /// Returns true if a history with this anomaly violates the level.
+    pub fn forbids(self, anomaly: Anomaly) -> bool {
+        let bracket = self.further().and_then(|further| further.bracket);
+        let weakest = anomaly.without_scope().forbidden_by();
+        anomaly.scope() <= self.scope()
+            && (weakest.iter().any(|weakest| self.implies((*weakest).into()))
+                || bracket.is_some_and(|(_, forbids)| forbids.contains(&anomaly)))
+    }
+
+    /// Returns the kinds of edges that count in the cycles which the level forbids.
+    pub(crate) fn scope(self) -> CycleScope {
+        match (self.further(), self.base()) {
+            (Some(further), _) => further.scope,
+            (None, StrictSerializable) => RealTimeOrder,
+            (None, StrongSessionSerializable) => SessionOrder,
+            (None, _) => Dependencies,
+        }
+    }
+
+    /// Returns the stronger level that proves a bracketed level. `None` for a level that is decided exactly.
+    pub(crate) fn proven_by(self) -> Option<Self> {
+        self.further()?.bracket.map(|(proof, _)| proof.into())
+    }
+
+    /// Returns serializability with the order of a scope.
+    pub(crate) fn serial(scope: CycleScope) -> Self {
+        [Serializable, StrongSessionSerializable, StrictSerializable][scope as usize].into()
+    }
+
+    /// Returns snapshot isolation with the order of a scope.
+    pub(crate) fn snapshot(scope: CycleScope) -> Self {
+        [SnapshotIsolation.into(), Self::STRONG_SESSION_SNAPSHOT_ISOLATION, Self::STRONG_SNAPSHOT_ISOLATION]
+            [scope as usize]
+    }
+
+    /// Returns the narrowest scope whose order a serial order must keep to prove this level.
+    pub(crate) fn scope_of_proof(self) -> CycleScope {
+        let proves = |scope: &CycleScope| Self::serial(*scope).implies(self);
+        [Dependencies, SessionOrder].into_iter().find(proves).unwrap_or(RealTimeOrder)
+    }
+
+    /// Returns what is left of the level for a history without times: session order instead of real-time order.
+    pub(crate) fn without_real_time(self) -> Self {
+        let is_left = |level: &Self| level.scope() == SessionOrder && level.base() == self.base();
+        match self.scope() {
+            RealTimeOrder => Self::all().find(is_left).unwrap_or(Self::serial(SessionOrder)),
+            Dependencies | SessionOrder => self,
+        }
+    }
+}
+
+impl From<IsolationLevel> for Level {
+    fn from(level: IsolationLevel) -> Self {
+        Self(level as usize)
+    }
+}
+
+impl fmt::Debug for Level {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Level({self})")
+    }
+}
+
+impl fmt::Display for Level {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for Level {
+    type Err = UnknownName;
+
+    /// Reads a name in any letter case, also as Elle's keyword: `:PL-2+`.
+    fn from_str(text: &str) -> Result<Self, UnknownName> {
+        let name = text.strip_prefix(':').unwrap_or(text).to_lowercase();
+        let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name.as_str(), |(_, name)| name);
+        let unknown = || UnknownName::new("level", text, &Self::all().map(Self::name).collect::<Vec<_>>());
+        Self::all().find(|level| level.name() == name).ok_or_else(unknown)
+    }
+}
+
+impl Serialize for Level {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+impl<'de> Deserialize<'de> for Level {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+    }
+}

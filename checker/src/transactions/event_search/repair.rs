@@ -1,0 +1,146 @@
+//! Repairs an order of events, one mistake after the other, until it is a solution or none can exist.
+//!
+//! Each mistake is a clause that the order violates, such as "the write stands before the source of the read, or behind
+//! the read". The search assumes the literal whose events are nearest to each other. Clauses that no order violates are never
+//! made, so memory does not grow with the square of the writes of a key.
+
+use std::mem;
+
+use super::assumptions::{Assumptions, Literal, not};
+use super::budget::Budget;
+use super::event_order::EventOrder;
+use super::problem::{KeyRead, KeyWrite, ORIGIN, Problem};
+use super::replay::{Mistake, Replay};
+use super::{guesses, known_edges};
+use crate::hash::HashMap;
+
+/// The factor by which the work of repairs counts more than that of known edges, which ends by itself.
+const REPAIR_COST: usize = 4;
+
+/// The answer of a search for an order.
+#[derive(Debug, PartialEq, Eq)]
+pub(in super::super) enum Answer<T> {
+    /// This order is a solution.
+    Found(Vec<T>),
+    /// No order is a solution.
+    Impossible,
+    /// The search reached a bound.
+    Undecided,
+}
+
+/// Searches for an order of the events that solves a problem.
+pub(super) fn solve(mut problem: Problem, budget: &mut Budget<'_>) -> Answer<u32> {
+    guesses::improve(&mut problem);
+    let Some(order) = known_edges::add(&mut problem, budget) else { return Answer::Impossible };
+    let assumptions = Assumptions::new(EventOrder::new(order, &problem.edges));
+    Repair { problem: &problem, assumptions, choices: HashMap::default() }.run(budget)
+}
+
+/// A search in progress.
+struct Repair<'p> {
+    problem: &'p Problem,
+    assumptions: Assumptions,
+    /// For reads with several sources, each source with the statement that the read observed it.
+    choices: HashMap<u32, Vec<(Literal, u32)>>,
+}
+
+impl Repair<'_> {
+    fn run(mut self, budget: &mut Budget<'_>) -> Answer<u32> {
+        let mut replay = Replay::new(self.problem);
+        loop {
+            let mut conflict = self.assumptions.propagate();
+            if conflict.is_none() {
+                let order = &mut self.assumptions.order;
+                let unmoved = mem::replace(&mut order.unmoved, usize::MAX);
+                let Some(mistake) = replay.first_mistake(&order.events, unmoved) else {
+                    return Answer::Found(self.assumptions.order.events);
+                };
+                let clause = self.clause(mistake);
+                conflict = self.satisfy(clause);
+            }
+            if conflict.is_some_and(|conflict| !self.assumptions.resolve(conflict)) {
+                return Answer::Impossible;
+            }
+            let work = 32 + mem::take(&mut replay.work) + mem::take(&mut self.assumptions.order.work);
+            budget.spend(REPAIR_COST * work);
+            if budget.is_spent() || self.assumptions.bytes() > budget.bytes_max {
+                return Answer::Undecided;
+            }
+        }
+    }
+
+    /// Returns a clause that every solution satisfies, and that has no true literal now. The best choices come first.
+    fn clause(&mut self, mistake: Mistake) -> Vec<Literal> {
+        let (index, found) = match mistake {
+            Mistake::WrongRead { read, found } => (read, self.problem.write(found)),
+            Mistake::Overlap { open, begun } => {
+                let (one, other) = (self.problem.write(open), self.problem.write(begun));
+                let orders = [(one.commit, other.begin), (other.commit, one.begin)];
+                return orders.map(|(from, to)| self.assumptions.before(from, to)).to_vec();
+            }
+        };
+        let read = self.problem.reads[index as usize];
+        let (mut clause, source) = match self.source(index, read) {
+            Ok((chosen, source)) => (Vec::from_iter(chosen.map(not)), source),
+            Err(choices) => return choices,
+        };
+        let order = &self.assumptions.order;
+        if order.position(source.commit) > order.position(read.event) {
+            clause.push(self.assumptions.before(source.commit, read.event));
+            return clause;
+        }
+        clause.push(self.assumptions.before(read.event, found.commit));
+        if source.begin != ORIGIN {
+            clause.push(self.assumptions.before(found.commit, source.begin));
+        }
+        clause
+    }
+
+    /// Returns the source of a read, with the literal that chose it among several. If none is chosen, returns the
+    /// literals of all sources, the nearest one first.
+    fn source(&mut self, index: u32, read: KeyRead) -> Result<(Option<Literal>, KeyWrite), Vec<Literal>> {
+        let Self { problem, assumptions, choices } = self;
+        if let Some(only) = problem.only_source(read) {
+            return Ok((None, only));
+        }
+        let new = || problem.sources(read).map(|source| (assumptions.new_literal(), source)).collect();
+        let choices = choices.entry(index).or_insert_with(new);
+        assumptions.order.work += choices.len();
+        if let Some((literal, source)) = choices.iter().find(|(literal, _)| assumptions.is_true(*literal)) {
+            return Ok((Some(*literal), problem.write(*source)));
+        }
+        let position = |event: u32| assumptions.order.position(event);
+        choices.sort_by_key(|(_, source)| {
+            position(problem.write(*source).commit).abs_diff(position(read.event))
+        });
+        Err(choices.iter().map(|(literal, _)| *literal).collect())
+    }
+
+    /// Gives one literal of a clause a value: false if it would close a cycle, else true. Returns the clause if all its
+    /// literals are false.
+    fn satisfy(&mut self, mut clause: Vec<Literal>) -> Option<Vec<Literal>> {
+        let assumptions = &mut self.assumptions;
+        let mut open: Vec<(u32, usize)> = Vec::new();
+        for (at, literal) in clause.iter().copied().enumerate() {
+            if assumptions.is_false(literal) {
+                continue;
+            }
+            let Some((from, to)) = assumptions.edge(literal) else {
+                open.push((0, at));
+                continue;
+            };
+            if assumptions.order.closes_cycle(from, to) {
+                let reasons = assumptions.reasons_against((from, to));
+                assumptions.imply(not(literal), reasons);
+                return None;
+            }
+            open.push((assumptions.order.position(from) - assumptions.order.position(to), at));
+        }
+        match open.iter().min() {
+            None => return Some(clause),
+            Some((_, at)) if open.len() == 1 => assumptions.imply(clause.swap_remove(*at), clause),
+            Some((_, at)) => assumptions.decide(clause[*at]),
+        }
+        None
+    }
+}

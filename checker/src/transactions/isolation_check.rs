@@ -1,0 +1,352 @@
+//! Checks a history against a level that needs a serial order or snapshots, and says what it finds out about other levels.
+//!
+//! Cycles of dependencies refute levels, and a topological order may prove one. Searches decide what is left, the strongest
+//! level first: a strong level has more edges, so its search is shorter, and its order proves the weaker levels too.
+
+use std::{mem, slice};
+
+use super::dependencies::Dependencies;
+use super::event_search::{Answer, EventSearch};
+use super::explain_edges::EdgeExplainer;
+use super::graph::DependencyGraph;
+use super::history::{Datatype, TransactionHistory};
+use super::shortest_cycle::TransactionEdge;
+use super::subgraph::Subgraph;
+use super::{IsolationOutcome, STOPPED, cycles, explain, list_versions, outcome, register_versions};
+use super::{serial_order_search, temporal_order, verdict, verify, witness};
+use crate::certificate::{Proof, Reduction};
+use crate::history::OpId;
+use crate::isolation::{Anomaly, CycleScope, IsolationLevel, Level, LevelStatus, LevelStatuses};
+use crate::sort::SharedSort;
+use crate::verdict::{Bounds, StopSignal, Verdict, Violation};
+
+/// The most cycles that are reported, one for each strongly connected component.
+const CYCLES_MAX: usize = 16;
+/// The share of the steps for a search at another level than the requested one, if its answer helps.
+const HELPFUL_SHARE: u64 = 16;
+/// The steps of a search whose answer only adds to the list of levels. They suffice for a few hundred transactions.
+const ASIDE_STEPS_MAX: u64 = 10_000;
+/// The steps per transaction of a first attempt to place one transaction after the other.
+const PLACING_STEPS: u64 = 256;
+/// The number of transactions above which that attempt is made even if all values are unique.
+const LONG_HISTORY: usize = 16_384;
+
+/// Checks a history against a level that is decided exactly.
+pub(super) fn run(
+    history: &TransactionHistory,
+    level: Level,
+    bounds: &Bounds<'_>,
+    stop: &StopSignal<'_>,
+) -> IsolationOutcome {
+    let dependencies = match history.datatype() {
+        Datatype::ListAppend => list_versions::infer(history, stop),
+        Datatype::Register => register_versions::infer(history, stop),
+    };
+    let levels = LevelStatuses::unknown(level);
+    IsolationCheck { history, level, bounds, stop, dependencies, levels, orders: Vec::new(), gave_up: false }
+        .run()
+}
+
+/// A check of one history against one isolation level, in progress.
+struct IsolationCheck<'h> {
+    history: &'h TransactionHistory,
+    level: Level,
+    bounds: &'h Bounds<'h>,
+    stop: &'h StopSignal<'h>,
+    dependencies: Dependencies<'h>,
+    levels: LevelStatuses,
+    /// The verified orders, each with the level that it proves, the strongest one first.
+    orders: Vec<(Level, Vec<OpId>)>,
+    /// True if the search at the weakest level that proves the requested one reached a bound.
+    gave_up: bool,
+}
+
+impl IsolationCheck<'_> {
+    fn run(mut self) -> IsolationOutcome {
+        let Dependencies { took_effect, nodes, edges, .. } = &mut self.dependencies;
+        temporal_order::add_edges(self.history, took_effect, self.history.has_times(), nodes, edges);
+        if self.stop.ask() {
+            return self.outcome(Vec::new());
+        }
+        let nodes = self.dependencies.nodes;
+        let graph = DependencyGraph::new(nodes as usize, &mem::take(&mut self.dependencies.edges));
+        let sorted = graph.topological_order(u16::MAX);
+        let widest =
+            if self.history.has_times() { CycleScope::RealTimeOrder } else { CycleScope::SessionOrder };
+        if sorted.len() == nodes as usize
+            && self.dependencies.anomalies.kinds.is_empty()
+            && self.prove(Level::serial(widest), self.dependencies.effective_transactions(&sorted))
+        {
+            return self.outcome(Vec::new());
+        }
+        let graph = Subgraph::whole(graph);
+        for anomaly in &self.dependencies.anomalies.kinds {
+            self.levels.mark_violated(*anomaly);
+        }
+        let may_abort = |node: u32| node < self.history.count() && !self.history.is_committed(node);
+        let is_open = cycles::mark_violated_levels(&graph, &mut self.levels, may_abort);
+        self.decide_weaker_levels(&graph, is_open);
+        for scope in cycles::SCOPES.into_iter().rev().filter(|scope| *scope <= widest) {
+            self.find_serial_order(&graph, scope);
+            self.find_snapshot_order(scope);
+        }
+        if self.levels.of(self.level) == LevelStatus::Violated {
+            self.bounds.progress.inspect(|progress| progress.violate());
+        }
+        let violations = self.violations(&graph);
+        self.outcome(violations)
+    }
+
+    /// Lets the verifier replay an order. Marks the level as held and returns true if the order proves it.
+    fn prove(&mut self, level: Level, order: Vec<OpId>) -> bool {
+        let is_proof = verify::order_of_level(self.history, level, &order, self.bounds).is_ok();
+        if is_proof {
+            self.levels.mark_held(level);
+            self.orders.push((level, order));
+        }
+        is_proof
+    }
+
+    /// Returns an order that proves the requested level.
+    fn proof_of_level(&self) -> Option<&Vec<OpId>> {
+        self.orders.iter().find(|(level, _)| level.implies(self.level)).map(|(_, order)| order)
+    }
+
+    /// Returns true if the requested level is undecided, or if it holds and still lacks its certificate.
+    fn is_unfinished(&self) -> bool {
+        match self.levels.of(self.level) {
+            LevelStatus::Unknown => true,
+            LevelStatus::Holds => self.bounds.certificates && self.proof_of_level().is_none(),
+            LevelStatus::Violated => false,
+        }
+    }
+
+    /// Returns the weakest level whose order proves the requested one.
+    fn weakest_proof(&self) -> Level {
+        let family = if self.needs_serial_order() { Level::serial } else { Level::snapshot };
+        family(self.level.scope_of_proof())
+    }
+
+    /// Returns the steps that a search at a level may take.
+    fn steps_max(&self, level: Level) -> u64 {
+        let steps_max = self.bounds.steps_max;
+        let is_serial = level == Level::serial(level.scope());
+        match self.is_unfinished() && level.implies(self.level) {
+            true if level == self.weakest_proof() => steps_max,
+            true => steps_max / HELPFUL_SHARE,
+            false if self.needs_serial_order() && is_serial => steps_max / HELPFUL_SHARE,
+            false => steps_max.min(ASIDE_STEPS_MAX),
+        }
+    }
+
+    fn find_serial_order(&mut self, graph: &Subgraph, scope: CycleScope) {
+        let (level, labels) = (Level::serial(scope), cycles::labels_of_scope(scope));
+        if self.levels.of(level) != LevelStatus::Unknown
+            || self.prove(
+                level,
+                self.dependencies.effective_transactions(&graph.graph.topological_order(labels)),
+            )
+            || self.history.datatype() == Datatype::ListAppend
+        {
+            return;
+        }
+        let (history, steps_max) = (self.history, self.steps_max(level));
+        let Dependencies { writes, took_effect, .. } = &self.dependencies;
+        let writes = writes.as_ref().expect("the inference keeps its index");
+        // Where many writes leave the same value, most orders fit, and placing one transaction after the other is fastest.
+        let can_place = writes.repeated().next().is_some() || history.len() > LONG_HISTORY;
+        let place = |steps_max: u64| {
+            if !can_place {
+                return Answer::Undecided;
+            }
+            let graph = &graph.split(slice::from_ref(&graph.original), labels)[0].graph;
+            serial_order_search::search(history, writes, took_effect, graph, steps_max, self.stop)
+        };
+        let mut answer = place(steps_max.min(PLACING_STEPS * history.len() as u64));
+        if answer == Answer::Undecided {
+            answer = self.event_search(level).search(steps_max);
+        }
+        if answer == Answer::Undecided {
+            answer = place(steps_max);
+        }
+        self.record(level, answer);
+    }
+
+    fn find_snapshot_order(&mut self, scope: CycleScope) {
+        let level = Level::snapshot(scope);
+        let helps = self.is_unfinished() && level.implies(self.level);
+        let is_wanted = match self.levels.of(level) {
+            LevelStatus::Unknown if self.levels.of(self.level) == LevelStatus::Unknown && helps => true,
+            LevelStatus::Unknown => scope == CycleScope::Dependencies,
+            LevelStatus::Holds => helps,
+            LevelStatus::Violated => false,
+        };
+        if is_wanted && self.can_search() {
+            let answer = self.event_search(level).search(self.steps_max(level));
+            self.record(level, answer);
+        }
+    }
+
+    /// Returns true if an [`EventSearch`] applies to the history.
+    fn can_search(&self) -> bool {
+        let Dependencies { anomalies, unknown_order, .. } = &self.dependencies;
+        anomalies.kinds.is_empty()
+            && (self.history.datatype() == Datatype::Register || unknown_order.is_none())
+    }
+
+    fn event_search(&self, level: Level) -> EventSearch<'_> {
+        let writes = self.dependencies.writes.as_ref().expect("the inference keeps its index");
+        EventSearch {
+            history: self.history,
+            writes,
+            level,
+            bytes_max: self.bounds.memory_bytes_max,
+            stop: self.stop,
+        }
+    }
+
+    fn record(&mut self, level: Level, answer: Answer<OpId>) {
+        match answer {
+            Answer::Found(order) => {
+                let is_proof = self.prove(level, order);
+                debug_assert!(is_proof, "the verifier accepts the order of a search");
+            }
+            Answer::Impossible if level == Level::serial(level.scope()) => {
+                self.levels.mark_violated(Anomaly::NoSerialOrder(level.scope()));
+            }
+            Answer::Impossible => self.levels.mark_broken(level),
+            Answer::Undecided => self.gave_up |= level == self.weakest_proof(),
+        }
+    }
+
+    /// Decides the levels that require no serial order. Such a level holds if the version order of all keys is known,
+    /// and the graph has no cycle that the level forbids. `is_open` says that read uncommitted stays undecided.
+    fn decide_weaker_levels(&mut self, graph: &Subgraph, is_open: bool) {
+        let Dependencies { anomalies, unknown_order, .. } = &self.dependencies;
+        let unreliable = [Anomaly::Internal, Anomaly::IncompatibleOrder];
+        if unknown_order.is_some()
+            || self.history.datatype() == Datatype::Register
+            || unreliable.iter().any(|anomaly| anomalies.kinds.contains(anomaly))
+        {
+            return;
+        }
+        let is_unknown =
+            |levels: &LevelStatuses, level: IsolationLevel| levels.status(level) == LevelStatus::Unknown;
+        if is_unknown(&self.levels, IsolationLevel::SnapshotIsolation) && self.can_order_writes(graph) {
+            self.levels.mark_held(IsolationLevel::SnapshotIsolation.into());
+        }
+        for level in
+            [IsolationLevel::ReadAtomic, IsolationLevel::ReadCommitted, IsolationLevel::ReadUncommitted]
+        {
+            if is_unknown(&self.levels, level) && !(is_open && level == IsolationLevel::ReadUncommitted) {
+                self.levels.mark_held(level.into());
+            }
+        }
+    }
+
+    /// Returns true if no two unordered writes of one key belong to transactions on one cycle. Then every order of the
+    /// strongly connected components gives them a version order.
+    fn can_order_writes(&self, graph: &Subgraph) -> bool {
+        let mut component_of = vec![0usize; graph.graph.nodes() as usize];
+        let components = graph.components(cycles::labels_of_scope(CycleScope::Dependencies));
+        for (number, component) in (1..).zip(components) {
+            for node in component.original {
+                component_of[node as usize] = number;
+            }
+        }
+        let writes = self.dependencies.unordered_writes.iter();
+        let mut writes: Vec<(u32, usize, u32)> = writes
+            .map(|(key, id)| (*key, component_of[*id as usize], *id))
+            .filter(|(_, component, _)| *component > 0)
+            .collect();
+        writes.sort_shared();
+        writes.dedup();
+        !writes.windows(2).any(|pair| (pair[0].0, pair[0].1) == (pair[1].0, pair[1].1))
+    }
+
+    /// Explains the anomalies that violate the requested level.
+    fn violations(&self, graph: &Subgraph) -> Vec<Violation> {
+        let (history, level) = (self.history, self.level);
+        if self.levels.of(level) != LevelStatus::Violated {
+            return Vec::new();
+        }
+        // A fractured read closes a cycle, which explains more.
+        let is_reported = |anomaly: Anomaly| {
+            level.forbids(anomaly) && anomaly != Anomaly::MissedWrite(IsolationLevel::ReadAtomic)
+        };
+        let of_reads = self.dependencies.anomalies.reported.iter();
+        let mut violations: Vec<Violation> = of_reads
+            .filter(|(anomaly, _)| is_reported(*anomaly))
+            .map(|(_, violation)| violation.clone())
+            .collect();
+        let mut found: Vec<(Anomaly, Vec<TransactionEdge>)> = Vec::new();
+        for component in graph.components(cycles::labels_of_scope(level.scope())) {
+            found.extend(cycles::find_witness(&component, history.count(), level, self.stop));
+            if found.len() == CYCLES_MAX {
+                break;
+            }
+        }
+        let transactions: Vec<u32> =
+            found.iter().flat_map(|(_, cycle)| cycle).map(|edge| edge.from).collect();
+        let explainer = EdgeExplainer::new(history, &transactions, self.stop);
+        violations.extend(found.iter().map(|(anomaly, cycle)| explain::cycle(&explainer, *anomaly, cycle)));
+        if violations.is_empty() {
+            let family = if self.needs_serial_order() { Level::serial } else { Level::snapshot };
+            let is_violated = |level: &Level| self.levels.of(*level) == LevelStatus::Violated;
+            let weakest = cycles::SCOPES.into_iter().map(family).find(is_violated);
+            violations.push(match weakest.filter(|_| !self.stop.is_set()) {
+                Some(weakest) => explain::no_order(
+                    history,
+                    self.event_search(weakest).reduce(self.bounds.steps_max),
+                    weakest,
+                ),
+                None => explain::stopped("unexplained", &format!("the history violates {level}"), &[]),
+            });
+        }
+        violations
+    }
+
+    /// Returns true if only a serial order proves the requested level.
+    fn needs_serial_order(&self) -> bool {
+        self.level.base().implies(IsolationLevel::RepeatableRead)
+    }
+
+    fn outcome(self, violations: Vec<Violation>) -> IsolationOutcome {
+        let unknown = || match &self.dependencies.unknown_order {
+            _ if self.stop.is_set() => STOPPED.to_owned(),
+            _ if self.gave_up => format!(
+                "the search for an order of the writes reached its bound of {} steps or of memory; check a shorter history",
+                self.bounds.steps_max
+            ),
+            Some(reason) => reason.clone(),
+            None => "the order of some writes could not be recovered".to_owned(),
+        };
+        let (verdict, reason) = verdict(self.history, self.level, &self.levels, unknown);
+        let proof = self.bounds.certificates.then(|| self.proof(verdict, &violations)).flatten();
+        let outcome = outcome(self.history, (verdict, reason), violations, proof);
+        let serial = self.orders.into_iter().find(|(level, _)| *level == Level::serial(level.scope()));
+        IsolationOutcome {
+            outcome,
+            levels: self.levels,
+            order: serial.map(|(level, order)| (level.base(), order)),
+        }
+    }
+
+    /// Returns the proof of a verdict.
+    fn proof(&self, verdict: Verdict, violations: &[Violation]) -> Option<Proof> {
+        let kept = match (verdict, violations.first()) {
+            (Verdict::Vacuous, _) => return Some(Proof::Order(Vec::new())),
+            (Verdict::Valid, _) => return self.proof_of_level().cloned().map(Proof::Order),
+            (_, None) => return None,
+            (_, Some(first)) if explain::is_by_search(first) => first.operations.clone(),
+            _ if self.needs_serial_order() => {
+                let search = self
+                    .can_search()
+                    .then(|| (self.event_search(self.weakest_proof()), self.bounds.steps_max));
+                witness::find(self.history, self.level, violations, search, self.stop)
+            }
+            (_, Some(first)) => return (!self.stop.is_set()).then(|| Proof::Anomaly(first.into())),
+        };
+        Some(Proof::Reductions(vec![Reduction::Transactions { kept }]))
+    }
+}
