@@ -3,6 +3,7 @@
 //! `cargo test -p squall-checker --test all oracle::` runs those of one module.
 
 mod bombs;
+mod boundaries;
 mod certificates_page;
 mod common;
 mod explanations;

@@ -22,7 +22,8 @@ const SLOWER_BY_MAX: Duration = Duration::from_secs(10);
 const TIME_MAX: Duration = Duration::from_secs(600);
 /// The test modules that run, with their numbers of random cases. Those that fail for most mutants come first. The
 /// other modules need other folders or much time, or do not check verdicts.
-const MODULES: [(&str, u64); 11] = [
+const MODULES: [(&str, u64); 12] = [
+    ("boundaries", 1),
     ("zones", 20_000),
     ("oracle", 20_000),
     ("explanations", 1),
