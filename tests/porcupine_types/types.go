@@ -3,6 +3,7 @@ package porcupine
 
 // Operation is an operation with its result.
 type Operation struct {
+	ClientId      int
 	Input, Output any
 }
 
