@@ -17,7 +17,7 @@ pub enum Value {
     Nil,
     /// A whole number.
     Int(i64),
-    /// A boolean or a number with a fraction, as JSON writes it. See [`Value::boolean`] and [`Value::number`].
+    /// A boolean, a number with a fraction, or a whole number of 64 bits, as JSON writes it. See [`Value::boolean`] and [`Value::number`].
     #[serde(serialize_with = "serialize_literal")]
     Literal(Arc<str>),
     /// A text. It is shared, because histories repeat texts.
@@ -30,6 +30,11 @@ impl Value {
     /// Returns a value that is a list of whole numbers.
     pub fn list(items: impl IntoIterator<Item = i64>) -> Self {
         Self::List(items.into_iter().map(Self::Int).collect())
+    }
+
+    /// Returns a value that is a whole number of up to 64 bits.
+    pub fn unsigned(number: u64) -> Self {
+        i64::try_from(number).map_or_else(|_| Self::Literal(number.to_string().into()), Self::Int)
     }
 
     /// Returns a value that is true or false.
@@ -131,9 +136,10 @@ impl fmt::Display for Value {
 
 /// Serializes a boolean or a number as such, not as a text.
 fn serialize_literal<S: serde::Serializer>(literal: &str, serializer: S) -> Result<S::Ok, S::Error> {
-    match literal.parse::<f64>() {
-        Ok(number) => serializer.serialize_f64(number),
-        Err(_) => serializer.serialize_bool(literal == "true"),
+    match (literal.parse::<u64>(), literal.parse::<f64>()) {
+        (Ok(number), _) => serializer.serialize_u64(number),
+        (_, Ok(number)) => serializer.serialize_f64(number),
+        _ => serializer.serialize_bool(literal == "true"),
     }
 }
 
@@ -154,10 +160,8 @@ impl<'de> Deserialize<'de> for Value {
             fn visit_i64<E>(self, number: i64) -> Result<Value, E> {
                 Ok(Value::Int(number))
             }
-            fn visit_u64<E: serde::de::Error>(self, number: u64) -> Result<Value, E> {
-                i64::try_from(number)
-                    .map(Value::Int)
-                    .map_err(|_| E::custom("the whole number has more than 63 bits"))
+            fn visit_u64<E>(self, number: u64) -> Result<Value, E> {
+                Ok(Value::unsigned(number))
             }
             fn visit_f64<E: serde::de::Error>(self, number: f64) -> Result<Value, E> {
                 Value::number(number).ok_or_else(|| E::custom("the number is not finite"))

@@ -1,14 +1,10 @@
 //! Histories that are written to take long: each shape makes some part of the checker visit everything again and again.
 //!
-//! A check must end soon after `should_stop` returns true, whatever it is doing. The time should grow with the size of the
-//! file, not with its square; that is for the eyes:
-//!
-//! ```text
-//! cargo test --release -p squall-checker --test all bombs:: -- --ignored --nocapture
-//! ```
+//! A check must end soon after `should_stop` returns true, whatever it is doing. No test here reads a clock. To see how the
+//! time of a shape grows, run the slow test under `time`, with a part of the shape's name in `SQUALL_BOMB` and with several sizes in
+//! `SQUALL_BOMB_SIZE`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
 
 use squall_checker::judge::{JudgeOptions, judge};
 use squall_checker::{Bounds, NotProven, Verdict};
@@ -317,22 +313,17 @@ fn a_check_ends_soon_after_any_question_whether_to_stop() {
 }
 
 #[test]
-#[ignore = "prints times, which depend on the machine"]
-fn times_grow_with_the_size() {
+#[ignore = "slow: .ci/long bombs"]
+fn a_large_history_has_the_verdict_of_a_small_one_or_reaches_a_bound() {
     let only = std::env::var("SQUALL_BOMB").unwrap_or_default();
-    let n = std::env::var("SQUALL_BOMB_SIZE").map_or(20_000, |size| size.parse().unwrap());
-    println!("{:>9} {:>9} {:>6}  verdict  shape", "n", "4n", "factor");
+    let size = std::env::var("SQUALL_BOMB_SIZE").map_or(10_000, |size| size.parse().unwrap());
+    let bounds = Bounds { steps_max: 20_000, certificates: true, ..Bounds::default() };
     for shape in SHAPES.iter().filter(|shape| shape.0.contains(&only)) {
-        let measured = |n: u64| {
-            let text = shape.2(n);
-            #[expect(clippy::disallowed_methods, reason = "the test measures time")]
-            let start = Instant::now();
-            let over = || start.elapsed() > Duration::from_secs(20);
-            let bounds = Bounds { certificates: true, should_stop: &over, ..Bounds::default() };
-            let verdict = judged(shape, &text, &bounds);
-            (start.elapsed().as_secs_f64(), verdict)
-        };
-        let ((one, _), (four, verdict)) = (measured(n), measured(4 * n));
-        println!("{one:>8.3}s {four:>8.3}s {:>6.1}  {verdict:<7}  {}", four / one, shape.0);
+        let [small, large] = [100, size].map(|n| judged(shape, &shape.2(n), &bounds));
+        assert!(
+            small == large || [small, large].contains(&Verdict::Unknown),
+            "{}: {small} and {large}",
+            shape.0
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! Judges transactions from the test suites of other checkers at the levels that a commit order decides, and compares the
 //! verdicts with the manifest of the corpus.
 //!
-//! The corpus is not part of the repository, see `format_corpus.rs`. Its small histories are also in
+//! The corpus is not part of the repository. Its small histories are also in
 //! `transactions/known_levels.rs`.
 
 use std::io::Read as _;
@@ -10,8 +10,6 @@ use std::{fs, mem};
 use squall_checker::judge::{JudgeOptions, Model, judge};
 use squall_checker::transactions::IsolationLevel;
 use squall_checker::{Bounds, Verdict};
-
-use crate::format_corpus::corpus;
 
 /// Returns the verdict on a file at a level, whose proof was verified.
 fn verdict(file: &str, bytes: &[u8], model: Model, level: IsolationLevel) -> Verdict {
@@ -24,13 +22,13 @@ fn verdict(file: &str, bytes: &[u8], model: Model, level: IsolationLevel) -> Ver
 }
 
 #[test]
+#[ignore = "needs the corpus that SQUALL_HISTORIES names"]
 fn levels_of_foreign_transactions_are_those_of_the_manifest() {
     use IsolationLevel::{
         BiswasEneaReadAtomic, BiswasEneaReadCommitted, Causal, ReadCommitted, ReadUncommitted,
     };
-    let Some(folder) = corpus().map(|folder| folder.join("foreign")).filter(|folder| folder.is_dir()) else {
-        return;
-    };
+    let corpus = std::env::var_os("SQUALL_HISTORIES").expect("SQUALL_HISTORIES names the corpus");
+    let folder = std::path::Path::new(&corpus).join("foreign");
     let manifest = fs::read_to_string(folder.join("manifest.tsv")).unwrap();
     let (registers, lists): (Model, Model) = ("rw-register".parse().unwrap(), "list-append".parse().unwrap());
     let mut wrong = Vec::new();

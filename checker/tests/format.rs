@@ -104,7 +104,7 @@ fn errors_in_json_lines() {
         {"process":4,"type":"invoke","f":"wri
     "#);
     assert_snapshot!(one(r#"{"process":4,"f":"write","key":"x","value":4}"#), @r#"
-    h.jsonl:2:45: missing field `type`; expected an event like {"process":1,"type":"invoke","f":"read","key":"x","value":null}
+    h.jsonl:2:1: the event has no type; add invoke, ok, fail or info, or name its field: --map type=FIELD
         {"process":4,"f":"write","key":"x","value":4}
     "#);
     assert_snapshot!(one(r#"{"process":4,"type":"invoked","f":"write","key":"x","value":4}"#), @r#"
@@ -119,11 +119,11 @@ fn errors_in_json_lines() {
     h.jsonl:2:1: the event has no field f; add the name of the operation, for example read
         {"process":4,"type":"invoke","key":"x","value":4}
     "#);
-    assert_snapshot!(one(r#"{"process":-4,"type":"invoke","f":"write","key":"x","value":4}"#), @r#"
+    assert_snapshot!(one(r#"{"process":[4],"type":"invoke","f":"write","key":"x","value":4}"#), @r#"
     h.jsonl:2:13: invalid type: integer `-4`, expected the number or the name of a process; expected an event like {"process":1,"type":"invoke","f":"read","key":"x","value":null}
         {"process":-4,"type":"invoke","f":"write","key":"x","value":4}
     "#);
-    assert_snapshot!(one(r#"{"process":4,"type":"invoke","f":"write","key":"x","value":18446744073709551615}"#), @r#"
+    assert_snapshot!(one(r#"{"process":4,"type":"invoke","f":"write","key":"x","value":18446744073709551616}"#), @r#"
     h.jsonl:2:1: the value has an unsupported type; expected nil, a number, a boolean, a text, a list, a map or a set
         {"process":4,"type":"invoke","f":"write","key":"x","value":18446744073709551615}
     "#);
@@ -254,12 +254,12 @@ fn errors_in_edn() {
     h.edn:2:1: unexpected text after the closing bracket of the history
         {:process 0, :type :invoke, :f :read, :value nil}
     ");
-    assert_snapshot!(one(&format!("{invoke}\n{{:process 1 :type :invoke :f :read :value}}")), @r"
-    h.edn:2:42: the value is incomplete; expected EDN as Jepsen writes it
+    assert_snapshot!(one(&format!("{invoke}\n{{:process 1 :type :invoke :f :read :value}}")), @"
+    h.edn:2:42: a value is missing, or the bracket closes another collection; expected EDN as Jepsen writes it
         {:process 1 :type :invoke :f :read :value}
     ");
-    assert_snapshot!(one(&format!("{invoke}\n{{:process 1 :process 1}}")), @r"
-    h.edn:2:23: the map has a key twice; expected EDN as Jepsen writes it
+    assert_snapshot!(one(&format!("{invoke}\n{{:process 1 :process 1}}")), @"
+    h.edn:2:1: the field `process` is there twice; remove one of them
         {:process 1 :process 1}
     ");
     assert_snapshot!(one(&format!("{invoke}\nok")), @r#"
@@ -275,12 +275,12 @@ fn errors_in_edn() {
 #[test]
 fn errors_in_operations_of_edn() {
     let one = |text: &str| error_for("h.edn", text);
-    assert_snapshot!(one("{:process [1] :type :invoke :f :read}"), @r"
-    h.edn:1:1: `:process` is neither a number nor a name; expected for example :process 1
+    assert_snapshot!(one("{:process [1] :type :invoke :f :read}"), @"
+    h.edn:1:1: the process is neither a number nor a name; expected for example 1
         {:process [1] :type :invoke :f :read}
     ");
-    assert_snapshot!(one("{:process 1 :f :read}"), @r"
-    h.edn:1:1: `:type` is missing; expected :invoke, :ok, :fail or :info
+    assert_snapshot!(one("{:process 1 :f :read}"), @"
+    h.edn:1:1: no field is known for type, or for start and end; name it: --map start=FIELD,end=FIELD; the fields are process, f
         {:process 1 :f :read}
     ");
     assert_snapshot!(one("{:process 1 :type :invoke :f :dequeue}"), @r#"
@@ -291,7 +291,7 @@ fn errors_in_operations_of_edn() {
     h.edn:1:1: the value has an unsupported type; expected nil, a number, a boolean, a text, a list, a map or a set
         {:process 1 :type :invoke :f :write :value #inst 1}
     ");
-    assert_snapshot!(one("{:process 1 :type :invoke :f :write :value 99999999999999999999}"), @r"
+    assert_snapshot!(one("{:process 1 :type :invoke :f :write :value 9x9}"), @r"
     h.edn:1:44: invalid number, or one of more than 64 bits; expected EDN as Jepsen writes it
         {:process 1 :type :invoke :f :write :value 99999999999999999999}
     ");
@@ -485,8 +485,8 @@ fn input_that_is_not_text_or_of_no_known_format_is_an_error() {
     assert_snapshot!(error_for_bytes("h", b"", None), @"h:1:1: cannot detect the format of an empty file; choose one with --format: jsonl, edn, jepsen-log, tsv, csv, json-table, porcupine-json, dbcop, session-text");
     let long = format!("{{\"process\":1,\"more\":\"{}\u{7}\"}}", "x".repeat(500));
     assert_snapshot!(error_for("h.jsonl", &long), @r#"
-    h.jsonl:1:521: control character (\u0000-\u001F) found while parsing a string; expected an event like {"process":1,"type":"invoke","f":"read","key":"x","value":null}
-        …xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx\u{7}"}
+    h.jsonl:1:522: control character (\u0000-\u001F) found while parsing a string; expected an event like {"process":1,"type":"invoke","f":"read","key":"x","value":null}
+        …xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx\u{7}"}
     "#);
 }
 

@@ -73,8 +73,10 @@ fn draft() -> impl Strategy<Value = Draft> {
 /// Writes events as JSON Lines that form a well-formed history.
 fn lines(drafts: Vec<Draft>, keyed: bool) -> String {
     let mut open: Vec<Option<(String, Option<String>)>> = vec![None; 4];
-    let mut text = String::new();
+    let (mut text, mut now) = (String::new(), 0);
     for (process, function, ending, value, key, time, error) in drafts {
+        now += u64::from(time.unwrap_or(0));
+        let time = time.map(|_| now);
         let slot = &mut open[usize::try_from(process).unwrap()];
         let (kind, function, key) = match slot.take() {
             Some((function, key)) => (["ok", "fail", "info"][ending], function, key),
@@ -114,7 +116,11 @@ proptest! {
         };
         let expected = all_kept_parts(&first);
         for format in [Format::JSON_LINES, Format::JEPSEN_EDN] {
-            let written = first.converted(format).unwrap();
+            // A reply for another key cannot be written.
+            let written = match first.converted(format) {
+                Err(error) if error.cause.contains(" completes ") => return Ok(()),
+                written => written.unwrap(),
+            };
             let again = read("again", written.as_bytes(), Some(format), Limits::default());
             let again = again.unwrap_or_else(|error| panic!("{error}\n{written}"));
             prop_assert_eq!(&all_kept_parts(&again), &expected, "{}", written);

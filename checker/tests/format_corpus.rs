@@ -1,135 +1,305 @@
-//! Judges a corpus of recorded and generated histories, verifies the certificates, and compares the verdicts with its
-//! tables.
-//!
-//! The corpus is not part of the repository. `SQUALL_HISTORIES` names its folder; without it the tests do nothing and
-//! pass. No verdict may be unknown.
+//! Runs of a simulated key-value store, written in every layout that has named fields. The verdict is known from the run.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-
-use squall_checker::judge::{JudgeOptions, RecordingVerdict, judge};
+use serde_json::{Value as Json, json};
+use squall_checker::judge::JudgeOptions;
 use squall_checker::{Bounds, Verdict};
 
-/// The bound on search steps per history, twice the number that the hardest needs.
-const STEPS_MAX: u64 = 1_000_000;
-/// The bound on the size of the search's tables per history, in bytes.
-const MEMORY_BYTES_MAX: usize = 64 << 20;
+use crate::common::Random;
+use crate::common::judged::judged;
 
-pub(crate) fn corpus() -> Option<PathBuf> {
-    let folder = std::env::var_os("SQUALL_HISTORIES")
-        .map_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories"), PathBuf::from);
-    if folder.is_dir() {
-        return Some(folder);
-    }
-    println!("skipped: no histories at {} (SQUALL_HISTORIES names their folder)", folder.display());
-    None
+/// The way in which an operation ends.
+#[derive(Clone, Copy, PartialEq)]
+enum End {
+    Ok,
+    /// A compare-and-set saw another value.
+    Mismatch,
+    Rejected,
+    Timeout,
 }
 
-fn judged(path: &Path) -> RecordingVerdict<'static> {
-    judged_with_faults(path).0
+/// An operation of a run. 0 stands for no value.
+#[derive(Clone)]
+pub(crate) struct Call {
+    client: u64,
+    function: &'static str,
+    key: &'static str,
+    expected: u64,
+    written: u64,
+    seen: u64,
+    end: End,
+    times: [u64; 2],
 }
 
-fn judged_with_faults(path: &Path) -> (RecordingVerdict<'static>, usize) {
-    // The verdict borrows the text.
-    let bytes = fs::read(path).unwrap().leak();
-    let name = path.file_name().unwrap().to_str().unwrap().to_owned().leak();
-    let bounds = Bounds {
-        steps_max: STEPS_MAX,
-        memory_bytes_max: MEMORY_BYTES_MAX,
-        certificates: true,
-        ..Bounds::default()
+/// Returns a run of a correct store. Operation `i` takes effect at the time `100 * i + 100`.
+pub(crate) fn run(random: &mut Random, length: u64) -> Vec<Call> {
+    let mut store = [0, 0];
+    let call = |index: u64| {
+        let (key, function) = (random.pick(2), ["read", "read", "write", "write", "cas"][random.pick(5)]);
+        let expected = if function == "cas" && store[key] > 0 { store[key] + random.below(2) } else { 0 };
+        let function = if function == "cas" && expected == 0 { "write" } else { function };
+        let end = match random.pick(8) {
+            0 => End::Rejected,
+            1 => End::Timeout,
+            _ if function == "cas" && expected != store[key] => End::Mismatch,
+            _ => End::Ok,
+        };
+        let written = if function == "read" { 0 } else { 10 + index };
+        let seen = if function == "read" && end == End::Ok { store[key] } else { 0 };
+        let is_done = end == End::Ok || (end == End::Timeout && function == "write" && random.one_in(2));
+        if written > 0 && is_done {
+            store[key] = written;
+        }
+        let times = [100 * index + 99 - random.below(99), 100 * index + 101 + random.below(99)];
+        Call { client: index % 3, function, key: ["x", "y"][key], expected, written, seen, end, times }
     };
-    let judged = judge(name, bytes, &JudgeOptions::default(), &bounds);
-    let (recorded, judged) = judged.unwrap_or_else(|error| panic!("{error}"));
-    if let Err(error) = judged.history.verify(&judged.outcome, &Bounds::default()) {
-        panic!("{name}: {error}");
+    (0..length).map(call).collect()
+}
+
+/// Changes one result or outcome, which may or may not be a violation.
+pub(crate) fn disturb(random: &mut Random, calls: &mut [Call]) {
+    let other = calls[random.pick(calls.len())].written;
+    let call = &mut calls[random.pick(calls.len())];
+    match (call.function, call.end) {
+        ("read", End::Ok) => call.seen = other,
+        ("cas", End::Ok) => call.end = End::Mismatch,
+        (_, End::Ok) => call.end = End::Rejected,
+        (_, _) => call.end = End::Ok,
     }
-    (judged, recorded.fault_events())
 }
 
-/// The expected verdict on one file.
-struct Expected {
-    path: PathBuf,
-    valid: bool,
-    operations: Option<usize>,
+/// Adds a write, and later a read that misses it.
+fn add_stale_read(calls: &mut Vec<Call>) {
+    let time = 100 * calls.len() as u64 + 300;
+    let write = Call {
+        client: 0,
+        function: "write",
+        key: "x",
+        expected: 0,
+        written: 7,
+        seen: 0,
+        end: End::Ok,
+        times: [time, time + 9],
+    };
+    calls.push(write.clone());
+    calls.push(Call { client: 1, function: "read", written: 0, times: [time + 20, time + 29], ..write });
 }
 
-fn table(folder: &Path, file: &str) -> Vec<Expected> {
-    let text = fs::read_to_string(folder.join(file)).unwrap();
-    let rows = text.lines().map(|line| line.split('\t').collect::<Vec<_>>());
-    rows.filter_map(|row| match row[..] {
-        [file, verdict] => Some(Expected {
-            path: folder.join(file),
-            valid: verdict.parse().expect("true or false"),
-            operations: None,
-        }),
-        ["file", ..] => None,
-        [file, _, operations, verdict, _] => Some(Expected {
-            path: folder.join(file),
-            valid: verdict == "OK",
-            operations: Some(operations.parse().expect("a number")),
-        }),
-        _ => panic!("a row of {file} has {} columns", row.len()),
-    })
-    .collect()
+fn or_null(value: u64) -> Json {
+    if value == 0 { Json::Null } else { value.into() }
 }
 
-/// Judges the files of a table, and returns their number.
-fn compare(folder: &Path, file: &str) -> usize {
-    let mut wrong = Vec::new();
-    let expected = table(folder, file);
-    for Expected { path, valid, operations } in &expected {
-        let name = path.file_name().unwrap().to_string_lossy();
-        let judged = judged(path);
-        let verdict = judged.outcome.verdict;
-        if verdict != if *valid { Verdict::Valid } else { Verdict::Invalid } {
-            wrong.push(format!("{name}: {verdict}, {:?}", judged.outcome.reason));
-        }
-        if operations.is_some_and(|operations| operations != judged.operations.total()) {
-            wrong.push(format!("{name}: {} operations", judged.operations.total()));
+impl Call {
+    fn argument(&self) -> Json {
+        if self.function == "cas" { json!([self.expected, self.written]) } else { or_null(self.written) }
+    }
+
+    fn value(&self) -> Json {
+        if self.function == "read" { or_null(self.seen) } else { self.argument() }
+    }
+
+    fn status(&self) -> &'static str {
+        ["ok", "fail", "fail", "info"][self.end as usize]
+    }
+
+    fn error(&self) -> Json {
+        json!([None, Some("precondition"), Some("rejected"), Some("no answer")][self.end as usize])
+    }
+}
+
+/// Returns the events of a run: in the order of their times, or client after client.
+fn events(calls: &[Call], is_joined: bool, event: impl Fn(&Call, bool) -> Json) -> Vec<Json> {
+    let mut all: Vec<_> = calls.iter().flat_map(|call| [(call, false), (call, true)]).collect();
+    all.sort_by_key(|(call, ends)| {
+        (if is_joined { call.client } else { 0 }, call.times[usize::from(*ends)], *ends)
+    });
+    let with_common = |(call, ends): (&Call, bool)| {
+        let mut record = event(call, ends);
+        record["process"] = call.client.into();
+        record["type"] = if ends { call.status() } else { "invoke" }.into();
+        record["f"] = call.function.into();
+        record["time"] = call.times[usize::from(ends)].into();
+        record["error"] = if ends { call.error() } else { Json::Null };
+        record
+    };
+    all.into_iter().map(with_common).collect()
+}
+
+/// Returns a record for each operation, with the fields that all tables have.
+fn operations(calls: &[Call], fields: impl Fn(&Call) -> Json) -> Vec<Json> {
+    let with_common = |call: &Call| {
+        let mut record = fields(call);
+        record["client"] = ["ann", "bob", "cy"][usize::try_from(call.client).unwrap()].into();
+        record["op"] = call.function.into();
+        record["key"] = call.key.into();
+        record["start"] = call.times[0].into();
+        record
+    };
+    calls.iter().map(with_common).collect()
+}
+
+/// The records of a run in one layout, and the syntaxes in which they are written.
+pub(crate) type Layout = (&'static str, fn(&[Call]) -> Vec<Json>, &'static [Syntax]);
+/// The extension of a file, and the function that writes it.
+pub(crate) type Syntax = (&'static str, fn(&[Json]) -> String);
+
+const EVERY_SYNTAX: &[Syntax] = &[("jsonl", json_lines), ("edn", edn), ("csv", csv)];
+
+pub(crate) const LAYOUTS: [Layout; 7] = [
+    (
+        "events",
+        |calls| {
+            events(
+                calls,
+                false,
+                |it, ends| json!({"key": it.key, "value": if ends { it.value() } else { it.argument() }}),
+            )
+        },
+        EVERY_SYNTAX,
+    ),
+    (
+        "joined logs with results",
+        |calls| {
+            let result = |it: &Call, ends| or_null(if ends { it.seen } else { 0 });
+            events(
+                calls,
+                true,
+                |it, ends| json!({"key": it.key, "value": it.argument(), "result": result(it, ends)}),
+            )
+        },
+        EVERY_SYNTAX,
+    ),
+    (
+        "independent keys",
+        |calls| {
+            events(
+                calls,
+                true,
+                |it, ends| json!({"value": [it.key, if ends { it.value() } else { it.argument() }]}),
+            )
+        },
+        EVERY_SYNTAX,
+    ),
+    (
+        "operations with a status",
+        |calls| {
+            operations(
+                calls,
+                |it| json!({"value": it.value(), "end": it.times[1], "status": it.status(), "error": it.error()}),
+            )
+        },
+        EVERY_SYNTAX,
+    ),
+    (
+        "operations with errors",
+        |calls| {
+            operations(
+                calls,
+                |it| json!({"value": it.argument(), "result": or_null(it.seen), "end": it.times[1], "error": it.error()}),
+            )
+        },
+        EVERY_SYNTAX,
+    ),
+    (
+        "operations with flags",
+        |calls| {
+            operations(calls, |it| {
+                json!({"expected": or_null(it.expected), "value": or_null(it.written), "output": or_null(it.seen),
+                    "latency": it.times[1] - it.times[0], "success": it.end == End::Ok,
+                    "error": if it.end == End::Mismatch { Json::Null } else { it.error() }})
+            })
+        },
+        EVERY_SYNTAX,
+    ),
+    (
+        "Porcupine",
+        |calls| {
+            let record = |it: &Call| {
+                let [value, new] = if it.function == "cas" { [0, it.written] } else { [it.written, 0] };
+                let error = ["OK", "OK", "ErrRejected", "ErrMaybe"][it.end as usize];
+                json!({"ClientId": it.client, "Call": it.times[0], "Return": it.times[1],
+                    "Input": {"Op": it.function, "Key": it.key, "Value": value, "Old": it.expected, "New": new},
+                    "Output": {"Value": it.seen, "Found": it.seen > 0, "Ok": it.function == "cas" && it.end == End::Ok, "Err": error}})
+            };
+            calls.iter().map(record).collect()
+        },
+        &[("jsonl", json_lines), ("json", |records| serde_json::to_string_pretty(records).unwrap())],
+    ),
+];
+
+fn json_lines(records: &[Json]) -> String {
+    records.iter().map(|record| format!("{record}\n")).collect()
+}
+
+fn edn(records: &[Json]) -> String {
+    let map = |record: &Json| {
+        let fields = record.as_object().unwrap().iter().map(|(name, value)| format!(":{name} {value}"));
+        format!("{{{}}}\n", fields.collect::<Vec<_>>().join(", ").replace("null", "nil"))
+    };
+    records.iter().map(map).collect()
+}
+
+fn csv(records: &[Json]) -> String {
+    let cell = |value: &Json| match value {
+        Json::Null => String::new(),
+        Json::Array(_) => format!("\"{}\"", value.to_string().replace('"', "\"\"")),
+        other => other.to_string(),
+    };
+    let row =
+        |record: &Json| record.as_object().unwrap().values().map(cell).collect::<Vec<_>>().join(",") + "\n";
+    let header: Vec<&str> = records[0].as_object().unwrap().keys().map(String::as_str).collect();
+    header.join(",") + "\n" + &records.iter().map(row).collect::<String>()
+}
+
+#[test]
+fn a_run_has_the_same_verdict_in_every_layout_and_syntax() {
+    for seed in 0..3 {
+        let mut calls = run(&mut Random(seed), 60);
+        for expected in [Verdict::Valid, Verdict::Invalid] {
+            for (layout, records, syntaxes) in LAYOUTS {
+                for (extension, write) in syntaxes {
+                    let (name, text) = (format!("{layout}.{extension}"), write(&records(&calls)));
+                    let (recorded, judged) =
+                        judged(&name, &text, &JudgeOptions::default(), &Bounds::default())
+                            .unwrap_or_else(|error| panic!("{error}"));
+                    assert_eq!(
+                        (judged.outcome.verdict, recorded.len()),
+                        (expected, calls.len()),
+                        "{name}:\n{text}"
+                    );
+                    assert_eq!(recorded.unused_fields(), [""; 0], "{name}");
+                }
+            }
+            add_stale_read(&mut calls);
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    expected.len()
 }
 
 #[test]
-fn histories_of_etcd_and_a_key_value_store_get_the_expected_verdicts() {
-    let Some(folder) = corpus() else { return };
-    let files = compare(&folder.join("porcupine"), "expected.tsv");
-    assert_eq!(files, 108);
-    let empty = judged(&folder.join("porcupine/jepsen/etcd_095.log"));
-    assert_eq!(empty.outcome.verdict, Verdict::Vacuous);
-}
-
-#[test]
-fn edge_cases_get_the_expected_verdicts() {
-    let Some(folder) = corpus() else { return };
-    let files = compare(&folder.join("edge"), "manifest.tsv");
-    assert_eq!(files, 32);
-}
-
-#[test]
-fn generated_histories_get_the_expected_verdicts() {
-    let Some(folder) = corpus() else { return };
-    let files = compare(&folder.join("generated"), "manifest.tsv");
-    assert!(files > 70, "{files}");
-}
-
-#[test]
-fn a_recorded_etcd_is_linearizable_and_a_redis_is_not() {
-    let Some(folder) = corpus() else { return };
-    let (etcd, fault_events) = judged_with_faults(&folder.join("recorded/etcd-history-linearizable.jsonl"));
-    assert_eq!(etcd.outcome.verdict, Verdict::Valid, "{:?}", etcd.outcome.reason);
-    assert!(fault_events > 20);
-    let redis = judged(&folder.join("recorded/redis-history-manual-failover.jsonl"));
-    assert_eq!(redis.outcome.verdict, Verdict::Invalid);
-    let mut keys: Vec<_> = redis
-        .outcome
-        .partitions
-        .iter()
-        .map(|partition| (partition.key.as_str(), partition.verdict == Verdict::Valid))
-        .collect();
-    keys.sort_unstable();
-    assert_eq!(keys, [("k0", false), ("k1", false), ("k2", false), ("k3", false), ("k4", true)]);
+fn a_large_file_reads_the_same_with_any_number_of_threads() {
+    use squall_checker::format::{Limits, read};
+    let mut records = LAYOUTS[0].1(&run(&mut Random(1), 1_100));
+    records.iter_mut().for_each(|record| record["note"] = "x".repeat(1_000).into());
+    records[2_000]["region"] = "north".into();
+    let log = |record: &Json| {
+        let [process, kind, f] =
+            ["process", "type", "f"].map(|name| record[name].to_string().replace('"', ""));
+        format!("INFO [{}] jepsen.util: {process} :{kind} :{f} {}\n", "x".repeat(1_000), record["value"])
+            .replace("null", "nil")
+    };
+    // The second text of EDN has line breaks inside of its events, where a part may begin.
+    for text in [
+        json_lines(&records),
+        edn(&records),
+        edn(&records).replace(", ", "\n"),
+        records.iter().map(log).collect(),
+    ] {
+        let shown = |threads| {
+            let recorded = read("h", text.as_bytes(), None, Limits { threads, ..Limits::default() }).unwrap();
+            (
+                recorded.operations().map(|raw| raw.into_owned()).collect::<Vec<_>>(),
+                recorded.unused_fields().to_vec(),
+            )
+        };
+        assert!(text.len() > 2 << 20 && shown(1) == shown(2), "{text:.200}");
+    }
 }

@@ -1,7 +1,5 @@
 //! Histories as other people's tools write them: each is read, and its verdict is the right one.
 
-use std::path::Path;
-
 use insta::assert_snapshot;
 use squall_checker::format::{Format, Limits, read, read_with_columns};
 use squall_checker::judge::{JudgeOptions, Model};
@@ -22,39 +20,25 @@ fn summary(name: &str, text: &str) -> String {
     }
 }
 
-/// The rows of the table of foreign histories that are about reading them, or about single objects.
 #[test]
-fn foreign_histories_get_the_verdicts_of_their_table() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories/foreign");
-    let Ok(table) = std::fs::read_to_string(folder.join("manifest.tsv")) else {
-        println!("skipped: no histories at {}", folder.display());
-        return;
+fn a_read_of_a_transaction_may_lack_its_nil() {
+    let transaction = |process: u8, invoked: &str, completed: &str| {
+        let event = |kind: &str, steps: &str| {
+            format!("{{:process {process} :type :{kind} :f :txn :value [{steps}]}}\n")
+        };
+        event("invoke", invoked) + &event("ok", completed)
     };
-    let (mut judged, mut wrong) = (0, Vec::new());
-    for row in table.lines().skip(1).map(|line| line.split('\t').collect::<Vec<_>>()) {
-        let [file, flags, expected, _] = row[..] else { panic!("four columns: {row:?}") };
-        // The levels of isolation have tests of their own.
-        if flags.contains("per level")
-            || flags.contains("isolation")
-            || flags.contains("read-")
-            || file == "registers/"
-        {
-            continue;
-        }
-        let text = std::fs::read_to_string(folder.join(file)).unwrap();
-        for claim in expected.split(", ") {
-            let (verdict, level) = claim.split_once(" at ").unwrap_or((claim, "strict-serializable"));
-            let level: IsolationLevel = level.parse().unwrap();
-            let options = JudgeOptions { level, ..JudgeOptions::default() };
-            let answer = verified::judged(file, &text, &options, &Bounds::default());
-            let answer = answer.map(|(_, judged)| judged.outcome.verdict.to_string());
-            if answer.as_deref().ok() != verdict.split(' ').next() {
-                wrong.push(format!("{file}: {answer:?}, not {claim}"));
-            }
-            judged += 1;
-        }
+    let appends = "[:append :a 4] [:append :b 4]";
+    let text =
+        transaction(0, appends, appends) + &transaction(1, "[:r :a] [:r :b]", "[:r :a nil] [:r :b []]");
+    for (level, expected) in [
+        (IsolationLevel::Serializable, Verdict::Valid),
+        (IsolationLevel::StrictSerializable, Verdict::Invalid),
+    ] {
+        let options = JudgeOptions { level, ..JudgeOptions::default() };
+        let (_, judged) = verified::judged("h.edn", &text, &options, &Bounds::default()).unwrap();
+        assert_eq!(judged.outcome.verdict, expected, "{level}");
     }
-    assert!(wrong.is_empty() && judged >= 8, "{judged} verdicts, wrong: {wrong:#?}");
 }
 
 #[test]
@@ -164,7 +148,7 @@ fn operations_of_porcupine_are_read() {
         operation(0, 0, "", [11, 12], "ab"),
     ];
     assert_snapshot!(summary("h.json", &format!("[{}]", all.join(",\n"))), @"porcupine-json, kv, valid");
-    assert_snapshot!(summary("h.json", &all.join("\n").replace("\"ab\"", "\"b\"")));
+    assert_snapshot!(summary("h.json", &all.join("\n").replace("\"ab\"", "\"a\"")));
     // The example in Porcupine's documentation, as events.
     let events = r#"{"ClientId":0,"Kind":false,"Value":{"Op":false,"Value":100},"Id":0}
 {"ClientId":1,"Kind":false,"Value":{"Op":true,"Value":0},"Id":1}

@@ -128,7 +128,7 @@ fn a_failed_cas_proves_that_the_value_differed() {
     "#);
     let options = JudgeOptions { failed_cas: FailedCas::Ignore, ..JudgeOptions::default() };
     let judged = judged("h.log", log, &options);
-    assert_eq!((judged.outcome.verdict, judged.operations.fail), (Verdict::Valid, 1));
+    assert_eq!((judged.outcome.verdict, judged.operations.fail), (Verdict::Vacuous, 1));
 }
 
 /// The same run gets the same verdict, whether it is read from a log or from EDN.
@@ -145,7 +145,7 @@ fn a_failed_cas_without_a_reason_proves_nothing_by_itself() {
             let options = JudgeOptions { failed_cas, ..JudgeOptions::default() };
             judged(name, text, &options).outcome.verdict
         };
-        assert_eq!(verdict(FailedCas::Evidence), Verdict::Valid, "{name}");
+        assert_eq!(verdict(FailedCas::Evidence), Verdict::Vacuous, "{name}");
         assert_eq!(verdict(FailedCas::Always), Verdict::Invalid, "{name}");
     }
 }

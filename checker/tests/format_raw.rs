@@ -82,8 +82,8 @@ fn errors_in_arrays() {
         [{"process":1,"type":"invoke","f":"read","value":null}, 3]
     "#);
     assert_snapshot!(error("[\n{\"process\":1,\n \"type\":\"invoke\",\n \"f\":3}]"), @r#"
-    h.json:4:6: invalid type: integer `3`, expected a string; expected an event like {"process":1,"type":"invoke","f":"read","key":"x","value":null}
-         "f":3}]
+    h.json:2:1: the operation is named 3, and the file does not show what that means; name each number, for example --map write=3
+        {"process":1,
     "#);
     assert_snapshot!(error("[{\"process\":1, \"value\": [1}"), @r#"
     h.json:1:27: `}` has no opening bracket
@@ -131,12 +131,12 @@ fn maps_and_sets_are_sorted_lists() {
     "#);
     let json = r#"{"process":0,"type":"invoke","f":"transfer","value":{"to":1,"from":0,"amount":5}}
 {"process":0,"type":"ok","f":"transfer","value":{"amount":5,"from":0,"to":1}}
-{"process":0,"type":"invoke","f":"read","value":{"a":[18446744073709551615]}}
+{"process":0,"type":"invoke","f":"read","value":{"a":[18446744073709551616]}}
 {"process":1,"type":"invoke","f":"read","value":{"a":1,"a":2}}"#;
     assert_snapshot!(read_as("bank.jsonl", json), @r#"
     jsonl
     line 1, process 0, 0 to 1: transfer [["amount", 5], ["from", 0], ["to", 1]]: ok [["amount", 5], ["from", 0], ["to", 1]]
-    line 3, process 0, 2 to never: read (no value): info nil
+    line 3, process 0, 2 to never: read [["a", [18446744073709551615]]]: info nil
     line 4, process 1, 3 to never: read (no value): info nil
     "#);
 }
@@ -175,7 +175,7 @@ fn a_completion_must_have_the_function_and_key_of_its_invocation() {
     let ends = |end: &str| {
         error_for("h.edn", &format!("{{:process 0 :type :invoke :f :enqueue :key 7 :value 1}}\n{end}"))
     };
-    assert_snapshot!(ends("{:process 0 :type :ok :f :enqueue :key 8 :value 1}"), @r#"
+    assert_snapshot!(ends("{:process 0 :type :fail :f :enqueue :key 8 :value 1}"), @r#"
     h.edn:2:1: process 0 completes enqueue of "8", but its operation of line 1 is enqueue of "7"
         {:process 0 :type :ok :f :enqueue :key 8 :value 1}
     "#);

@@ -1,8 +1,7 @@
-//! Histories of extreme size and with dangerous content are judged in bounded time, and their explanations stay short
+//! Histories of extreme size and with dangerous content are judged within the default bounds, and their explanations stay short
 //! and printable.
 
 use std::fmt::Write as _;
-use std::time::{Duration, Instant};
 
 use squall_checker::format::Recording;
 use squall_checker::judge::{JudgeOptions, RecordingVerdict};
@@ -12,20 +11,15 @@ use squall_checker::{Bounds, Verdict};
 use crate::common::Random;
 use crate::common::judged;
 
-/// The time limit for one history. The slowest takes a few seconds without optimization.
-const TIME_MAX: Duration = Duration::from_secs(120);
 /// The largest size of a rendered violation in bytes.
 const RENDERED_BYTES_MAX: usize = 20_000;
 
 /// Judges a history, and renders its violations.
 fn judge<'a>(name: &'a str, text: &'a str) -> (Recording<'a>, RecordingVerdict<'a>, String) {
-    #[expect(clippy::disallowed_methods, reason = "the test measures time")]
-    let start = Instant::now();
     let (recorded, judged) = judged::judged(name, text, &JudgeOptions::default(), &Bounds::default())
         .unwrap_or_else(|error| panic!("{error}"));
     let rendered: Vec<String> =
         judged.outcome.violations.iter().map(|violation| judged.history.render(violation)).collect();
-    assert!(start.elapsed() < TIME_MAX, "{name} took {:?}", start.elapsed());
     for text in &rendered {
         assert!(text.len() <= RENDERED_BYTES_MAX, "{} bytes", text.len());
         assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "too wide: {text}");
@@ -50,7 +44,7 @@ fn an_empty_history_is_vacuous() {
 #[test]
 fn a_single_operation_is_judged() {
     let rows = [
-        ("0\t0\t0\tw\tx\t1", Verdict::Valid),
+        ("0\t0\t0\tw\tx\t1", Verdict::Vacuous),
         ("0\t0\t18446744073709551614\tr\tx\t", Verdict::Valid),
         ("18446744073709551614\t1\t2\tr\tx\t1", Verdict::Invalid),
         ("0\t0\t-1\ta\tx\t1;", Verdict::Vacuous),

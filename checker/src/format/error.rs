@@ -24,6 +24,24 @@ pub struct FormatError {
     pub excerpt: String,
 }
 
+/// The error for an unknown name, with the known ones.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("unknown {what} {name}; expected one of {expected}")]
+pub struct UnknownName {
+    /// The kind of thing that was looked up, such as `format` or `model`.
+    pub what: &'static str,
+    /// The unknown name, quoted.
+    pub name: String,
+    /// The known names, separated by commas.
+    pub expected: String,
+}
+
+impl UnknownName {
+    pub(crate) fn new(what: &'static str, name: &str, known: &[&str]) -> Self {
+        Self { what, name: quote(name), expected: known.join(", ") }
+    }
+}
+
 fn indented(excerpt: &str) -> String {
     if excerpt.is_empty() { String::new() } else { format!("\n    {excerpt}") }
 }

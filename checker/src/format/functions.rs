@@ -1,4 +1,5 @@
-//! The names of operations. Every model knows an operation by one name; recordings have others for it.
+//! The names of operations, and what each takes and returns. Every model knows an operation by one name; recordings have
+//! others for it.
 
 use std::borrow::Cow;
 
@@ -29,11 +30,50 @@ const SYNONYMS: [(&str, &[&str]); 11] = [
 ];
 
 /// Returns the name by which the models know an operation. Unknown names are only changed to lower case.
-pub(super) fn known_name(recorded: &str) -> Cow<'_, str> {
+pub(crate) fn known_name(recorded: &str) -> Cow<'_, str> {
     let name = match recorded.bytes().any(|byte| byte.is_ascii_uppercase()) {
         true => Cow::Owned(recorded.to_ascii_lowercase()),
         false => Cow::Borrowed(recorded),
     };
     let known = SYNONYMS.iter().find(|(_, synonyms)| synonyms.contains(&name.as_ref()));
     known.map_or(name, |(known, _)| Cow::Borrowed(known))
+}
+
+/// Returns true for the name of a process that records faults or observations, not operations.
+pub(crate) fn is_nemesis(name: &str) -> bool {
+    ["nemesis", "monitor"].iter().any(|known| name.trim_start_matches(':').eq_ignore_ascii_case(known))
+}
+
+/// What an operation takes and returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Signature {
+    /// Takes nothing and returns what it saw, as `read` and `dequeue` do.
+    Query,
+    /// Takes a value and returns nothing, as `write` and `enqueue` do.
+    Store,
+    /// Takes the expected value and the new one, and says whether it has swapped them.
+    Cas,
+    /// Takes nothing and returns nothing.
+    Delete,
+    /// May take a value and may return one, as `increment` does.
+    Update,
+    /// May take the name of a lock and may return a token.
+    Lock,
+    /// Anything else, such as a transaction.
+    Other,
+}
+
+impl Signature {
+    /// Returns the signature of a function with the name that [`known_name`] gives.
+    pub(crate) fn from_name(function: &str) -> Self {
+        match function {
+            "read" | "get" | "r" | "dequeue" | "pop" | "drain" | "poll" | "generate" => Self::Query,
+            "write" | "put" | "w" | "append" | "enqueue" | "push" => Self::Store,
+            "cas" => Self::Cas,
+            "delete" => Self::Delete,
+            "add" | "increment" | "inc" | "decrement" | "dec" | "transfer" | "broadcast" => Self::Update,
+            "acquire" | "release" => Self::Lock,
+            _ => Self::Other,
+        }
+    }
 }

@@ -140,7 +140,7 @@ fn function_name(op: &KvOp) -> &'static str {
 }
 
 /// Converts an operation of a key-value store to a recorded one. In a history without keys, its empty key is left out.
-pub(super) fn to_raw(operation: &Operation<KvOp, KvRet>, line: u64, has_keys: bool) -> RawOperation {
+pub(crate) fn to_raw(operation: &Operation<KvOp, KvRet>, line: u64, has_keys: bool) -> RawOperation {
     let Operation { process, op, invoked, returned, completion } = operation;
     let input = match op {
         KvOp::Get { .. } | KvOp::Delete { .. } => Value::Nil,

@@ -1,7 +1,7 @@
 //! Operations as they were recorded, each with its completion, before a model interprets them.
 //!
 //! Functions are names, and keys and values are data. A [`RecordedSpec`] converts them to its own operations. A value
-//! that no [`Value`] can hold, such as a date, is `None`, which is an error only if a model needs it.
+//! that no [`Value`] can hold, such as an object of Java, is `None`, which is an error only if a model needs it.
 
 use std::fmt;
 use std::num::{NonZeroU32, NonZeroU64};
@@ -14,7 +14,7 @@ use crate::value::Value;
 /// The function of transactions, and of events without a function.
 pub const TRANSACTION: &str = "txn";
 
-/// The time of an event by the clock of the recorder. It is only for display: the order of the events decides.
+/// The time of an event by the clock of the recorder. It is only for display: the stamps decide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Time(NonZeroU64);
 

@@ -6,29 +6,40 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use super::catalog::Format;
+use super::compact::rows::Rows;
 use super::error::FormatError;
-use super::events::Events;
-use super::raw::{InvalidOperation, RawOperation, RecordedSpec};
-use super::rows::Rows;
+use super::key_value;
+use super::raw::{InvalidOperation, RawOperation, RecordedSpec, TRANSACTION};
 use super::source::Source;
-use super::surroundings::Surroundings;
-use super::{Format, edn, jepsen_log, json_lines, key_value, malformed_error, pairing};
 use crate::history::{History, OpId, Operation, op_id};
 use crate::kv::{InitialValues, KvOp, KvRet, KvSpec};
 
 /// The beginning of the object in JSON Lines that gives the initial values.
-pub(super) const INITIAL_OBJECT: &str = "{\"initial\":";
+pub(crate) const INITIAL_OBJECT: &str = "{\"initial\":";
 
 /// A recorded history. It borrows the text, for later errors and for the rows of a table.
 #[derive(Clone, Debug)]
 pub struct Recording<'a> {
-    pub(super) source: Source<'a>,
+    pub(crate) source: Source<'a>,
     format: Format,
     content: Content<'a>,
     fault_events: usize,
-    log_messages: usize,
-    lacks_invocations: bool,
-    lacks_times: bool,
+    pub(crate) remarks: Remarks,
+}
+
+/// What a reader has left out, assumed or noticed.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Remarks {
+    pub(crate) log_messages: usize,
+    pub(crate) lacks_invocations: bool,
+    pub(crate) lacks_times: bool,
+    pub(crate) unused_fields: Vec<String>,
+    pub(crate) assumptions: Vec<String>,
+    /// The error for a level that needs the client of each operation, if the history does not say it.
+    pub(crate) lacks_sessions: Option<FormatError>,
+    /// The byte offset of each reply for another key than that of its request, in ascending order, with a sentence about it.
+    pub(crate) other_keys: Vec<(usize, String)>,
 }
 
 #[derive(Clone, Debug)]
@@ -38,51 +49,20 @@ enum Content<'a> {
 }
 
 impl<'a> Recording<'a> {
-    /// Builds a recording from a list of events, by matching completions with invocations.
-    pub(super) fn from_events(
-        source: Source<'a>,
-        format: Format,
-        parts: Vec<Events<'_>>,
-    ) -> Result<Self, FormatError> {
-        let fault_events: usize = parts.iter().map(|part| part.fault_events).sum();
-        let log_messages = parts.iter().map(|part| part.log_messages).sum();
-        let paired = pairing::pair_events(source, parts)?;
-        Ok(Self {
-            fault_events: fault_events + paired.fault_events,
-            log_messages,
-            lacks_invocations: paired.lacks_invocations,
-            ..Self::from_operations(source, format, paired.operations, 0)
-        })
-    }
-
     /// Builds a recording from operations in the order of their invocations.
-    pub(super) fn from_operations(
+    pub(crate) fn from_operations(
         source: Source<'a>,
         format: Format,
         operations: Vec<RawOperation>,
         fault_events: usize,
     ) -> Self {
-        let content = Content::Raw(operations);
-        Self {
-            source,
-            format,
-            content,
-            fault_events,
-            log_messages: 0,
-            lacks_invocations: false,
-            lacks_times: false,
-        }
+        Self { source, format, content: Content::Raw(operations), fault_events, remarks: Remarks::default() }
     }
 
     /// Builds a recording from the rows of a table.
-    pub(super) fn from_rows(source: Source<'a>, rows: Rows<'a>) -> Self {
+    pub(crate) fn from_rows(source: Source<'a>, rows: Rows<'a>) -> Self {
         let content = Content::Rows(Arc::new(rows));
         Self { content, ..Self::from_operations(source, Format::COMPACT_TSV, Vec::new(), 0) }
-    }
-
-    /// Marks a recording whose format has no times: only the order within each process counts.
-    pub(super) fn without_times(self) -> Self {
-        Self { lacks_times: true, ..self }
     }
 
     /// Returns the name of the recorded history, as in errors.
@@ -101,30 +81,31 @@ impl<'a> Recording<'a> {
         self.fault_events
     }
 
-    /// Reads the faults of the history and the nodes of its operations. JSON Lines, EDN and Jepsen's logs have them.
-    pub fn surroundings(&self) -> Surroundings {
-        match self.format {
-            format if format == Format::JSON_LINES => json_lines::read_surroundings(self.source),
-            format if format == Format::JEPSEN_EDN => edn::read_surroundings(self.source),
-            format if format == Format::JEPSEN_LOG => jepsen_log::read_surroundings(self.source),
-            _ => Surroundings::default(),
-        }
+    /// Returns the names of the fields with a content that no part of an operation was taken from.
+    pub fn unused_fields(&self) -> &[String] {
+        &self.remarks.unused_fields
+    }
+
+    /// Returns what the reader has assumed about the file, as sentences. [`Self::lacks_invocations`] and [`Self::lacks_times`]
+    /// say more.
+    pub fn assumptions(&self) -> &[String] {
+        &self.remarks.assumptions
     }
 
     /// Returns the number of log messages between the operations of a text log. They are left out.
     pub fn log_messages(&self) -> usize {
-        self.log_messages
+        self.remarks.log_messages
     }
 
     /// Returns true if the history has completions but no invocations. Each operation may then have begun as soon as its
     /// process had completed the one before.
     pub fn lacks_invocations(&self) -> bool {
-        self.lacks_invocations
+        self.remarks.lacks_invocations
     }
 
     /// Returns true if the format has no times, so that operations of different processes have no order.
     pub fn lacks_times(&self) -> bool {
-        self.lacks_times
+        self.remarks.lacks_times
     }
 
     /// Returns the values that registers held before the first operation, if the first line of the history gives them: a comment
@@ -236,7 +217,7 @@ impl<'a> Recording<'a> {
             let (process, invoked, returned) = (raw.process, raw.invoked, raw.completed);
             typed.push((raw.invocation.line(), Operation { process, op, invoked, returned, completion }));
         }
-        History::from_intervals(typed).map_err(|malformed| malformed_error(self.source, &malformed))
+        History::from_intervals(typed).map_err(|malformed| self.source.malformed(&malformed))
     }
 
     /// Converts the recorded operations to those of a key-value store.
@@ -251,8 +232,8 @@ impl<'a> Recording<'a> {
         let keyed = operations.first().is_some_and(|first| first.key.is_some());
         let other = operations
             .iter()
-            .position(|raw| raw.function.as_ref() != super::TRANSACTION && raw.key.is_some() != keyed);
-        if let Some(other) = other.filter(|_| operations[0].function.as_ref() != super::TRANSACTION) {
+            .position(|raw| raw.function.as_ref() != TRANSACTION && raw.key.is_some() != keyed);
+        if let Some(other) = other.filter(|_| operations[0].function.as_ref() != TRANSACTION) {
             let message = "some operations have a key and others do not; give a key to all or to none";
             return Err(self.invalid(op_id(other), &InvalidOperation::invocation(message)));
         }

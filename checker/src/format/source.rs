@@ -4,13 +4,15 @@ use std::ops::Range;
 
 use memchr::{memchr, memchr_iter};
 
-use super::Limits;
+use super::encoding::utf16_unit;
 use super::error::{FormatError, shortened};
+use super::limits::Limits;
+use crate::history::Malformed;
 
 /// The number of characters of a line that an excerpt shows.
 const EXCERPT_CHARS: usize = 96;
 /// The number of characters of a message. Messages may quote names of any length.
-const MESSAGE_CHARS: usize = 400;
+const MESSAGE_CHARS: usize = 500;
 
 /// The number of bytes from which the number of lines is estimated.
 const SAMPLE_BYTES: usize = 1 << 14;
@@ -28,6 +30,17 @@ pub(crate) struct Source<'a> {
 impl<'a> Source<'a> {
     pub(crate) fn new(name: &'a str, bytes: &'a [u8], limits: Limits) -> Result<Self, FormatError> {
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+        let unreadable = |message: &str| Err(Source { name, text: "", limits }.error(0, message));
+        if bytes.starts_with(b"JEPSEN\0") {
+            return unreadable(
+                "this is the binary store of a Jepsen test; check history.edn in the same directory",
+            );
+        }
+        if utf16_unit(bytes).is_some() {
+            return unreadable(
+                "the history is in UTF-16; save it as UTF-8 text, or convert it with format::to_utf8",
+            );
+        }
         match std::str::from_utf8(bytes) {
             Ok(text) => Ok(Self { name, text, limits }),
             Err(error) => {
@@ -64,6 +77,31 @@ impl<'a> Source<'a> {
         }
     }
 
+    /// Returns the error for a history that is not well-formed.
+    pub(crate) fn malformed(&self, malformed: &Malformed) -> FormatError {
+        let line = match malformed {
+            Malformed::CompletionWithoutInvocation { place, .. }
+            | Malformed::TwoInvocations { place, .. }
+            | Malformed::Backwards { place, .. }
+            | Malformed::Overlap { place, .. }
+            | Malformed::NoReturn { place } => *place,
+            Malformed::TooLarge { .. } => 1,
+        };
+        let message = malformed.to_string();
+        // The error has the place already.
+        let cause = message.split_once(": ").map_or(&*message, |(_, cause)| cause);
+        self.error(self.line_offset(line), cause)
+    }
+
+    /// Returns the error for the first operation beyond the largest number.
+    pub(crate) fn too_many_operations(&self, offset: usize) -> FormatError {
+        let bound = self.limits.operations_max;
+        self.error(
+            offset,
+            format!("the history has more than {bound} operations (operations_max); split it by key"),
+        )
+    }
+
     /// Returns the byte offset of a line, counted from 1.
     pub(crate) fn line_offset(&self, line: u64) -> usize {
         let skipped = usize::try_from(line.saturating_sub(1)).unwrap_or(usize::MAX);
@@ -81,6 +119,32 @@ impl<'a> Source<'a> {
     /// Returns the lines of a part of the text, counted from the beginning of the part.
     pub(crate) fn lines_within(self, part: Range<usize>) -> SourceLines<'a> {
         SourceLines { source: self, offset: part.start, end: part.end, number: 0 }
+    }
+}
+
+/// Returns the first bytes of a text, up to the end of a character.
+pub(crate) fn beginning(text: &str, bytes_max: usize) -> &str {
+    (0..=bytes_max.min(text.len())).rev().find_map(|end| text.get(..end)).unwrap_or_default()
+}
+
+/// Finds the lines of ascending byte offsets, in linear time for all of them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LineCounter {
+    offset: usize,
+    line: u64,
+}
+
+impl LineCounter {
+    /// Returns a counter whose first line is at a byte offset.
+    pub(crate) fn new(offset: usize) -> Self {
+        Self { offset, line: 1 }
+    }
+
+    /// Returns the line of a byte offset of the text, which is not before the last one.
+    pub(crate) fn line(&mut self, text: &str, offset: usize) -> u64 {
+        self.line += memchr_iter(b'\n', &text.as_bytes()[self.offset..offset]).count() as u64;
+        self.offset = offset;
+        self.line
     }
 }
 

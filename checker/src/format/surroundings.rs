@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::events::is_nemesis;
+use super::functions::is_nemesis;
 use super::raw::{RawOperation, Time};
 
 /// An event of the process `nemesis`.
@@ -37,7 +37,7 @@ impl Surroundings {
     }
 
     /// Adds an event at this line and byte offset. `field` returns the text of a field by its name.
-    pub(super) fn add(&mut self, line: u64, offset: usize, field: &dyn Fn(&'static str) -> Option<String>) {
+    pub(crate) fn add(&mut self, line: u64, offset: usize, field: &dyn Fn(&'static str) -> Option<String>) {
         if !field("process").is_some_and(|name| is_nemesis(&name)) {
             return self.nodes.extend(field("node").map(|node| (offset, node)));
         }

@@ -157,10 +157,11 @@ fn recorded_registers_are_judged() {
         "torn",
         judged(Some("multi-register"), &registers.replace("[:r :y 1]", "[:r :y nil]"))
     );
-    insta::assert_snapshot!(judged(Some("multi-register"), &registers.replace("[:r :y 1]", "[:r :z 1]")), @r"
-    history.edn:4:1: it completes with other registers or written values than it began with in line 3
-        {:process 1, :type :ok, :f :txn, :value [[:r :x 1] [:r :z 1]]}
-    ");
+    insta::assert_snapshot!(judged(Some("multi-register"), &registers.replace("[:r :y 1]", "[:r :z 1]")), @r#"
+    multi-register: invalid
+    malformed: txn [[":r", ":x", nil], [":r", ":y", nil]] by process 1 got the reply [[":r", ":x", 1], [":r", ":z", 1]], which is no answer to it
+    operations #1
+    "#);
     let maps = events(
         "0 invoke write {:x 1, :y 2}\n0 ok write {:x 1, :y 2}\n1 invoke read {:x nil, :y nil}\n1 ok read {:x 1, :y 2}",
     );

@@ -5,7 +5,8 @@
 //! read -> 0      |--|        no operation had written 0, so the register held it from the beginning
 //! ```
 //!
-//! Only reads that began before the first write of their key had completed count: any later one may be a violation.
+//! Only reads that began before the first write of their key had completed count: any later one may be a violation. Nor is a
+//! value assumed that a failed write may have left behind.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ pub struct LikelyInitial {
     /// The value.
     pub value: Value,
     /// True if the value is assumed: it is zero, or the first reads of several registers agree on it. Otherwise one read of a
-    /// single register shows it, which may just as well be a violation.
+    /// single register shows it, or a failed write explains it, so that it may just as well be a violation.
     pub is_assumed: bool,
 }
 
@@ -38,6 +39,8 @@ struct FirstOperations {
     written: HashSet<Value>,
     /// The values that were read although no operation had written them, with the earliest completion of a read.
     unwritten: HashMap<Value, u64>,
+    /// The values that failed operations tried to write, with the earliest invocation.
+    failed: HashMap<Value, u64>,
 }
 
 /// The history has a read that contradicts an initial value: it returned nil.
@@ -96,27 +99,36 @@ pub(crate) fn likely_initial(recorded: &Recording<'_>) -> Option<LikelyInitial> 
         }
         let Operation { op, completion, invoked, returned, .. } =
             recorded.key_value_operation(op_id(index))?;
+        let key = keys.entry(Arc::clone(op.key())).or_default();
+        if let (
+            KvOp::Put { value, .. } | KvOp::Cas { new: value, .. },
+            Completion::Fail | Completion::Ok(KvRet::Mismatch(_)),
+        ) = (&op, &completion)
+        {
+            key.failed.entry(value.clone()).or_insert(invoked);
+        }
         let ret = match &completion {
             Completion::Fail => continue,
             Completion::Ok(ret) => Some(ret),
             Completion::Info => None,
         };
         let returned = returned.filter(|_| ret.is_some()).unwrap_or(u64::MAX);
-        let key = keys.entry(Arc::clone(op.key())).or_default();
         key.add(&op, ret, invoked, returned).ok()?;
     }
-    // The number of keys whose first reads returned each value.
+    // The number of keys whose first reads returned each value, and that no failed write explains.
     let mut values: BTreeMap<Value, usize> = BTreeMap::new();
     for key in keys.into_values() {
         let first = key.unwritten.into_iter().min_by(|one, other| (one.1, &one.0).cmp(&(other.1, &other.0)));
-        if let Some((value, _)) = first {
-            *values.entry(value).or_default() += 1;
+        if let Some((value, returned)) = first {
+            let is_explained = key.failed.get(&value).is_some_and(|invoked| *invoked <= returned);
+            *values.entry(value).or_default() += usize::from(!is_explained);
         }
     }
     let agree = values.len() == 1;
     let (value, count) = values.into_iter().max_by_key(|(value, count)| (*count, is_zero(value)))?;
-    let is_assumed = is_zero(&value) || (agree && count > 1);
-    (agree || is_assumed).then_some(LikelyInitial { value, is_assumed })
+    let is_assumed = (is_zero(&value) && count > 0) || (agree && count > 1);
+    let is_likely = agree && (count > 0 || is_zero(&value));
+    (is_likely || is_assumed).then_some(LikelyInitial { value, is_assumed })
 }
 
 /// Returns true for the value with which most systems begin if it is not nil.

@@ -8,8 +8,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-
-use super::cobra;
+use squall_checker::format::{cobra_to_text, is_cobra_log, to_utf8};
 
 /// The possible names of the history in the result folder of a test, the best first.
 const HISTORY_NAMES: [&str; 5] =
@@ -71,7 +70,7 @@ impl HistorySource {
         }
     }
 
-    /// Reads the history and decompresses it. Also returns the compression.
+    /// Reads the history, decompresses it and converts it to UTF-8. Also returns the compression.
     pub(in crate::cli) fn read(&self) -> anyhow::Result<(Vec<u8>, Option<Compression>)> {
         let name = self.name();
         let bytes = match self {
@@ -82,11 +81,45 @@ impl HistorySource {
             }
             Self::File(path) => fs::read(path)
                 .with_context(|| format!("cannot read {name}; give the file of a recorded history"))?,
-            Self::Cobra(folder) => cobra::read(folder)?.into_bytes(),
+            Self::Cobra(folder) => read_cobra(folder)?.into_bytes(),
         };
-        let Some(compression) = Compression::detect(&bytes) else { return Ok((bytes, None)) };
-        Ok((decompressed(&name, compression, &bytes, BYTES_MAX)?, Some(compression)))
+        let compression = Compression::detect(&bytes);
+        let bytes = match compression {
+            Some(compression) => decompressed(&name, compression, &bytes, BYTES_MAX)?,
+            None => bytes,
+        };
+        Ok((to_utf8(bytes.into()).into_owned(), compression))
     }
+}
+
+/// Returns the files in a folder that end in `.log`, in the order of their names.
+fn logs(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
+    let is_log = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
+    let mut logs: Vec<PathBuf> = files.map(|entry| entry.path()).filter(is_log).collect();
+    logs.sort();
+    logs
+}
+
+/// Returns true if a folder has logs, and all are those of Cobra.
+fn has_cobra_logs(folder: &Path) -> bool {
+    let is_log = |path: &PathBuf| {
+        let mut head = [0; 18];
+        fs::File::open(path).and_then(|mut file| file.read_exact(&mut head)).is_ok() && is_cobra_log(&head)
+    };
+    let logs = logs(folder);
+    !logs.is_empty() && logs.iter().all(is_log)
+}
+
+/// Returns the transactions of Cobra's logs in a folder as text.
+fn read_cobra(folder: &Path) -> anyhow::Result<String> {
+    let paths = logs(folder);
+    let read = |path: &PathBuf| fs::read(path).with_context(|| format!("cannot read {}", path.display()));
+    cobra_to_text(&paths.iter().map(read).collect::<anyhow::Result<Vec<_>>>()?).map_err(|error| {
+        let context = format!("{} is no log of Cobra, or it is incomplete", paths[error.log].display());
+        anyhow::Error::new(error).context(context)
+    })
 }
 
 /// Decompresses a file, up to `bytes_max` bytes.
@@ -131,7 +164,7 @@ pub(in crate::cli) fn find_histories(argument: &Path) -> anyhow::Result<Vec<Hist
     if !argument.is_dir() {
         return Ok(vec![HistorySource::File(argument.to_owned())]);
     }
-    if cobra::is_history(argument) {
+    if has_cobra_logs(argument) {
         return Ok(vec![HistorySource::Cobra(argument.to_owned())]);
     }
     let mut found = Vec::new();

@@ -1,7 +1,6 @@
 //! `squall check`: checks or converts recorded histories of Squall and of other programs, without a simulation.
 
 mod appends;
-mod cobra;
 mod initial;
 pub(super) mod inputs;
 mod output;
@@ -47,8 +46,9 @@ pub(super) struct CheckCommand {
     /// The format of the histories, or auto; `squall list formats` shows all formats
     #[arg(long, value_name = "NAME", default_value = "auto", value_parser = format)]
     format: OrAuto<Format>,
-    /// The columns of a table with a header, such as process=client,f=op,start=t0; parts: process, type, f, key, value, output,
-    /// start, end, error
+    /// The fields of a table, of JSON or of EDN, such as process=client,f=op,start=t0; parts: process, type, status, f, key, value,
+    /// expected, new, output, actual, error, success, found, unknown, time, start, end, duration. Also write=1 for an operation
+    /// with another name, and ignore=FIELD
     #[arg(long, value_name = "PART=COLUMN,…", value_parser = columns)]
     map: Option<Columns>,
     /// The model that the histories must satisfy, or auto; `squall list models` shows all models
@@ -345,6 +345,7 @@ impl CheckCommand {
         let recorded = read_with_columns(&name, &bytes, self.format.0, Limits::default(), &columns)?;
         let text = recorded.converted(format)?;
         let mut state = watchdog.state();
+        output::remarks(&recorded).lines().skip(1).for_each(|remark| print_line(remark.trim_start()));
         match file {
             None => console.data(&text)?,
             Some(file) => {

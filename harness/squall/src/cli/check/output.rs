@@ -20,6 +20,8 @@ const VIOLATIONS_MAX: usize = 5;
 const KEYS_MAX: usize = 10;
 /// The largest number of keys that the table lists in verbose output.
 const KEYS_VERBOSE_MAX: usize = 100;
+/// The largest number of unused fields that are printed.
+const FIELDS_MAX: usize = 20;
 /// The largest number of characters of a key that are printed.
 const KEY_CHARS_MAX: usize = 40;
 
@@ -63,6 +65,7 @@ impl CheckedHistory<'_> {
         if recorded.lacks_times() {
             text += "\n  assumed: only the order of each session counts, because no times are recorded";
         }
+        text += &remarks(recorded);
         if let Some(initial) = &judged.initial {
             text += &initial_value(initial);
         }
@@ -112,8 +115,24 @@ impl CheckedHistory<'_> {
             log_messages: self.recorded.log_messages(),
             reason: outcome.reason.as_deref(),
             assumed_initial: self.judged.initial.as_ref().filter(|it| it.is_assumed).map(|it| &it.value),
+            assumptions: self.recorded.assumptions(),
+            unused_fields: self.recorded.unused_fields(),
         }
     }
+}
+
+/// Returns the lines about what the reader has assumed and has not used, each after a line break.
+pub(super) fn remarks(recorded: &Recording<'_>) -> String {
+    let mut text: String =
+        recorded.assumptions().iter().flat_map(|assumption| ["\n  assumed: ", assumption]).collect();
+    let unused = recorded.unused_fields();
+    if !unused.is_empty() {
+        text += &format!("\n  unused fields: {}", unused[..unused.len().min(FIELDS_MAX)].join(", "));
+    }
+    if unused.len() > FIELDS_MAX {
+        text += &format!(" and {} more", unused.len() - FIELDS_MAX);
+    }
+    text
 }
 
 /// Returns the line about the initial value that the first reads show, after a line break.
@@ -184,6 +203,12 @@ pub(super) struct CheckJson<'a> {
     /// The initial value of all registers, if it was not given but assumed.
     #[serde(skip_serializing_if = "Option::is_none")]
     assumed_initial: Option<&'a Value>,
+    /// What the reader has assumed about the file.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    assumptions: &'a [String],
+    /// The fields of the file that the verdict does not cover.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    unused_fields: &'a [String],
 }
 
 #[derive(Serialize)]

@@ -1,0 +1,143 @@
+//! Events of a recorded history, as a reader finds them, before completions are matched with invocations.
+//!
+//! A reader knows how a format writes events, not what they mean. It reads one part of a source, which begins at a
+//! line, so that several parts can be read in parallel.
+
+use std::borrow::Cow;
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::parts::Piece;
+use crate::format::raw::Ending;
+use crate::format::source::Source;
+use crate::format::syntax::times::Moment;
+use crate::value::Value;
+
+/// The type of an event, which every format writes in the same way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EventType {
+    Invoke,
+    Complete(Ending),
+}
+
+impl EventType {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        match name {
+            "invoke" => Some(Self::Invoke),
+            "ok" => Some(Self::Complete(Ending::Ok)),
+            "fail" => Some(Self::Complete(Ending::Fail)),
+            "info" => Some(Self::Complete(Ending::Info)),
+            _ => None,
+        }
+    }
+
+    /// Returns true for the events that must have a value: invocations and successful completions.
+    pub(crate) fn needs_value(self) -> bool {
+        matches!(self, Self::Invoke | Self::Complete(Ending::Ok))
+    }
+}
+
+/// Returns true if the error of a failed compare-and-set says that it ran and saw another value than the expected
+/// one.
+pub(crate) fn is_mismatch(error: &str) -> bool {
+    matches!(error.trim_start_matches(':'), "precondition" | "precondition-failed" | "did-not-succeed")
+}
+
+/// Returns true for the values by which a store says that it has done an operation.
+pub(crate) fn is_acknowledgement(value: &Value) -> bool {
+    let is_word =
+        |text: &str| ["ok", "stored", "success", "done"].iter().any(|word| text.eq_ignore_ascii_case(word));
+    match value {
+        Value::Text(text) => is_word(text.trim_start_matches([':', '+'])),
+        Value::Literal(literal) => &**literal == "true",
+        Value::Nil | Value::Int(_) | Value::List(_) => false,
+    }
+}
+
+/// The process of an event as it was recorded. Processes with names get numbers when completions are matched.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Process<'a> {
+    Number(u64),
+    /// The name of a client; empty if no process was recorded.
+    Name(Cow<'a, str>),
+}
+
+impl Process<'_> {
+    /// The process of an event that has none.
+    pub(crate) const UNNAMED: Self = Self::Name(Cow::Borrowed(""));
+
+    /// Returns true if the process has a name in place of a number.
+    pub(crate) fn is_named(&self) -> bool {
+        matches!(self, Self::Name(name) if !name.is_empty())
+    }
+
+    /// Returns the process without a reference to the source.
+    pub(crate) fn to_static(&self) -> Process<'static> {
+        match self {
+            Self::Number(number) => Process::Number(*number),
+            Self::Name(name) => Process::Name(name.to_string().into()),
+        }
+    }
+}
+
+/// The error for a key that is neither a text nor a number.
+pub(crate) const UNSUPPORTED_KEY: &str = "the key has an unsupported type; expected a text or a number";
+
+/// An invocation or a completion by a client, as it was recorded.
+#[derive(Clone, Debug)]
+pub(crate) struct RawEvent<'a> {
+    pub(crate) line: u64,
+    pub(crate) offset: usize,
+    pub(crate) time: Option<Moment>,
+    pub(crate) process: Process<'a>,
+    pub(crate) event_type: EventType,
+    /// The name by which the models know the operation. `None` if none was recorded; then the value must be a transaction.
+    pub(crate) function: Option<Arc<str>>,
+    pub(crate) key: Option<Cow<'a, str>>,
+    /// The recorded value. `None` if no [`Value`] can hold it, such as an object of Java.
+    pub(crate) value: Option<Value>,
+    /// True for a failed compare-and-set that ran and saw another value than the expected one.
+    pub(crate) mismatch: bool,
+    /// The value that a failed compare-and-set saw, if it was recorded.
+    pub(crate) actual: Option<Value>,
+    /// The error message of a failed or indeterminate operation.
+    pub(crate) error: Option<Arc<str>>,
+}
+
+/// The events of a part of a recorded history.
+#[derive(Debug, Default)]
+pub(crate) struct Events<'a> {
+    /// The events of clients, in order.
+    pub(crate) events: Vec<RawEvent<'a>>,
+    /// The number of events of faults, which are left out.
+    pub(crate) fault_events: usize,
+    /// The number of log messages, which are left out.
+    pub(crate) log_messages: usize,
+    /// True if an event's process has a name, or none.
+    pub(crate) has_names: bool,
+}
+
+impl<'a> Events<'a> {
+    /// Returns an empty list with room for an event per line of a part of a source.
+    pub(crate) fn for_lines(source: Source<'a>, part: &Range<usize>) -> Self {
+        /// Shorter lines are blank, or have no events.
+        const LINE_BYTES_MIN: usize = 32;
+        let lines = source.estimated_lines(part.clone());
+        let room = (lines + lines / 16).min(part.len() / LINE_BYTES_MIN);
+        Self { events: Vec::with_capacity(room), ..Self::default() }
+    }
+
+    /// Adds the event of a client, or counts the event of a fault if there is none.
+    #[inline]
+    pub(crate) fn add(&mut self, event: Option<RawEvent<'a>>) {
+        self.fault_events += usize::from(event.is_none());
+        self.has_names |= matches!(&event, Some(RawEvent { process: Process::Name(_), .. }));
+        self.events.extend(event);
+    }
+}
+
+impl Piece for Events<'_> {
+    fn add_lines(&mut self, lines: u64) {
+        self.events.iter_mut().for_each(|event| event.line += lines);
+    }
+}

@@ -1,0 +1,106 @@
+//! Operations that are recorded whole, with the times of their call and their return.
+//!
+//! Such recordings often give all operations the same client, or none. Operations of one client that overlap get clients of
+//! their own, because the times decide.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::sync::Arc;
+
+use super::events::Process;
+use super::processes::ProcessNumbers;
+use crate::format::error::FormatError;
+use crate::format::raw::{Ending, EventPlace, FailureDetails, RawOperation};
+use crate::format::source::Source;
+use crate::hash::{HashMap, HashSet};
+use crate::history::ProcessId;
+use crate::sort::SharedSort;
+use crate::value::Value;
+
+/// An operation with the stamps of its call and its return.
+#[derive(Clone, Debug)]
+pub(crate) struct IntervalOperation<'a> {
+    pub(crate) process: Process<'a>,
+    /// The name by which the models know the operation.
+    pub(crate) function: Arc<str>,
+    pub(crate) key: Option<Cow<'a, str>>,
+    pub(crate) input: Option<Value>,
+    pub(crate) output: Option<Value>,
+    pub(crate) ending: Ending,
+    pub(crate) failure: Option<Box<FailureDetails>>,
+    pub(crate) invoked: u64,
+    /// The stamp of the return. `None` if the operation never returned.
+    pub(crate) returned: Option<u64>,
+    pub(crate) line: u64,
+    pub(crate) offset: usize,
+}
+
+/// Returns the operations in the order of their invocations.
+pub(crate) fn to_raw(
+    source: Source<'_>,
+    mut operations: Vec<IntervalOperation<'_>>,
+) -> Result<Vec<RawOperation>, FormatError> {
+    if let Some(surplus) = operations.get(source.limits.operations_max) {
+        return Err(source.too_many_operations(surplus.offset));
+    }
+    let numbers =
+        ProcessNumbers::new(operations.iter().map(|it| (&it.process, it.process != Process::UNNAMED)));
+    // In the order of a history, in which an indeterminate operation never returns.
+    operations.sort_shared_by_key(|it| {
+        (it.invoked, it.returned.filter(|_| it.ending != Ending::Info).unwrap_or(u64::MAX))
+    });
+    let known: HashSet<u64> =
+        operations.iter().filter_map(|operation| numbers.get(&operation.process)).collect();
+    let mut free = (0..).filter(|number| !known.contains(number));
+    let mut busy_until: HashMap<u64, u64> = HashMap::default();
+    // The clients that overlapping operations have got, the one that is free first in front.
+    let mut spare: BinaryHeap<Reverse<(u64, u64)>> = BinaryHeap::new();
+    let mut names: HashSet<Arc<str>> = HashSet::default();
+    let mut raw = Vec::with_capacity(operations.len());
+    for operation in operations {
+        let IntervalOperation { invoked, returned, .. } = operation;
+        let until = returned.unwrap_or(invoked);
+        let own = numbers
+            .get(&operation.process)
+            .filter(|process| busy_until.get(process).is_none_or(|busy| *busy <= invoked));
+        let process = match own {
+            Some(process) => {
+                busy_until.insert(process, until);
+                process
+            }
+            None => {
+                let is_free = spare.peek().is_some_and(|Reverse((busy, _))| *busy <= invoked);
+                let reused = if is_free { spare.pop().map(|Reverse((_, process))| process) } else { None };
+                let process = reused.or_else(|| free.next()).expect("there are more numbers than operations");
+                spare.push(Reverse((until, process)));
+                process
+            }
+        };
+        let place = EventPlace::new(operation.line, operation.offset, None);
+        raw.push(RawOperation {
+            process: ProcessId(process),
+            function: operation.function,
+            key: operation.key.map(|key| shared(&mut names, &key)),
+            input: operation.input,
+            ending: if returned.is_none() { Ending::Info } else { operation.ending },
+            output: if returned.is_none() { Some(Value::Nil) } else { operation.output },
+            failure: operation.failure,
+            invoked,
+            completed: returned,
+            invocation: place,
+            completion: returned.map(|_| place),
+        });
+    }
+    Ok(raw)
+}
+
+/// Returns a key. Equal keys share their text.
+pub(crate) fn shared(names: &mut HashSet<Arc<str>>, name: &str) -> Arc<str> {
+    if let Some(known) = names.get(name) {
+        return Arc::clone(known);
+    }
+    let name: Arc<str> = name.into();
+    names.insert(Arc::clone(&name));
+    name
+}

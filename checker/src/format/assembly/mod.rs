@@ -1,0 +1,11 @@
+//! Puts what a reader has found together into a recording: matches completions with invocations, numbers the processes, and
+//! gives every event its stamp.
+
+pub(crate) mod event_times;
+pub(crate) mod events;
+pub(crate) mod independent_keys;
+pub(crate) mod intervals;
+pub(crate) mod pairing;
+pub(crate) mod parts;
+pub(crate) mod processes;
+pub(crate) mod sessions;

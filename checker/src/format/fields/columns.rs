@@ -1,0 +1,138 @@
+//! What the user says about the fields of a file and the names of its operations: the value of `--map`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use super::names::{PARTS, Role, normalized, without_unit};
+use super::record::Scope;
+use crate::format::error::UnknownName;
+
+/// A part of an operation or an event that a column may hold. [`Columns`] knows further ones.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Column {
+    /// The client that invoked the operation.
+    Process,
+    /// The type of an event (`invoke`, `ok`, `fail`, `info`), or the outcome of an operation.
+    Type,
+    /// The name of the operation.
+    F,
+    /// The key that the operation acts on.
+    Key,
+    /// The value of the invocation, or of both events.
+    Value,
+    /// The value that the operation returned.
+    Output,
+    /// The time of the invocation.
+    Start,
+    /// The time of the return.
+    End,
+    /// The error message.
+    Error,
+}
+
+/// The operations to which `--map` can give the name or the number that they have in a file.
+const FUNCTIONS: &str = "read write append cas delete enqueue dequeue drain push pop add increment decrement acquire release \
+                         generate transfer send poll txn";
+/// The word in `--map` for fields that mean nothing. `ignore=*` says so of all unknown fields.
+const IGNORE: &str = "ignore";
+
+/// The fields that hold the parts of an operation, and the names of operations. Others are found by their usual names.
+///
+/// ```
+/// use squall_checker::format::Columns;
+/// let columns: Columns = "process=user,start=t0,write=1,ignore=shard,ignore=try".parse().unwrap();
+/// assert_eq!(columns.to_string(), "process=user,start=t0,write=1,ignore=shard,ignore=try");
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Columns(BTreeMap<String, String>);
+
+/// Returns all words that may stand before `=`.
+fn words() -> impl Iterator<Item = &'static str> {
+    PARTS.iter().map(|(_, name, _)| *name).chain(FUNCTIONS.split(' ')).chain([IGNORE])
+}
+
+/// Returns true if a name of `--map` means a field.
+fn is_named(given: &str, scope: Scope, name: &str) -> bool {
+    given.eq_ignore_ascii_case(name)
+        || (scope != Scope::Top && given.eq_ignore_ascii_case(&scope.qualified(name)))
+}
+
+impl Columns {
+    /// Returns true if nothing is given.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the names that are given for a word. They are stored with commas between them.
+    fn given(&self, word: &str) -> impl Iterator<Item = &str> {
+        self.0.get(word).into_iter().flat_map(|names| names.split(','))
+    }
+
+    /// Returns the role of a field.
+    pub(crate) fn role(&self, scope: Scope, name: &str) -> Role {
+        let is_given = |word: &str| self.given(word).any(|given| is_named(given, scope, name));
+        if let Some((part, ..)) = PARTS.iter().find(|(_, word, _)| is_given(word)) {
+            return Role::within(scope, *part, 0, without_unit(&normalized(name)).1);
+        }
+        match Role::from_name(scope, name) {
+            _ if is_given(IGNORE) => Role::Harmless,
+            Role::Unknown if self.given(IGNORE).any(|given| given == "*") => Role::Harmless,
+            usual => usual,
+        }
+    }
+
+    /// Returns the operation that a recorded name or number is given for.
+    pub(crate) fn function(&self, recorded: &str) -> Option<&'static str> {
+        let is_given = |word: &&str| self.given(word).any(|given| given.eq_ignore_ascii_case(recorded));
+        if self.is_empty() { None } else { FUNCTIONS.split(' ').find(is_given) }
+    }
+
+    /// Returns true if the results of an operation are to be ignored.
+    pub(crate) fn ignores_result(&self, function: &str) -> bool {
+        self.given(IGNORE).any(|given| given.strip_prefix("result-of-") == Some(function))
+    }
+
+    /// Returns a part and the name that is given for it, if none of these fields has that name.
+    pub(crate) fn missing(&self, fields: &[(Scope, &str)]) -> Option<(&'static str, &str)> {
+        let mut given =
+            PARTS.iter().flat_map(|(_, word, _)| self.given(word).map(move |given| (*word, given)));
+        given.find(|(_, given)| !fields.iter().any(|(scope, name)| is_named(given, *scope, name)))
+    }
+
+    /// Returns the flag that says what is given, and more.
+    pub(crate) fn flag_with(&self, more: &str) -> String {
+        let pairs = if self.is_empty() { more.to_owned() } else { format!("{self},{more}") };
+        let is_plain = pairs.chars().all(|c| c.is_alphanumeric() || "=,._-".contains(c));
+        if is_plain { format!("--map {pairs}") } else { format!("--map '{pairs}'") }
+    }
+}
+
+impl FromStr for Columns {
+    type Err = UnknownName;
+
+    fn from_str(text: &str) -> Result<Self, UnknownName> {
+        let mut columns: BTreeMap<String, String> = BTreeMap::new();
+        for pair in text.split(',').filter(|pair| !pair.trim().is_empty()) {
+            let (word, name) = pair.split_once('=').unwrap_or((pair, ""));
+            let word =
+                words().find(|known| known.eq_ignore_ascii_case(word.trim()) && !name.trim().is_empty());
+            let unknown = || UnknownName::new("part of an operation", pair, &words().collect::<Vec<_>>());
+            let names = columns.entry(word.ok_or_else(unknown)?.to_owned()).or_default();
+            *names += if names.is_empty() { "" } else { "," };
+            *names += name.trim();
+        }
+        Ok(Self(columns))
+    }
+}
+
+impl fmt::Display for Columns {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let pairs = words().flat_map(|word| self.given(word).map(move |name| format!("{word}={name}")));
+        f.write_str(&pairs.collect::<Vec<_>>().join(","))
+    }
+}

@@ -1,0 +1,186 @@
+//! The parts of an operation, and the names of the fields that hold them. Case, blanks and marks in a name do not count.
+
+use super::record::Scope;
+
+/// A part of an operation or an event that a field may hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Part {
+    Process,
+    Type,
+    Status,
+    F,
+    Key,
+    Value,
+    Expected,
+    New,
+    Output,
+    Actual,
+    Error,
+    Success,
+    Found,
+    Unknown,
+    Time,
+    Start,
+    End,
+    Duration,
+}
+
+/// Each part with its name in `--map` and the names of fields that mean it. Of two fields, the one that is named first here
+/// is used.
+pub(crate) const PARTS: [(Part, &str, &str); 18] = [
+    (
+        Part::Process,
+        "process",
+        "process processid client clientid thread threadid worker workerid session sessionid pid who",
+    ),
+    (Part::Type, "type", "type event eventtype kind phase"),
+    (Part::Status, "status", "status outcome"),
+    (Part::F, "f", "f op operation function action command cmd method optype opname opcode operationtype"),
+    (Part::Key, "key", "key k register account object topic"),
+    (Part::Value, "value", "value val v arg argument input element amount"),
+    (Part::Expected, "expected", "expected expect old oldvalue expectedvalue from arg1"),
+    (Part::New, "new", "new newvalue to arg2"),
+    (Part::Output, "output", "output result returned response ret returns returnvalue retval reply"),
+    (Part::Actual, "actual", "actual"),
+    (Part::Error, "error", "error err reason exception errormessage errmsg errormsg"),
+    (Part::Success, "success", "swapped success succeeded successful applied committed ok"),
+    (Part::Found, "found", "found exists present"),
+    (Part::Unknown, "unknown", "unknown indeterminate timedout timeout"),
+    (Part::Time, "time", "time timestamp ts t"),
+    (Part::Start, "start", "start call invoke invoked begin invocation started"),
+    (Part::End, "end", "end return complete completed finish finished stop ended completion"),
+    (Part::Duration, "duration", "duration latency elapsed"),
+];
+
+/// The fields that say where and how an operation was recorded, not what it did.
+const HARMLESS: &str = "index idx row line node nodeid server serverid host endpoint metadata note notes comment description \
+                        requestid reqid opid operationid traceid seq seqno seqnum unnamed0 final";
+
+/// The endings of a name that give the unit of a time, with its nanoseconds.
+const UNITS: [(&str, u32); 4] = [
+    ("ns nano nanos nanoseconds", 1),
+    ("us µs micro micros microseconds", 1_000),
+    ("ms milli millis milliseconds", 1_000_000),
+    ("s sec secs seconds", 1_000_000_000),
+];
+
+impl Part {
+    /// Returns the name of the part in `--map`.
+    pub(crate) fn name(self) -> &'static str {
+        PARTS[self as usize].1
+    }
+
+    /// Returns the part as a set with one member.
+    pub(crate) const fn bit(self) -> u32 {
+        1 << self as u32
+    }
+}
+
+/// The meaning of a field's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// The field holds a part, unless its record has one of a lower rank for it. A time may have a unit in nanoseconds.
+    Holds { part: Part, rank: u8, unit_ns: Option<u32> },
+    /// The field cannot change a verdict.
+    Harmless,
+    /// The name means nothing here.
+    Unknown,
+}
+
+impl Role {
+    /// Returns the part that the field may hold.
+    pub(crate) fn part(self) -> Option<Part> {
+        if let Self::Holds { part, .. } = self { Some(part) } else { None }
+    }
+
+    /// Returns the usual meaning of a name.
+    pub(crate) fn from_name(scope: Scope, name: &str) -> Self {
+        let name = normalized(name);
+        let (stem, unit_ns) = without_unit(&name);
+        let named = |name: &str, parts: &[(Part, &str, &str)]| {
+            parts
+                .iter()
+                .find_map(|(part, _, names)| Some((*part, names.split(' ').position(|known| known == name)?)))
+        };
+        let timed = || {
+            let short =
+                ["timestamp", "time", "ts", "at"].into_iter().find_map(|ending| stem.strip_suffix(ending));
+            [Some(stem), short]
+                .into_iter()
+                .flatten()
+                .find_map(|stem| named(stem, &PARTS[Part::Time as usize..]))
+        };
+        let (found, unit_ns) =
+            named(&name, &PARTS).map_or_else(|| (timed(), unit_ns), |found| (Some(found), None));
+        match found {
+            Some((part, rank)) => {
+                Self::within(scope, part, u8::try_from(rank + 1).unwrap_or(u8::MAX), unit_ns)
+            }
+            None if HARMLESS.split(' ').any(|known| known == name) => Self::Harmless,
+            None => Self::Unknown,
+        }
+    }
+
+    /// Returns the role of a field whose name means a part. The value of an output is the output.
+    pub(crate) fn within(scope: Scope, part: Part, rank: u8, unit_ns: Option<u32>) -> Self {
+        use Part::{
+            Actual, Error, Expected, F, Found, Key, New, Output, Process, Status, Success, Type, Unknown,
+            Value,
+        };
+        let part = match (scope, part) {
+            (Scope::Input, Type) => F,
+            (Scope::Output, Value) => Output,
+            (Scope::Top, _)
+            | (Scope::Input, F | Key | Value | Expected | New)
+            | (Scope::Output, Output | Actual | Status | Error | Success | Found | Unknown) => part,
+            _ if rank == 0 => part,
+            // They repeat what the record or its input says.
+            (Scope::Input | Scope::Output, Process) | (Scope::Output, F | Key) => return Self::Harmless,
+            _ => return Self::Unknown,
+        };
+        Self::Holds { part, rank, unit_ns }
+    }
+}
+
+/// Returns a name in lower case, without blanks and marks.
+pub(crate) fn normalized(name: &str) -> String {
+    name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+}
+
+/// Splits a normalized name such as `startms` into its stem and its unit in nanoseconds.
+pub(crate) fn without_unit(name: &str) -> (&str, Option<u32>) {
+    let endings =
+        UNITS.iter().flat_map(|(endings, unit)| endings.split(' ').map(move |ending| (ending, *unit)));
+    let mut stems = endings.filter_map(|(ending, unit)| Some((name.strip_suffix(ending)?, Some(unit))));
+    // `start_ts` is a timestamp, and `start_s` is in seconds.
+    stems.find(|(stem, _)| !name.ends_with("ts") || *stem == "start").unwrap_or((name, None))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_part_is_at_its_index_and_each_name_has_one_meaning() {
+        assert!(PARTS.iter().enumerate().all(|(index, (part, ..))| *part as usize == index));
+        for (part, _, names) in PARTS {
+            assert!(
+                names.split(' ').all(|name| Role::from_name(Scope::Top, name).part() == Some(part)),
+                "{names}"
+            );
+        }
+    }
+
+    #[test]
+    fn times_may_have_units() {
+        let role = |name| match Role::from_name(Scope::Top, name) {
+            Role::Holds { part, unit_ns, .. } => Some((part, unit_ns)),
+            _ => None,
+        };
+        assert_eq!(role("start_us"), Some((Part::Start, Some(1_000))));
+        assert_eq!(role("End Time (ms)"), Some((Part::End, Some(1_000_000))));
+        assert_eq!(role("startedAt"), Some((Part::Start, None)));
+        assert_eq!(role("invoke_ts"), Some((Part::Start, None)));
+        assert_eq!((role("keys"), role("status")), (None, Some((Part::Status, None))));
+    }
+}

@@ -1,0 +1,135 @@
+//! Operations that have a number for a name, as in Porcupine's examples and the labs that use them.
+//!
+//! There, 0 and true read, 1 and false write, and 2 appends or, with an expected value, swaps. Other programs number their
+//! operations otherwise, so this meaning is taken only if the arguments and results of the file agree with it.
+
+use std::collections::BTreeMap;
+
+use super::columns::Columns;
+use super::drafts::Draft;
+use crate::format::error::FormatError;
+use crate::format::source::Source;
+use crate::format::syntax::datum::is_zero;
+use crate::hash::{HashMap, HashSet};
+use crate::value::Value;
+
+/// The number of reads, and of bytes at the end of each, in which appended texts are looked for.
+const SEARCHED_MAX: usize = 256;
+
+/// Returns true if the name of an operation is a number or a boolean.
+pub(crate) fn is_number(name: &str) -> bool {
+    matches!(name, "true" | "false") || name.parse::<i64>().is_ok()
+}
+
+/// Returns the function that a number has in Porcupine's examples.
+pub(crate) fn usual_function(number: &str, has_expected: bool) -> Option<&'static str> {
+    match number {
+        "0" | "true" => Some("read"),
+        "1" | "false" => Some("write"),
+        "2" => Some(if has_expected { "cas" } else { "append" }),
+        _ => None,
+    }
+}
+
+/// Returns the message for a number whose meaning the file does not settle.
+pub(crate) fn unsettled(number: &str, example: &str, given: &Columns) -> String {
+    let flag = given.flag_with(example);
+    format!(
+        "the operation is named {number}, and the file does not show what that means; name each number, for example {flag}"
+    )
+}
+
+/// What the operations with one number have.
+#[derive(Default)]
+struct Evidence<'d> {
+    offset: usize,
+    function: &'d str,
+    is_mixed: bool,
+    has_argument: bool,
+    has_result: bool,
+    /// The texts among the arguments.
+    texts: HashSet<&'d str>,
+}
+
+/// Checks that the usual meaning of each number fits its operations. Returns that meaning in words, if there are numbers.
+pub(crate) fn check(
+    source: Source<'_>,
+    drafts: &[Draft<'_>],
+    given: &Columns,
+) -> Result<Option<String>, FormatError> {
+    let mut numbers: BTreeMap<&str, Evidence<'_>> = BTreeMap::new();
+    for (number, draft) in drafts.iter().filter_map(|draft| Some((draft.number.as_deref()?, draft))) {
+        let new = || Evidence { offset: draft.offset, function: &draft.function, ..Evidence::default() };
+        let evidence = numbers.entry(number).or_insert_with(new);
+        evidence.is_mixed |= evidence.function != &*draft.function;
+        let argument = match &draft.input {
+            Some(Value::List(swap)) if &*draft.function == "cas" => swap.first(),
+            other => other.as_ref(),
+        };
+        evidence.has_argument |= !argument.is_some_and(is_zero);
+        evidence.has_result |= !draft.output.as_ref().is_some_and(is_zero);
+        if let Some(Value::Text(text)) = argument {
+            evidence.texts.insert(text);
+        }
+    }
+    let is_stored = |text: &str| numbers.values().any(|evidence| evidence.texts.contains(text));
+    let reads =
+        drafts.iter().filter(|draft| &*draft.function == "read").filter_map(|draft| draft.output.as_ref());
+    let grown: Vec<&Value> = reads
+        .filter(|read| !is_zero(read) && !matches!(read, Value::Text(text) if is_stored(text)))
+        .take(SEARCHED_MAX)
+        .collect();
+    let is_appended = |evidence: &Evidence<'_>| {
+        grown.iter().any(|read| match read {
+            Value::Text(text) => endings(text).any(|(head, tail)| {
+                evidence.texts.contains(tail)
+                    && (is_stored(head) || endings(head).any(|(_, tail)| is_stored(tail)))
+            }),
+            other => matches!(other, Value::List(_)) && evidence.function == "append",
+        })
+    };
+    let appends = |function: &str| numbers.values().any(|it| it.function == function && is_appended(it));
+    let fits = |evidence: &Evidence<'_>| match evidence.function {
+        _ if evidence.is_mixed => false,
+        "read" => evidence.has_result || !evidence.has_argument,
+        "write" => evidence.has_argument && (!appends("write") || appends("append")),
+        "append" => {
+            appends("append")
+                || (!evidence.texts.is_empty() && evidence.has_argument && !may_overwrite(drafts, evidence))
+        }
+        _ => evidence.has_argument,
+    };
+    let Some((number, unfit)) = numbers.iter().find(|(_, evidence)| !fits(evidence)) else {
+        let meanings: Vec<_> =
+            numbers.iter().map(|(number, it)| format!("{number} is {}", it.function)).collect();
+        let words =
+            format!("operation {}, as in Porcupine's examples; --map decides otherwise", meanings.join(", "));
+        return Ok((!meanings.is_empty()).then_some(words));
+    };
+    let likely = |evidence: &Evidence<'_>| match (evidence.has_argument, evidence.has_result) {
+        (false, true) => "read".to_owned(),
+        (false, false) if evidence.function != "read" => "delete".to_owned(),
+        (true, false) if evidence.function == "read" => "write".to_owned(),
+        _ => evidence.function.to_owned(),
+    };
+    let example: Vec<_> = numbers.iter().map(|(number, it)| format!("{}={number}", likely(it))).collect();
+    Err(source.error(unfit.offset, unsettled(number, &example.join(","), given)))
+}
+
+/// Returns true if a read returned just one of these texts, although its key was given another one too. Only then does it matter
+/// whether they were appended or written.
+fn may_overwrite(drafts: &[Draft<'_>], evidence: &Evidence<'_>) -> bool {
+    let mut stores: HashMap<Option<&str>, usize> = HashMap::default();
+    for draft in drafts.iter().filter(|draft| &*draft.function != "read") {
+        *stores.entry(draft.key.as_deref()).or_default() += 1;
+    }
+    drafts.iter().any(|draft| {
+        let is_shared = stores.get(&draft.key.as_deref()).is_some_and(|count| *count > 1);
+        is_shared && matches!(&draft.output, Some(Value::Text(text)) if evidence.texts.contains(&**text))
+    })
+}
+
+/// Splits a text into two that are not empty, with ever longer endings.
+fn endings(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    (1..text.len()).rev().take(SEARCHED_MAX).filter_map(|at| text.split_at_checked(at))
+}

@@ -1,0 +1,132 @@
+//! Reads the result of an operation, and notes what a record has and lacks.
+
+use super::names::Part;
+use super::outcome::{Outcome, Signals, StatusWord};
+use super::profile::{Fact, Tally};
+use super::record::Scope;
+use super::view::View;
+use crate::format::assembly::events::is_acknowledgement;
+use crate::format::functions::Signature;
+use crate::format::keys::pair;
+use crate::format::raw::Ending;
+use crate::format::syntax::datum::{Datum, is_zero};
+use crate::value::Value;
+
+/// Returns the tally of a record whose operation has this argument.
+pub(crate) fn argument_facts(view: &View<'_, '_>, signature: Signature, argument: Option<&Value>) -> Tally {
+    let mut tally = Tally { records: 1, ..Tally::default() };
+    let is_blank = argument.is_some_and(is_zero);
+    let takes_value =
+        matches!(signature, Signature::Store | Signature::Update | Signature::Cas | Signature::Other);
+    tally.facts.note(Fact::HasArgument, takes_value && !is_blank && signature != Signature::Cas);
+    tally.facts.note(Fact::HasArgument, signature == Signature::Cas && view.has(Part::Value) && !is_blank);
+    tally.facts.note(Fact::LacksArgument, takes_value && is_blank);
+    if signature == Signature::Cas && view.has(Part::Expected) != view.has(Part::New) {
+        tally
+            .facts
+            .note(Fact::LacksSwap, view.has(Part::New) || view.peek(Part::Value).is_none_or(Datum::is_zero));
+    }
+    let may_have_key = match argument {
+        Some(swap) if signature == Signature::Cas => {
+            pair(swap).is_some_and(|(_, inner)| pair(inner).is_some())
+        }
+        other => {
+            matches!(other, Some(Value::List(_))) && signature == Signature::Other
+                || other.and_then(pair).is_some()
+        }
+    };
+    let is_begun =
+        view.peek(Part::Type).and_then(Datum::word).is_none_or(|word| !matches!(word, "fail" | "info"));
+    tally.facts.note(
+        Fact::LacksKey,
+        is_begun && !may_have_key && !matches!(view.peek(Part::Value), Some(Datum::Pair(..))),
+    );
+    tally
+}
+
+/// Notes the facts about a record that completes an operation.
+pub(crate) fn note_completion(
+    tally: &mut Tally,
+    signature: Signature,
+    result: Option<&Value>,
+    signals: &Signals,
+    outcome: Outcome,
+) {
+    // The flag of success may turn out to be an unused field.
+    let may_be_ok =
+        outcome.ending == Ending::Ok || (signals.stated.is_none() && signals.success == Some(false));
+    let has_result = may_be_ok && matches!(signature, Signature::Query | Signature::Other);
+    let is_blank = result.is_some_and(|result| is_zero(result) || is_unanswered(result));
+    tally.facts.note(Fact::HasResult, has_result && !is_blank);
+    tally.facts.note(Fact::LacksResult, has_result && is_blank);
+    tally.facts.note(Fact::Stores, may_be_ok && signature == Signature::Store);
+    tally.facts.note(Fact::LacksStatus, signals.stated.is_none());
+    tally.facts.note(Fact::IsNoMismatch, !outcome.mismatch);
+}
+
+/// Returns true for a value that may only repeat a request: `[key nil]`, or steps of a transaction that have read nil or written.
+fn is_unanswered(value: &Value) -> bool {
+    let is_request = |step: &Value| match step.as_list() {
+        Some([Value::Text(function), _, value]) => !matches!(&**function, "r" | ":r") || *value == Value::Nil,
+        _ => false,
+    };
+    matches!(value, Value::List(items) if matches!(**items, [_, Value::Nil]) || items.iter().all(is_request))
+}
+
+/// Uses the result of an operation that returns nothing, if it only says how the operation ended or repeats its argument.
+pub(crate) fn take_acknowledgement(
+    view: &View<'_, '_>,
+    argument: Option<&Value>,
+    signals: &mut Signals,
+) -> bool {
+    let is_nested = view.field(Part::Output).is_some_and(|field| field.scope == Scope::Output);
+    let understood = view.take_if(Part::Output, |result| {
+        let value = result.to_value()?;
+        let swap = argument.and_then(pair);
+        match (&value, result.word().and_then(StatusWord::parse)) {
+            _ if Some(&value) == argument => {}
+            (_, Some(word)) if signals.stated.is_none() => signals.add_status(word),
+            (Value::Literal(_), _) if signals.success.is_none() && (swap.is_some() || !is_nested) => {
+                signals.success = Some(result.flag()?);
+            }
+            _ if is_acknowledgement(&value)
+                || (is_nested && is_zero(&value))
+                || result.word() == Some("") => {}
+            _ if signals.success == Some(true)
+                && swap.is_some_and(|(old, new)| value == *old || value == *new) => {}
+            _ => return None,
+        }
+        Some(())
+    });
+    understood.is_some()
+}
+
+/// Returns the value of a completion. It may be in a field of its own, while `value` repeats the invocation.
+pub(crate) fn event_result(
+    view: &View<'_, '_>,
+    signature: Signature,
+    value: Option<Value>,
+    signals: &mut Signals,
+) -> Option<Value> {
+    let Some(result) = view.peek(Part::Output) else { return value };
+    let is_status = result.word().and_then(StatusWord::parse).is_some();
+    let is_answered =
+        signature == Signature::Query && value.as_ref().is_some_and(|it| !is_zero(it) && !is_unanswered(it));
+    match signature {
+        Signature::Store | Signature::Cas | Signature::Delete => {
+            take_acknowledgement(view, value.as_ref(), signals);
+        }
+        _ if is_status && (view.has(Part::Value) || signature != Signature::Query) => {
+            take_acknowledgement(view, None, signals);
+        }
+        _ if is_answered
+            || (view.has(Part::Value)
+                && matches!(result, Datum::Map(_) | Datum::Unsupported)
+                && signature != Signature::Query) =>
+        {
+            view.take_if(Part::Output, |result| (result.to_value() == value).then_some(()));
+        }
+        _ => return view.take(Part::Output).and(result.to_value()),
+    }
+    value
+}

@@ -1,0 +1,313 @@
+//! A record with the part that each of its fields holds. It notes which parts are used, so that no field is lost silently.
+
+use std::borrow::Cow;
+use std::cell::Cell;
+use std::sync::Arc;
+
+use super::columns::Columns;
+use super::names::{PARTS, Part, Role};
+use super::outcome::{ErrorKind, Signals, StatusWord};
+use super::record::{Field, Record, Scope};
+use crate::format::assembly::events::{Process, UNSUPPORTED_KEY};
+use crate::format::error::quote;
+use crate::format::functions::Signature;
+use crate::format::raw::Ending;
+use crate::format::syntax::cell;
+use crate::format::syntax::datum::Datum;
+use crate::format::syntax::times::Moment;
+use crate::hash::IndexMap;
+use crate::value::Value;
+
+/// The largest number of different fields in a file.
+const FIELDS_MAX: usize = 1_000;
+/// The number of different lists of fields that are remembered.
+const SHAPES_MAX: usize = 16;
+
+/// The fields of a record in their order, and the parts that they hold. Most records of a file have one of a few shapes.
+#[derive(Debug, Default)]
+pub(crate) struct Shape<'a> {
+    names: Vec<(Scope, Cow<'a, str>)>,
+    /// The number of each field in [`FieldNames::roles`].
+    pub(crate) numbers: Vec<usize>,
+    /// For each part, the position of its field, and its unit if it is a time.
+    positions: [Option<(usize, Option<u32>)>; PARTS.len()],
+    /// The set of the parts that have a field.
+    pub(crate) parts: u32,
+    /// The positions of the fields that hold no part and are not harmless.
+    pub(crate) unknown: Vec<usize>,
+}
+
+/// The fields that the records of a file have had so far.
+#[derive(Debug, Default)]
+pub(crate) struct FieldNames<'a> {
+    pub(crate) roles: IndexMap<(Scope, Cow<'a, str>), Role>,
+    shapes: Vec<Shape<'a>>,
+}
+
+impl<'a> FieldNames<'a> {
+    /// Returns a record with its parts.
+    pub(crate) fn view<'r>(
+        &'r mut self,
+        record: &'r Record<'a>,
+        given: &Columns,
+    ) -> Result<View<'r, 'a>, String> {
+        let is_same = |((scope, name), field): (&(Scope, Cow<'_, str>), &Field<'_>)| {
+            *scope == field.scope && *name == field.name
+        };
+        let fits = |shape: &Shape<'_>| {
+            shape.names.len() == record.fields.len() && shape.names.iter().zip(&record.fields).all(is_same)
+        };
+        let index = match self.shapes.iter().position(fits) {
+            Some(index) => index,
+            None => {
+                let shape = self.shape(record, given)?;
+                self.shapes.truncate(SHAPES_MAX - 1);
+                self.shapes.push(shape);
+                self.shapes.len() - 1
+            }
+        };
+        Ok(View { record, shape: &self.shapes[index], used: Cell::new(0) })
+    }
+
+    fn shape(&mut self, record: &Record<'a>, given: &Columns) -> Result<Shape<'a>, String> {
+        let (mut shape, mut ranks) = (Shape::default(), [u8::MAX; PARTS.len()]);
+        for (position, field) in record.fields.iter().enumerate() {
+            let entry = self.roles.entry((field.scope, field.name.clone()));
+            let number = entry.index();
+            let role = *entry.or_insert_with(|| given.role(field.scope, &field.name));
+            if number >= FIELDS_MAX {
+                return Err(format!("the history has more than {FIELDS_MAX} different fields"));
+            }
+            match role {
+                Role::Holds { .. } if shape.numbers.contains(&number) => {
+                    return Err(format!(
+                        "the field {} is there twice; remove one of them",
+                        quote(&field.name)
+                    ));
+                }
+                Role::Holds { part, rank, unit_ns } if rank < ranks[part as usize] => {
+                    ranks[part as usize] = rank;
+                    shape.parts |= part.bit();
+                    let outranked = shape.positions[part as usize].replace((position, unit_ns));
+                    shape.unknown.extend(outranked.map(|(position, _)| position));
+                }
+                Role::Holds { .. } | Role::Unknown => shape.unknown.push(position),
+                Role::Harmless => {}
+            }
+            shape.numbers.push(number);
+            shape.names.push((field.scope, field.name.clone()));
+        }
+        Ok(shape)
+    }
+
+    /// Returns all fields.
+    pub(crate) fn all(&self) -> Vec<(Scope, &str)> {
+        self.roles.keys().map(|(scope, name)| (*scope, name.as_ref())).collect()
+    }
+}
+
+/// A record with its parts.
+pub(crate) struct View<'r, 'a> {
+    pub(crate) record: &'r Record<'a>,
+    pub(crate) shape: &'r Shape<'a>,
+    /// The set of the parts that have been used.
+    used: Cell<u32>,
+}
+
+/// What the type and the status of a record say.
+#[derive(Default)]
+pub(crate) struct Phase<'a> {
+    /// True for an invocation, false for a completion. `None` if the record has neither a type nor a status.
+    pub(crate) is_invocation: Option<bool>,
+    pub(crate) signals: Signals,
+    /// The name or the number of the operation. A record without a field for it may have it as its type.
+    pub(crate) function: Option<Cow<'a, str>>,
+}
+
+impl<'r, 'a> View<'r, 'a> {
+    /// Returns true if a field holds a part, even an empty field.
+    pub(crate) fn has(&self, part: Part) -> bool {
+        self.shape.parts & part.bit() != 0
+    }
+
+    /// Returns the field of a part, without using it.
+    #[inline]
+    pub(crate) fn field(&self, part: Part) -> Option<&'r Field<'a>> {
+        self.shape.positions[part as usize].map(|(position, _)| &self.record.fields[position])
+    }
+
+    /// Returns the content of a part unless it is nil, without using it.
+    #[inline]
+    pub(crate) fn peek(&self, part: Part) -> Option<&'r Datum<'a>> {
+        self.field(part).map(|field| &field.datum).filter(|datum| !datum.is_nil())
+    }
+
+    /// Uses a part, and returns its content unless it is nil.
+    #[inline]
+    pub(crate) fn take(&self, part: Part) -> Option<&'r Datum<'a>> {
+        self.used.set(self.used.get() | part.bit());
+        self.peek(part)
+    }
+
+    /// Uses a part if `parse` understands it.
+    #[inline]
+    pub(crate) fn take_if<T>(&self, part: Part, parse: impl FnOnce(&Datum<'a>) -> Option<T>) -> Option<T> {
+        parse(self.peek(part)?).inspect(|_| self.used.set(self.used.get() | part.bit()))
+    }
+
+    /// Returns the positions of the fields that hold a part with a content which was not used.
+    pub(crate) fn left_over(&self) -> impl Iterator<Item = usize> {
+        let mut left = self.shape.parts & !self.used.get();
+        let parts = std::iter::from_fn(move || {
+            let part = (left != 0).then(|| left.trailing_zeros() as usize);
+            left &= left.wrapping_sub(1);
+            part
+        });
+        let positions = parts.filter_map(|part| Some(self.shape.positions[part]?.0));
+        positions.filter(|position| !self.record.fields[*position].datum.is_zero())
+    }
+
+    /// Returns the unit of a time in nanoseconds, if the name of its field has one.
+    pub(crate) fn unit_ns(&self, part: Part) -> Option<u32> {
+        self.shape.positions[part as usize]?.1
+    }
+
+    /// Returns the time of an event, in nanoseconds if its unit is known.
+    pub(crate) fn event_time(&self, is_invocation: bool) -> Option<Moment> {
+        let own = if is_invocation { Part::Start } else { Part::End };
+        let part = [Part::Time, own, Part::Start].into_iter().find(|part| self.has(*part))?;
+        let unit_ns = self.unit_ns(part);
+        self.take_if(part, |datum| {
+            let time = Moment::parse(datum)?;
+            unit_ns.map_or(Some(time), |unit_ns| time.in_nanoseconds(unit_ns))
+        })
+    }
+
+    /// Returns the value that a failed compare-and-set saw. A field with nil says that it saw an absent key, but an empty cell says
+    /// nothing.
+    pub(crate) fn actual(&self) -> Option<Value> {
+        let is_given = self.field(Part::Actual).is_some_and(|field| !field.is_blank);
+        self.take(Part::Actual).map_or(is_given.then_some(Value::Nil), Datum::to_value)
+    }
+
+    /// Returns the process.
+    pub(crate) fn process(&self) -> Result<Process<'a>, String> {
+        Ok(match self.take(Part::Process) {
+            None => Process::UNNAMED,
+            Some(Datum::Value(Value::Int(number))) if *number >= 0 => Process::Number(number.cast_unsigned()),
+            Some(other) => {
+                let name = other
+                    .scalar()
+                    .ok_or("the process is neither a number nor a name; expected for example 1")?;
+                name.parse().map_or(Process::Name(name), Process::Number)
+            }
+        })
+    }
+
+    /// Returns the key, from its own field or from a pair with the value.
+    pub(crate) fn key(&self) -> Result<Option<Cow<'a, str>>, String> {
+        let key = match (self.take(Part::Key), self.peek(Part::Value)) {
+            (Some(key), _) => key.scalar(),
+            (None, Some(Datum::Pair(key, _))) => key.as_ref().map(|key| key.to_string().into()),
+            (None, _) => return Ok(None),
+        };
+        key.map(Some).ok_or_else(|| UNSUPPORTED_KEY.to_owned())
+    }
+
+    /// Reads the type, the status and the name of the operation.
+    pub(crate) fn phase(&self) -> Result<Phase<'a>, String> {
+        let mut phase = Phase::default();
+        if let Some(name) = self.take(Part::F) {
+            phase.function =
+                Some(name.scalar().ok_or("the operation has no name; expected for example read")?);
+        }
+        for part in [Part::Type, Part::Status] {
+            let is_settled = phase.is_invocation == Some(true) || phase.signals.stated.is_some();
+            let Some(datum) = self.peek(part).filter(|_| !is_settled) else { continue };
+            self.take(part);
+            let text = datum.scalar().unwrap_or_default();
+            match StatusWord::parse(&text) {
+                Some(word) => {
+                    phase.is_invocation = Some(word == StatusWord::Invoke);
+                    phase.signals.add_status(word);
+                }
+                None if part == Part::Type && !self.has(Part::F) => phase.function = Some(text),
+                None if part == Part::Status && datum.word() == Some("") => {}
+                None => {
+                    return Err(format!("unknown type {}; expected invoke, ok, fail or info", quote(&text)));
+                }
+            }
+        }
+        Ok(phase)
+    }
+
+    /// Adds what the error and the flags of a completion say. Returns the text of the error.
+    pub(crate) fn add_signals(
+        &self,
+        signals: &mut Signals,
+        signature: Signature,
+    ) -> Result<Option<Arc<str>>, String> {
+        signals.success = self.take_if(Part::Success, Datum::flag).or(signals.success);
+        if let (None, None, Some(field)) = (signals.stated, signals.success, self.field(Part::Success))
+            && let Some(text) = field.text()
+        {
+            return Err(format!("{} is {}; expected true or false", quote(&field.name), quote(&text)));
+        }
+        signals.is_unknown = self.take_if(Part::Unknown, Datum::flag) == Some(true);
+        if signature == Signature::Query {
+            signals.found = self.take_if(Part::Found, Datum::flag);
+        }
+        let Some(error) = self.peek(Part::Error) else { return Ok(None) };
+        signals.add_error(error);
+        if signals.stated == Some(Ending::Ok) {
+            // The status counts, so an error that contradicts it is left over.
+            self.take_if(Part::Error, |_| (signals.error == ErrorKind::None).then_some(()));
+            return Ok(None);
+        }
+        self.take(Part::Error);
+        Ok(self.field(Part::Error).and_then(Field::text).map(Arc::from))
+    }
+
+    /// Returns the argument of an operation. A program may write all fields for every operation, so a filled one is preferred.
+    pub(crate) fn argument(&self, function: &str, signature: Signature) -> Option<Value> {
+        let value = |part: Part| self.take(part).map_or(Some(Value::Nil), Datum::to_value);
+        if !self.has(Part::Expected) && !self.has(Part::New) {
+            return value(Part::Value)
+                .map(|value| if signature == Signature::Cas { split_swap(value) } else { value });
+        }
+        let first = |parts: &[Part]| {
+            let filled = parts.iter().find(|part| self.peek(**part).is_some_and(|datum| !datum.is_zero()));
+            value(
+                filled.or_else(|| parts.iter().find(|part| self.has(**part))).copied().unwrap_or(Part::Value),
+            )
+        };
+        let is_pair =
+            matches!(self.peek(Part::Value), Some(Datum::Value(Value::List(items))) if items.len() == 2);
+        match signature {
+            Signature::Cas if !is_pair => {
+                Some(Value::List([value(Part::Expected)?, first(&[Part::New, Part::Value])?].into()))
+            }
+            // Porcupine's example has the value of a write in the first of two arguments.
+            Signature::Store if !self.has(Part::Value) && self.has(Part::New) => {
+                first(&[Part::New, Part::Expected])
+            }
+            Signature::Store => first(&[Part::Value, Part::New]),
+            _ if function == "transfer" && !matches!(self.peek(Part::Value), Some(Datum::Map(_))) => {
+                let parts = [("from", Part::Expected), ("to", Part::New), ("amount", Part::Value)];
+                let entries = parts.into_iter().map(|(name, part)| Some((name.into(), value(part)?)));
+                Value::map(entries.collect::<Option<_>>()?)
+            }
+            _ => value(Part::Value),
+        }
+    }
+}
+
+/// Converts the value of a compare-and-set that is written `1:2` or `1->2` to a pair.
+fn split_swap(value: Value) -> Value {
+    let Value::Text(text) = &value else { return value };
+    let parse = |text: &str| cell::parse(text.trim().into()).to_value().unwrap_or_default();
+    match text.split_once("->").or_else(|| text.split_once(':')) {
+        Some((old, new)) => Value::List([parse(old), parse(new)].into()),
+        None => value,
+    }
+}

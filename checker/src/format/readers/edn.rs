@@ -1,0 +1,155 @@
+//! Reads Jepsen's operation maps from EDN: one per line, or all in one vector or list.
+//!
+//! Also reads records, comments, and the vectors `[process type f value]` of old histories of Knossos.
+
+use std::ops::Range;
+
+use crate::format::assembly::events::EventType;
+use crate::format::error::{FormatError, quote};
+use crate::format::fields::record::{Field, Record, Records, Scope};
+use crate::format::functions::is_nemesis;
+use crate::format::source::{LineCounter, Source};
+use crate::format::syntax::datum::Datum;
+use crate::format::syntax::edn::{EdnError, EdnParser};
+
+/// The error for anything that is not an operation map.
+const EXPECTED: &str = "expected an operation map like {:process 1, :type :invoke, :f :read, :value nil}";
+/// The fields of an operation that is written as a vector.
+const TUPLE: [&str; 4] = ["process", "type", "f", "value"];
+
+/// Returns true if a text begins like a history in EDN.
+pub(crate) fn recognizes(text: &str) -> bool {
+    let inside = text.trim_start_matches(|c: char| c.is_whitespace() || matches!(c, '[' | '('));
+    let map = inside.strip_prefix('{').map(str::trim_start);
+    // A row of a table may begin with a semicolon, too.
+    let is_comment = text.starts_with(';') && text.contains(['{', '[']);
+    is_comment
+        || is_tag(inside)
+        || map.is_some_and(|map| map.starts_with([':', '}']) || map.is_empty())
+        || (text.starts_with(['[', '(']) && is_tuple(inside))
+}
+
+/// Returns true if a line begins with a tag such as `#jepsen.history.Op{`, not with a comment of another format.
+pub(crate) fn is_tag(line: &str) -> bool {
+    let Some(rest) = line.strip_prefix('#') else { return false };
+    let name = rest.split(['{', ' ', '[']).next().unwrap_or_default();
+    name.contains('.') && rest[name.len()..].trim_start().starts_with('{')
+}
+
+/// Returns true if the text after an opening bracket is an operation that is written as a vector.
+fn is_tuple(inside: &str) -> bool {
+    let mut words = inside.split(|c: char| c == ',' || c.is_whitespace()).filter(|word| !word.is_empty());
+    let (process, event_type) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+    (process.parse::<u64>().is_ok() || is_nemesis(process))
+        && event_type.strip_prefix(':').and_then(EventType::parse).is_some()
+}
+
+/// Returns the offset of the bracket around all events, if they are in one vector or list.
+pub(crate) fn collection(source: Source<'_>) -> Option<usize> {
+    let mut parser = EdnParser::new(source.text, 0..source.text.len());
+    parser.skip_blanks().ok()?;
+    let inside = parser.rest().strip_prefix(['[', '('])?;
+    (!is_tuple(inside)).then_some(parser.offset)
+}
+
+/// The operation maps of a part of a source.
+pub(crate) struct EdnRecords<'a> {
+    source: Source<'a>,
+    parser: EdnParser<'a>,
+    lines: LineCounter,
+    /// The offset of the bracket around all events, until it is closed.
+    around: Option<usize>,
+    /// True after the closing bracket of that collection.
+    is_closed: bool,
+}
+
+impl<'a> EdnRecords<'a> {
+    /// Returns the records of a part of a source. A collection must be read in one part.
+    pub(crate) fn new(source: Source<'a>, part: Range<usize>) -> Self {
+        let (around, lines) = (collection(source), LineCounter::new(part.start));
+        let parser = EdnParser::new(source.text, around.map_or(part.start, |bracket| bracket + 1)..part.end);
+        Self { source, parser, lines, around, is_closed: false }
+    }
+
+    fn read(&mut self, record: &mut Record<'a>) -> Result<bool, EdnError> {
+        self.parser.skip_blanks()?;
+        let (offset, opening) = (self.parser.offset, self.around.map(|at| self.source.text.as_bytes()[at]));
+        let error = |offset: usize, message: String| Err(Box::new((offset, message)));
+        record.begin(self.lines.line(self.source.text, offset), offset);
+        match (self.parser.peek(), opening) {
+            (None, None) => return Ok(false),
+            (None, Some(bracket)) => {
+                let message = format!(
+                    "`{}` has no closing bracket; the end of the history is missing",
+                    char::from(bracket)
+                );
+                return error(self.around.unwrap_or(0), message);
+            }
+            (Some(_), _) if self.is_closed => {
+                return error(offset, "unexpected text after the closing bracket of the history".to_owned());
+            }
+            (Some(b']'), Some(b'[')) | (Some(b')'), Some(b'(')) => {
+                (self.around, self.is_closed) = (None, true);
+                self.parser.offset += 1;
+                return self.read(record);
+            }
+            (Some(b'{' | b'#'), _) => self.map(record)?,
+            (Some(b'['), _) if is_tuple(&self.parser.rest()[1..]) => self.tuple(record)?,
+            (Some(_), _) => {
+                let word = self.parser.rest().split_whitespace().next().unwrap_or_default();
+                return error(offset, format!("{EXPECTED}, not {}", quote(word)));
+            }
+        }
+        let bytes_max = self.source.limits.line_bytes_max;
+        if self.parser.offset - offset > bytes_max {
+            return error(
+                offset,
+                format!("the event has more than {bytes_max} bytes, the largest size (line_bytes_max)"),
+            );
+        }
+        Ok(true)
+    }
+
+    /// Reads a map, which may have a tag.
+    fn map(&mut self, record: &mut Record<'a>) -> Result<(), EdnError> {
+        if self.parser.peek() == Some(b'#') {
+            let tag = self.parser.token();
+            self.parser.skip_blanks()?;
+            if tag.len() == 1 || self.parser.peek() != Some(b'{') {
+                return Err(Box::new((record.offset, EXPECTED.to_owned())));
+            }
+        }
+        self.parser.enter(1)?;
+        while !self.parser.leaves(b'}')? {
+            let name = match self.parser.datum()? {
+                Datum::Keyword(name) => name[1..].into(),
+                other => other.scalar().unwrap_or_default(),
+            };
+            self.parser.skip_blanks()?;
+            let start = self.parser.offset;
+            let datum = self.parser.datum()?;
+            let written = &self.source.text[start..self.parser.offset];
+            record.fields.push(Field { scope: Scope::Top, name, datum, written, is_blank: false });
+        }
+        Ok(())
+    }
+
+    fn tuple(&mut self, record: &mut Record<'a>) -> Result<(), EdnError> {
+        self.parser.enter(1)?;
+        while !self.parser.leaves(b']')? {
+            let name = TUPLE.get(record.fields.len()).copied().unwrap_or_default();
+            record.push(Scope::Top, name.into(), self.parser.datum()?);
+        }
+        if record.fields.len() == TUPLE.len() {
+            Ok(())
+        } else {
+            Err(Box::new((record.offset, EXPECTED.to_owned())))
+        }
+    }
+}
+
+impl<'a> Records<'a> for EdnRecords<'a> {
+    fn next(&mut self, record: &mut Record<'a>) -> Result<bool, FormatError> {
+        self.read(record).map_err(|error| self.source.error(error.0, error.1))
+    }
+}

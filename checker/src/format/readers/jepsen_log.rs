@@ -1,0 +1,245 @@
+//! Reads events from Jepsen's text logs and from `history.txt`: process, `:invoke`, `:read`, value, and perhaps an
+//! error, separated by tabs or spaces.
+//!
+//! A line without an operation is left out if it has the header of a log message, continues such a message, or belongs to a
+//! stack trace. Any other line is an error.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::format::assembly::events::{self, EventType, Events, Process, RawEvent};
+use crate::format::assembly::{pairing, parts};
+use crate::format::catalog::Format;
+use crate::format::error::{FormatError, quote};
+use crate::format::fields::outcome::first_word;
+use crate::format::functions::{is_nemesis, known_name};
+use crate::format::recording::Recording;
+use crate::format::source::{Source, SourceLine};
+use crate::format::surroundings::Surroundings;
+use crate::format::syntax::datum::Datum;
+use crate::format::syntax::edn::EdnParser;
+use crate::hash::HashMap;
+
+const LEVELS: [&str; 6] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
+
+/// Returns true if a line may belong to a log.
+pub(crate) fn recognizes(line: &str) -> bool {
+    has_operation(line) || header_end(line).is_some()
+}
+
+fn has_operation(line: &str) -> bool {
+    let mut words = line.split_whitespace().peekable();
+    while let Some(word) = words.next() {
+        let is_process = word.parse::<u64>().is_ok() || matches!(word, ":nemesis" | "nemesis");
+        if is_process
+            && words.peek().is_some_and(|next| next.strip_prefix(':').and_then(EventType::parse).is_some())
+        {
+            return true;
+        }
+    }
+    false
+}
+
+/// Returns the offset of a log message after its header, for example `INFO jepsen.util - `, perhaps with a date and a
+/// thread.
+fn header_end(line: &str) -> Option<usize> {
+    let mut level_seen = false;
+    let mut offset = 0;
+    for part in line.split_inclusive(char::is_whitespace).take(24) {
+        let word = part.trim_end();
+        let start = offset;
+        offset += part.len();
+        if !level_seen {
+            let date = word.starts_with(|c: char| c.is_ascii_digit()) && word.contains(['-', ':']);
+            level_seen = LEVELS.contains(&word);
+            if !level_seen && !date && !word.is_empty() {
+                return None;
+            }
+        } else if word == "-" || (word.len() > 1 && word.ends_with(':') && !line[..start].trim().is_empty()) {
+            return Some(offset);
+        }
+    }
+    None
+}
+
+/// Returns true if a line belongs to a stack trace.
+fn is_stack_trace(line: &str) -> bool {
+    let text = line.trim_start();
+    let indented = text.len() < line.len();
+    (indented && (text.starts_with("at ") || text.starts_with("...")))
+        || text.starts_with("Caused by: ")
+        || (text.starts_with("java.") && text.contains("Exception"))
+}
+
+/// Reads a text log.
+pub(crate) fn read(source: Source<'_>) -> Result<Recording<'_>, FormatError> {
+    pairing::recording(
+        source,
+        Format::JEPSEN_LOG,
+        parts::read(source, false, &|part| read_events(source, part))?,
+    )
+}
+
+/// Reads the events of a part of a text log.
+fn read_events(source: Source<'_>, part: Range<usize>) -> Result<Events<'_>, FormatError> {
+    let events = Events::for_lines(source, &part);
+    let mut reader = LogReader { source, events, functions: HashMap::default(), may_continue: false };
+    let mut lines = source.lines_within(part);
+    while let Some(line) = lines.next()? {
+        if !line.is_blank() {
+            reader.read_line(line)?;
+        }
+    }
+    Ok(reader.events)
+}
+
+/// Reads the faults of a text log. A log names no nodes.
+pub(crate) fn read_surroundings(source: Source<'_>) -> Surroundings {
+    let (mut found, mut lines) = (Surroundings::default(), source.lines_within(0..source.text.len()));
+    while let Ok(Some(line)) = lines.next() {
+        let words: Vec<&str> = line.text.split_whitespace().skip_while(|word| *word != ":nemesis").collect();
+        let [process, ":info" | ":invoke", function, value @ ..] = words.as_slice() else { continue };
+        found.add(line.number, line.offset, &|name| match name {
+            "process" => Some((*process).to_owned()),
+            "f" => Some(function.trim_start_matches(':').to_owned()),
+            "value" => Some(value.join(" ")).filter(|value| value != "nil"),
+            _ => None,
+        });
+    }
+    found
+}
+
+struct LogReader<'a> {
+    source: Source<'a>,
+    events: Events<'a>,
+    /// For each recorded function, the name by which the models know it.
+    functions: HashMap<&'a str, Arc<str>>,
+    /// True if the next line may belong to the message of the last one: that has a header, and is no operation or one with an
+    /// error.
+    may_continue: bool,
+}
+
+impl<'a> LogReader<'a> {
+    /// Adds the event of a line, or counts the line if it is a fault or a log message.
+    fn read_line(&mut self, line: SourceLine<'a>) -> Result<(), FormatError> {
+        let mut before = None;
+        let mut words = line.text.split_whitespace();
+        let found = words.by_ref().find_map(|word| {
+            let event_type = word.strip_prefix(':').and_then(EventType::parse);
+            let process = before.replace(word);
+            event_type.map(|event_type| (process, event_type, word))
+        });
+        let Some((process_word, event_type, type_word)) = found else { return self.other_line(line) };
+        let function = words.next().filter(|word| word.starts_with(':'));
+        let process = process_word.and_then(|word| word.parse::<u64>().ok());
+        if (process.is_none() || function.is_none()) && self.continues_message(line) {
+            return Ok(());
+        }
+        let Some(process_word) = process_word else {
+            let message = "the number of the process is missing";
+            return Err(self.source.error(line.offset_of(type_word), message));
+        };
+        if is_nemesis(process_word) {
+            self.events.fault_events += 1;
+            self.may_continue = header_end(line.text).is_some();
+            return Ok(());
+        }
+        let Some(process) = process else {
+            // The message of another logger may contain such a word.
+            if function.is_none() && !line.text.contains("jepsen.util") {
+                return self.other_line(line);
+            }
+            let message = format!("the process is {}; expected a number or :nemesis", quote(process_word));
+            return Err(self.source.error(line.offset_of(process_word), message));
+        };
+        let Some(function_word) = function else {
+            let message = "the name of the operation is missing; expected for example :read";
+            return Err(self.source.error(line.offset_of(type_word), message));
+        };
+        let known =
+            self.functions.entry(function_word).or_insert_with(|| known_name(&function_word[1..]).into());
+        let event = event(self.source, line, process, event_type, function_word)?;
+        self.events.add(Some(RawEvent { function: Some(Arc::clone(known)), ..event }));
+        self.may_continue = !event_type.needs_value() && header_end(line.text).is_some();
+        Ok(())
+    }
+
+    /// Returns true if a line belongs to the message that the last one began. Such a line has no header.
+    fn continues_message(&self, line: SourceLine<'_>) -> bool {
+        self.may_continue && header_end(line.text).is_none()
+    }
+
+    /// Counts a log message, or returns an error if a line is neither that nor an operation.
+    fn other_line(&mut self, line: SourceLine<'_>) -> Result<(), FormatError> {
+        let message = header_end(line.text).map(|end| &line.text[end..]);
+        let looks_like_operation = message.is_some_and(|message| {
+            let first = message.split_whitespace().next();
+            first.is_some_and(|first| first.parse::<u64>().is_ok()) && line.text.contains("jepsen.util")
+        });
+        if (message.is_some() && !looks_like_operation) || is_stack_trace(line.text) {
+            self.events.log_messages += 1;
+            self.may_continue = message.is_some() || self.may_continue;
+            return Ok(());
+        }
+        if self.continues_message(line) {
+            return Ok(());
+        }
+        let message = "the line is neither an operation nor a log message; expected for example `INFO  jepsen.util - 3 :invoke :read nil`";
+        Err(self.source.error(line.offset, message))
+    }
+}
+
+/// Returns the event whose function is this word of a line, without that function. The value and the error message come after it.
+fn event<'a>(
+    source: Source<'a>,
+    line: SourceLine<'a>,
+    process: u64,
+    event_type: EventType,
+    function: &'a str,
+) -> Result<RawEvent<'a>, FormatError> {
+    let offset = line.offset_of(function) + function.len();
+    let rest = &line.text[offset - line.offset..];
+    let text = rest.trim_start();
+    let offset = offset + rest.len() - text.len();
+    let needs_value = event_type.needs_value();
+    if text.is_empty() && needs_value {
+        return Err(source.error(offset, "the value is missing; expected for example nil, 3 or [1 2]"));
+    }
+    let mut parser = EdnParser::new(source.text, offset..offset + text.len());
+    let (datum, after) = match parser.datum() {
+        Ok(datum) => (datum, parser.rest()),
+        Err(error) if needs_value => return Err(source.error(error.0, error.1)),
+        // The value of a failed or indeterminate operation may be any text.
+        Err(_) => (Datum::NIL, &text[text.find(char::is_whitespace).unwrap_or(text.len())..]),
+    };
+    let after = after.trim();
+    if needs_value && !after.is_empty() {
+        let message = format!("unexpected text {} after the value", quote(after));
+        return Err(source.error(offset + text.len() - after.len(), message));
+    }
+    let key = match &datum {
+        Datum::Pair(None, _) => return Err(source.error(offset, events::UNSUPPORTED_KEY)),
+        Datum::Pair(Some(key), _) => Some(key.to_string().into()),
+        _ => None,
+    };
+    let mismatch = events::is_mismatch(after) || first_word(&datum).is_some_and(events::is_mismatch);
+    // The error message comes after the value or replaces it.
+    let error = match (needs_value, datum.word()) {
+        (false, _) if !after.is_empty() => after,
+        (false, Some(_)) => text,
+        _ => "",
+    };
+    Ok(RawEvent {
+        line: line.number,
+        offset,
+        time: None,
+        process: Process::Number(process),
+        event_type,
+        function: None,
+        key,
+        value: datum.to_value(),
+        mismatch,
+        actual: None,
+        error: (!error.is_empty()).then(|| error.into()),
+    })
+}

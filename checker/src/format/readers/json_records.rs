@@ -1,0 +1,132 @@
+//! Turns JSON objects into records. The input and the output of an operation may be objects with fields of their own, as in
+//! Porcupine's JSON.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+
+use super::json_objects::JsonObjects;
+use crate::format::catalog::Format;
+use crate::format::error::FormatError;
+use crate::format::fields::record::{Record, Records, Scope};
+use crate::format::source::Source;
+use crate::format::syntax::cell;
+use crate::format::syntax::datum::Datum;
+use crate::format::syntax::json::{self, DatumSeed, JsonName};
+use crate::format::syntax::values::ValueBuilder;
+
+/// The way in which the fields of objects are read.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Dialect {
+    /// The fields whose objects are opened, each with the scope of the fields in it.
+    pub(crate) nested: Vec<(String, Scope)>,
+    /// True if a string is read like the cell of a table, so that `"1"` is 1.
+    pub(crate) has_cells: bool,
+}
+
+/// The records of a part of a JSON text.
+pub(crate) struct JsonRecords<'a> {
+    source: Source<'a>,
+    objects: JsonObjects<'a>,
+    dialect: Dialect,
+    builder: ValueBuilder,
+}
+
+impl<'a> JsonRecords<'a> {
+    /// Returns the records of some objects.
+    pub(crate) fn new(source: Source<'a>, objects: JsonObjects<'a>, dialect: Dialect) -> Self {
+        Self { source, objects, dialect, builder: ValueBuilder::default() }
+    }
+}
+
+impl<'a> Records<'a> for JsonRecords<'a> {
+    fn next(&mut self, record: &mut Record<'a>) -> Result<bool, FormatError> {
+        let Some(object) = self.objects.next()? else { return Ok(false) };
+        record.begin(object.number, object.offset);
+        let mut parser = serde_json::Deserializer::from_str(object.text);
+        let fields = FieldsSeed {
+            record,
+            builder: &mut self.builder,
+            nested: &self.dialect.nested,
+            scope: Scope::Top,
+        };
+        if let Err(error) = parser.deserialize_map(fields).and_then(|_| parser.end()) {
+            let ((offset, cause), example) = (json::cause(object.text, &error), Format::JSON_LINES.example());
+            return Err(self
+                .source
+                .error(object.offset + offset, format!("{cause}; expected an event like {example}")));
+        }
+        for field in record.fields.iter_mut().filter(|_| self.dialect.has_cells) {
+            if let Datum::Text(text) = &mut field.datum {
+                field.datum = cell::parse(std::mem::take(text));
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// Adds the fields of an object to a record. Returns any other value as a datum.
+struct FieldsSeed<'s, 'a> {
+    record: &'s mut Record<'a>,
+    builder: &'s mut ValueBuilder,
+    nested: &'s [(String, Scope)],
+    scope: Scope,
+}
+
+impl<'a> DeserializeSeed<'a> for FieldsSeed<'_, 'a> {
+    type Value = Option<Datum<'a>>;
+
+    fn deserialize<D: Deserializer<'a>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+/// Defines methods of a visitor that return the datum of a scalar.
+macro_rules! visit_scalars {
+    ($($method:ident($kind:ty)),*) => {$(
+        fn $method<E: serde::de::Error>(self, scalar: $kind) -> Result<Self::Value, E> {
+            DatumSeed(self.builder).$method(scalar).map(Some)
+        }
+    )*};
+}
+
+impl<'a> Visitor<'a> for FieldsSeed<'_, 'a> {
+    type Value = Option<Datum<'a>>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    visit_scalars!(
+        visit_bool(bool),
+        visit_i64(i64),
+        visit_u64(u64),
+        visit_f64(f64),
+        visit_str(&str),
+        visit_borrowed_str(&'a str)
+    );
+
+    fn visit_unit<E>(self) -> Result<Self::Value, E> {
+        Ok(None)
+    }
+
+    fn visit_seq<A: SeqAccess<'a>>(self, items: A) -> Result<Self::Value, A::Error> {
+        DatumSeed(self.builder).visit_seq(items).map(Some)
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut entries: A) -> Result<Self::Value, A::Error> {
+        while let Some(JsonName(name)) = entries.next_key()? {
+            let Some((_, scope)) = self.nested.iter().find(|(nested, _)| *nested == name) else {
+                let datum = entries.next_value_seed(DatumSeed(self.builder))?;
+                self.record.push(self.scope, name, datum);
+                continue;
+            };
+            let inner = FieldsSeed { record: self.record, builder: self.builder, nested: &[], scope: *scope };
+            if let Some(datum) = entries.next_value_seed(inner)? {
+                self.record.push(*scope, Cow::Borrowed("Value"), datum);
+            }
+        }
+        Ok(None)
+    }
+}

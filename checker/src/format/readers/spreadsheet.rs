@@ -1,0 +1,193 @@
+//! Reads tables with a header, whose columns are separated by commas, semicolons, tabs or bars.
+//!
+//! Titles above the header, empty rows, comments and repeated headers are left out. Any other row is an event or an operation.
+
+use std::borrow::Cow;
+
+use csv::{Reader, ReaderBuilder, StringRecord};
+
+use crate::format::catalog::Format;
+use crate::format::error::{FormatError, quote};
+use crate::format::fields::columns::Columns;
+use crate::format::fields::names::Part;
+use crate::format::fields::record::{Field, Record, Records, Scope};
+use crate::format::fields::records;
+use crate::format::recording::Recording;
+use crate::format::source::{LineCounter, Source, beginning};
+use crate::format::syntax::cell;
+
+/// The number of lines in which the header is looked for, and the number of its bytes that are looked at.
+const HEADER_MAX: (usize, usize) = (30, 1 << 14);
+
+/// The line of a table that names its columns.
+#[derive(Clone, Copy)]
+struct Header {
+    offset: usize,
+    delimiter: u8,
+    /// The set of the parts that it names.
+    parts: u32,
+}
+
+impl Header {
+    /// Returns the first line that names the most parts. `None` if the text has only blank lines and comments.
+    fn find(text: &str, given: &Columns) -> Option<Self> {
+        let is_content = |line: &&str| !line.trim().is_empty() && !line.starts_with('#');
+        let headers = text.lines().filter(is_content).take(HEADER_MAX.0).map(|line| {
+            let offset = line.as_ptr() as usize - text.as_ptr() as usize;
+            let line = beginning(line, HEADER_MAX.1);
+            let count = |mark: &u8| line.bytes().filter(|byte| byte == mark).count();
+            let delimiter = [b'|', b'\t', b';', b','].into_iter().max_by_key(count).unwrap_or(b',');
+            // A long text is no name, and a line of JSON is no header.
+            let names = line
+                .split(char::from(delimiter))
+                .filter(|name| name.len() < 100 && !name.contains([':', '{']));
+            let parts = names.take(200).filter_map(|name| given.role(Scope::Top, unquoted(name)).part());
+            Self { offset, delimiter, parts: parts.fold(0, |parts, part| parts | part.bit()) }
+        });
+        let mut best: Option<Self> = None;
+        for header in headers {
+            if header.is_sufficient() {
+                return Some(header);
+            }
+            best =
+                best.filter(|best| best.parts.count_ones() + 1 >= header.parts.count_ones()).or(Some(header));
+        }
+        best
+    }
+
+    /// Returns true if the header names an operation, and its type or its times.
+    fn is_sufficient(self) -> bool {
+        let has = |part: Part| self.parts & part.bit() != 0;
+        let has_type = has(Part::Type) || has(Part::Status);
+        (has(Part::F) && (has_type || has(Part::Start))) || (has(Part::Type) && has(Part::Start))
+    }
+}
+
+fn unquoted(name: &str) -> &str {
+    name.trim().trim_matches('"')
+}
+
+/// Returns true if one of the first lines of a text is the header of a history.
+pub(crate) fn recognizes(text: &str, given: &Columns) -> bool {
+    Header::find(text, given).is_some_and(Header::is_sufficient)
+}
+
+/// Reads a table.
+pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<'a>, FormatError> {
+    let header = Header::find(source.text, given);
+    let header = header.unwrap_or(Header { offset: source.text.len(), delimiter: b',', parts: 0 });
+    let mut recording =
+        records::read(source, Format::CSV, given, true, &|_| Box::new(TableRows::new(source, header)))?;
+    let is_title = |line: &&str| {
+        line.contains(char::is_alphanumeric) && !line.starts_with('#') && !line.contains("sep=")
+    };
+    if source.text[..header.offset].lines().any(|line| is_title(&line)) {
+        let line = LineCounter::new(0).line(source.text, header.offset);
+        recording.remarks.assumptions.push(format!("the table begins with its header in line {line}"));
+    }
+    Ok(recording)
+}
+
+/// The rows of a table.
+struct TableRows<'a> {
+    source: Source<'a>,
+    /// The byte offset of the header.
+    start: usize,
+    reader: Reader<&'a [u8]>,
+    row: StringRecord,
+    /// The names of the columns. Empty before the header is read.
+    names: Vec<Cow<'a, str>>,
+    lines: LineCounter,
+}
+
+impl<'a> TableRows<'a> {
+    fn new(source: Source<'a>, header: Header) -> Self {
+        let mut builder = ReaderBuilder::new();
+        builder.delimiter(header.delimiter).comment(Some(b'#')).has_headers(false).flexible(true);
+        let reader = builder.from_reader(&source.text.as_bytes()[header.offset..]);
+        let (row, names, lines) = (StringRecord::new(), Vec::new(), LineCounter::new(0));
+        Self { source, start: header.offset, reader, row, names, lines }
+    }
+
+    /// Reads the next row, and returns its byte offset. `None` after the last.
+    fn read_row(&mut self) -> Result<Option<usize>, FormatError> {
+        let (text, source) = (self.source.text, self.source);
+        let mut offset =
+            text.len().min(self.start + usize::try_from(self.reader.position().byte()).unwrap_or(0));
+        // The reader skips blank lines and comments, and a failed formula looks like a comment.
+        loop {
+            let rest = text[offset..].trim_start_matches(['\r', '\n']);
+            offset = text.len() - rest.len();
+            if !rest.starts_with('#') {
+                break;
+            }
+            cell::formula_error(rest).map_or(Ok(()), |message| Err(source.error(offset, message)))?;
+            offset += rest.find('\n').unwrap_or(rest.len());
+        }
+        let invalid = |error| source.error(offset, format!("{error}; expected a row of the table"));
+        Ok(self.reader.read_record(&mut self.row).map_err(invalid)?.then_some(offset))
+    }
+
+    /// Returns the cells of the row at a byte offset, without blanks. Those without quotes are not copied.
+    fn cells(&self, mut offset: usize) -> impl Iterator<Item = Cow<'a, str>> {
+        let text = self.source.text;
+        self.row.iter().map(move |cell| {
+            let is_quoted = text.as_bytes().get(offset) == Some(&b'"');
+            let start = offset + usize::from(is_quoted);
+            offset = start + cell.len() + 1 + usize::from(is_quoted);
+            match text.get(start..start + cell.len()).filter(|written| *written == cell) {
+                Some(written) => Cow::Borrowed(written.trim()),
+                None => Cow::Owned(cell.trim().to_owned()),
+            }
+        })
+    }
+
+    /// Takes the names of the columns from the row at a byte offset. pandas writes its index as a first column without a name.
+    fn read_header(&mut self, offset: usize) {
+        let mut names: Vec<Cow<'a, str>> = Vec::new();
+        for (number, name) in (1..).zip(self.cells(offset)) {
+            names.push(match name {
+                _ if unquoted(&name).is_empty() && number == 1 => "index".into(),
+                _ if unquoted(&name).is_empty() => format!("column{number}").into(),
+                Cow::Borrowed(name) => unquoted(name).into(),
+                Cow::Owned(name) => unquoted(&name).to_owned().into(),
+            });
+        }
+        self.names = names;
+    }
+
+    /// Returns true if the row has no operation: it is empty, a ruler, or the header again.
+    fn is_filler(&self) -> bool {
+        let is_ruler = |cell: &str| cell.trim().chars().all(|c| matches!(c, '-' | '=' | ':'));
+        let is_name = |(cell, name): (&str, &Cow<'_, str>)| unquoted(cell) == name || cell.is_empty();
+        self.row.iter().all(is_ruler)
+            || (self.row.len() == self.names.len() && self.row.iter().zip(&self.names).all(is_name))
+    }
+}
+
+impl<'a> Records<'a> for TableRows<'a> {
+    fn next(&mut self, record: &mut Record<'a>) -> Result<bool, FormatError> {
+        let offset = loop {
+            match self.read_row()? {
+                None => return Ok(false),
+                Some(offset) if self.names.is_empty() => self.read_header(offset),
+                Some(_) if self.is_filler() => {}
+                Some(offset) => break offset,
+            }
+        };
+        record.begin(self.lines.line(self.source.text, offset), offset);
+        let mut cells = self.cells(offset);
+        for name in &self.names {
+            let text = cells.next().unwrap_or_default();
+            cell::formula_error(&text).map_or(Ok(()), |message| Err(self.source.error(offset, message)))?;
+            let (is_blank, datum) = (text.is_empty(), cell::parse(text));
+            record.fields.push(Field { scope: Scope::Top, name: name.clone(), datum, written: "", is_blank });
+        }
+        let Some(surplus) = cells.find(|cell| !cell.is_empty()) else { return Ok(true) };
+        let (surplus, columns) = (quote(&surplus), self.names.len());
+        let message = format!(
+            "the row has {surplus} beyond the {columns} columns of the header; put a value with a separator in quotes"
+        );
+        Err(self.source.error(offset, message))
+    }
+}

@@ -1,0 +1,318 @@
+//! Parses EDN, and what Clojure prints beyond it, in one pass and without a tree.
+//!
+//! A checker only compares values. So a literal that no [`Value`] has, such as a character, a ratio, `##Inf` or a number of more
+//! than 64 bits, becomes a text. `5N` and `5M` are 5. A tag before a string or a map is left out, as in `#uuid "…"`.
+
+use std::borrow::Cow;
+use std::ops::Range;
+use std::sync::Arc;
+
+use memchr::{memchr, memchr2};
+
+use super::brackets::DEPTH_MAX;
+use super::datum::Datum;
+use super::values::ValueBuilder;
+use crate::value::Value;
+
+/// The byte offset of an error, and its cause.
+pub(crate) type EdnError = Box<(usize, String)>;
+
+/// Parses a whole text. `None` if it is no EDN, or if no [`Value`] can hold it.
+pub(crate) fn parse_value(text: &str) -> Option<Value> {
+    let mut parser = EdnParser::new(text, 0..text.len());
+    let datum = parser.datum().ok()?;
+    parser.skip_blanks().ok()?;
+    datum.to_value().filter(|_| parser.peek().is_none())
+}
+
+/// A position in a text of EDN.
+#[derive(Debug)]
+pub(crate) struct EdnParser<'a> {
+    /// The text up to the end of the part that is parsed.
+    text: &'a str,
+    /// The byte offset of the next form.
+    pub(crate) offset: usize,
+    /// The number of open collections and tags.
+    depth: usize,
+    /// The byte offset of the outermost open collection.
+    outermost: usize,
+    builder: ValueBuilder,
+}
+
+/// Returns true for the bytes that end a symbol, a keyword or a number.
+fn ends_token(byte: u8) -> bool {
+    matches!(byte, 0..=b' ' | b',' | b';' | b'"' | b'(' | b')' | b'[' | b']' | b'{' | b'}')
+}
+
+#[cold]
+fn invalid(offset: usize, cause: &str) -> EdnError {
+    Box::new((offset, format!("{cause}; expected EDN as Jepsen writes it")))
+}
+
+impl<'a> EdnParser<'a> {
+    /// Returns a parser for a part of a text.
+    pub(crate) fn new(text: &'a str, part: Range<usize>) -> Self {
+        let (offset, builder) = (part.start, ValueBuilder::default());
+        Self { text: &text[..part.end], offset, depth: 0, outermost: offset, builder }
+    }
+
+    /// Returns the next byte.
+    pub(crate) fn peek(&self) -> Option<u8> {
+        self.text.as_bytes().get(self.offset).copied()
+    }
+
+    /// Returns the text that is not yet parsed.
+    pub(crate) fn rest(&self) -> &'a str {
+        &self.text[self.offset..]
+    }
+
+    /// Skips blanks, commas, comments and discarded forms.
+    #[inline]
+    pub(crate) fn skip_blanks(&mut self) -> Result<(), EdnError> {
+        loop {
+            match self.peek() {
+                Some(b' ' | b',' | b'\t'..=b'\r') => self.offset += 1,
+                Some(b';' | b'#') if self.skip_comment()? => {}
+                _ => return Ok(()),
+            }
+        }
+    }
+
+    /// Skips a comment or a discarded form. Returns false if there is none.
+    #[cold]
+    fn skip_comment(&mut self) -> Result<bool, EdnError> {
+        let rest = self.rest();
+        if rest.starts_with(';') {
+            self.offset += memchr(b'\n', rest.as_bytes()).unwrap_or(rest.len());
+        } else if rest.starts_with("#_") {
+            self.enter(2)?;
+            self.datum()?;
+            self.depth -= 1;
+        }
+        Ok(self.rest().len() < rest.len())
+    }
+
+    /// Enters a collection or a tag whose opening has this many bytes.
+    pub(crate) fn enter(&mut self, bytes: usize) -> Result<(), EdnError> {
+        if self.depth == 0 {
+            self.outermost = self.offset;
+        } else if self.depth >= DEPTH_MAX {
+            return Err(Box::new((self.offset, format!("more than {DEPTH_MAX} nested collections"))));
+        }
+        self.depth += 1;
+        self.offset += bytes;
+        Ok(())
+    }
+
+    /// Leaves the innermost collection and returns true if its closing bracket comes next.
+    #[inline]
+    pub(crate) fn leaves(&mut self, bracket: u8) -> Result<bool, EdnError> {
+        self.skip_blanks()?;
+        let is_closed = self.peek() == Some(bracket);
+        self.offset += usize::from(is_closed);
+        self.depth -= usize::from(is_closed);
+        Ok(is_closed)
+    }
+
+    /// Takes the text up to the next blank or bracket.
+    #[inline]
+    pub(crate) fn token(&mut self) -> &'a str {
+        let rest = self.rest();
+        let length = rest.bytes().position(ends_token).unwrap_or(rest.len());
+        self.offset += length;
+        &rest[..length]
+    }
+
+    /// Parses the next form.
+    pub(crate) fn datum(&mut self) -> Result<Datum<'a>, EdnError> {
+        self.skip_blanks()?;
+        let start = self.offset;
+        match self.peek() {
+            Some(b':') => match self.token() {
+                ":" => Err(invalid(start, "invalid keyword")),
+                keyword => Ok(Datum::Keyword(keyword)),
+            },
+            Some(b'"') => self.string().map(Datum::Text),
+            Some(b'[') => self.items(1, b']').map(|mark| Datum::from_value(self.builder.list(mark))),
+            Some(b'(') => self.items(1, b')').map(|mark| Datum::from_value(self.builder.list(mark))),
+            Some(b'{') => self.map(),
+            Some(b'#') => self.dispatch(),
+            Some(b'\\') => {
+                let first =
+                    self.rest()[1..].chars().next().ok_or_else(|| invalid(start, "invalid character"))?;
+                self.offset += 1 + first.len_utf8();
+                self.token();
+                Ok(Datum::Text(self.text[start..self.offset].into()))
+            }
+            Some(b'}' | b']' | b')') if self.depth > 0 => {
+                Err(invalid(start, "a value is missing, or the bracket closes another collection"))
+            }
+            None if self.depth > 0 => {
+                Err(Box::new((self.outermost, "the closing bracket is missing".to_owned())))
+            }
+            _ => match self.token() {
+                "" => Err(invalid(start, "the value is missing")),
+                token => atom(token).ok_or_else(|| invalid(start, "invalid number")),
+            },
+        }
+    }
+
+    /// Parses the items of a collection, and returns their mark in the builder.
+    fn items(&mut self, opening: usize, bracket: u8) -> Result<usize, EdnError> {
+        self.enter(opening)?;
+        let mark = self.builder.begin();
+        while !self.leaves(bracket)? {
+            let item = match self.datum()? {
+                Datum::Value(value) | Datum::Map(value) => Some(value),
+                Datum::Keyword(text) => Some(self.builder.text(text)),
+                Datum::Text(text) => Some(self.builder.text(&text)),
+                Datum::Pair(..) | Datum::Unsupported => None,
+            };
+            self.builder.push(item);
+        }
+        Ok(mark)
+    }
+
+    fn map(&mut self) -> Result<Datum<'a>, EdnError> {
+        let mark = self.items(1, b'}')?;
+        if !(self.builder.begin() - mark).is_multiple_of(2) {
+            return Err(invalid(self.offset - 1, "the last key of the map has no value"));
+        }
+        Ok(self.builder.map(mark).map_or(Datum::Unsupported, Datum::Map))
+    }
+
+    /// Parses a form that begins with `#`.
+    fn dispatch(&mut self) -> Result<Datum<'a>, EdnError> {
+        let start = self.offset;
+        match self.rest().as_bytes().get(1) {
+            Some(b'{') => {
+                let mark = self.items(2, b'}')?;
+                let Some(items) = self.builder.items(mark) else { return Ok(Datum::Unsupported) };
+                let (count, set) = (items.len(), Value::set(items));
+                let is_set = set.as_list().is_some_and(|elements| elements.len() == count);
+                is_set
+                    .then_some(Datum::Value(set))
+                    .ok_or_else(|| invalid(start, "the set has an element twice"))
+            }
+            // `##Inf`, `##NaN` and the variable `#'a/b`.
+            Some(b'#' | b'\'') => Ok(Datum::Text(self.token().into())),
+            // An object as old versions of Clojure print it.
+            Some(b'<') => {
+                self.offset += self.rest().find('>').ok_or_else(|| invalid(start, "invalid tag"))? + 1;
+                Ok(Datum::Unsupported)
+            }
+            _ => {
+                self.enter(0)?;
+                let tag = self.token();
+                let inner = self.datum()?;
+                self.depth -= 1;
+                Ok(tagged(tag, inner))
+            }
+        }
+    }
+
+    fn string(&mut self) -> Result<Cow<'a, str>, EdnError> {
+        let start = self.offset;
+        let mut unescaped = String::new();
+        self.offset += 1;
+        loop {
+            let rest = self.rest();
+            let end = memchr2(b'"', b'\\', rest.as_bytes());
+            let end = end.ok_or_else(|| invalid(start, "the closing quote is missing"))?;
+            self.offset += end + 1;
+            if rest.as_bytes()[end] == b'"' {
+                return Ok(if unescaped.is_empty() {
+                    rest[..end].into()
+                } else {
+                    (unescaped + &rest[..end]).into()
+                });
+            }
+            unescaped += &rest[..end];
+            let (character, bytes) = escaped(self.rest());
+            unescaped.push(character);
+            self.offset += bytes;
+        }
+    }
+}
+
+/// Returns the character that the text after a backslash stands for, and the number of its bytes. A backslash that begins no
+/// escape sequence stands for itself, as in a regular expression.
+fn escaped(text: &str) -> (char, usize) {
+    let unit = |at: usize| u16::from_str_radix(text.get(at..at + 4)?, 16).ok();
+    match text.as_bytes().first() {
+        Some(b'n') => ('\n', 1),
+        Some(b't') => ('\t', 1),
+        Some(b'r') => ('\r', 1),
+        Some(b'b') => ('\u{8}', 1),
+        Some(b'f') => ('\u{c}', 1),
+        Some(byte @ (b'"' | b'\\')) => (char::from(*byte), 1),
+        Some(b'u') => {
+            let second = unit(7).filter(|_| text.get(5..7) == Some("\\u"));
+            match unit(1).and_then(|first| char::decode_utf16([first].into_iter().chain(second)).next()?.ok())
+            {
+                Some(character) => (character, 6 * character.len_utf16() - 1),
+                None => ('\\', 0),
+            }
+        }
+        _ => ('\\', 0),
+    }
+}
+
+/// Returns the meaning of a form with a tag.
+fn tagged<'a>(tag: &str, inner: Datum<'a>) -> Datum<'a> {
+    let is_pair = tag.ends_with("MapEntry") || tag.to_ascii_lowercase().ends_with("tuple");
+    match inner {
+        Datum::Text(_) | Datum::Map(_) => inner,
+        Datum::Value(Value::List(items)) if is_pair && items.len() == 2 => {
+            let key: Option<Arc<str>> = match &items[0] {
+                Value::Text(text) => Some(text.strip_prefix(':').unwrap_or(text).into()),
+                number @ (Value::Int(_) | Value::Literal(_)) => Some(number.to_string().into()),
+                Value::Nil | Value::List(_) => None,
+            };
+            Datum::Pair(key, Some(items[1].clone()))
+        }
+        _ => Datum::Unsupported,
+    }
+}
+
+/// Parses nil, a boolean, a number or a symbol. `None` for a number that is not well-formed.
+#[inline]
+fn atom(token: &str) -> Option<Datum<'_>> {
+    Some(match token.as_bytes() {
+        [b'0'..=b'9', ..] | [b'-' | b'+', b'0'..=b'9', ..] => match token.parse() {
+            Ok(number) => Datum::Value(Value::Int(number)),
+            Err(_) => rare_number(token)?,
+        },
+        b"nil" => Datum::NIL,
+        b"true" | b"false" => Datum::Value(Value::boolean(token == "true")),
+        _ => Datum::Text(token.into()),
+    })
+}
+
+/// Parses a number that is not a plain whole one of 64 bits.
+#[cold]
+fn rare_number(token: &str) -> Option<Datum<'_>> {
+    /// The length of a decimal number that a float always keeps.
+    const EXACT_BYTES_MAX: usize = 16;
+    let is_whole = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let signed = token.strip_prefix('+').unwrap_or(token);
+    let plain = signed.strip_suffix(['N', 'M']).unwrap_or(signed);
+    let plain = if plain.contains('.') && !plain.contains(['e', 'E']) {
+        plain.trim_end_matches('0').trim_end_matches('.')
+    } else {
+        plain
+    };
+    let digits = plain.strip_prefix('-').unwrap_or(plain);
+    let value = if let Some(hexadecimal) = plain.strip_prefix("0x") {
+        Some(Value::unsigned(u64::from_str_radix(hexadecimal, 16).ok()?))
+    } else if is_whole(digits) {
+        plain.parse().map(Value::Int).or_else(|_| plain.parse().map(Value::unsigned)).ok()
+    } else if digits.split_once('/').is_some_and(|(one, other)| is_whole(one) && is_whole(other)) {
+        None
+    } else {
+        let number: f64 = plain.parse().ok()?;
+        let is_kept = !token.ends_with('M') || digits.len() <= EXACT_BYTES_MAX;
+        Value::number(number).filter(|_| is_kept)
+    };
+    Some(value.map_or(Datum::Text(plain.into()), Datum::Value))
+}

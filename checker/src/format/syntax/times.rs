@@ -1,0 +1,135 @@
+//! Parses recorded times: whole numbers, fractions, exponents and dates. Times are exact, so their order is the recorded one.
+
+use chrono::{DateTime, FixedOffset};
+
+use super::datum::Datum;
+use crate::value::Value;
+
+const BILLION: u32 = 1_000_000_000;
+
+/// A time or a duration in the unit of its file. A date counts in nanoseconds since 1970.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Moment {
+    whole: u64,
+    billionths: u32,
+    pub(crate) notation: Notation,
+}
+
+/// The way in which a time is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Notation {
+    /// A number with all its digits.
+    Number,
+    /// A large number whose exponent stands for digits that are missing, as in `1.7E+18`.
+    Rounded,
+    /// A date with a time of day.
+    Date,
+}
+
+impl Moment {
+    /// Parses a time. `None` if the datum is no date and no number, or if it is negative.
+    #[inline]
+    pub(crate) fn parse(datum: &Datum<'_>) -> Option<Self> {
+        match datum {
+            Datum::Value(Value::Int(whole)) => {
+                Some(Self { whole: u64::try_from(*whole).ok()?, billionths: 0, notation: Notation::Number })
+            }
+            Datum::Value(Value::Literal(text)) => decimal(text),
+            Datum::Text(text) => decimal(text).or_else(|| date(text)),
+            _ => None,
+        }
+    }
+
+    /// Returns true for the times that stand for "never": the largest numbers of 63 and of 64 bits.
+    pub(crate) fn is_never(self) -> bool {
+        self.whole == u64::MAX || self.whole == i64::MAX.cast_unsigned()
+    }
+
+    /// Returns the time in billionths of its unit.
+    pub(crate) fn exact(self) -> u128 {
+        u128::from(self.whole) * u128::from(BILLION) + u128::from(self.billionths)
+    }
+
+    /// Returns a time with the same notation, given in billionths of the unit. `None` if it is too large.
+    pub(crate) fn with_exact(self, exact: u128) -> Option<Self> {
+        let whole = u64::try_from(exact / u128::from(BILLION)).ok()?;
+        Some(Self { whole, billionths: u32::try_from(exact % u128::from(BILLION)).ok()?, ..self })
+    }
+
+    /// Converts a number in a unit of this many nanoseconds to nanoseconds. `None` if it is too large.
+    pub(crate) fn in_nanoseconds(self, unit_ns: u32) -> Option<Self> {
+        match self.notation {
+            Notation::Date => Some(self),
+            Notation::Number | Notation::Rounded => {
+                self.with_exact(self.exact().checked_mul(unit_ns.into())?)
+            }
+        }
+    }
+}
+
+/// Parses a number such as `17`, `0.25` or `1.5e9`.
+fn decimal(text: &str) -> Option<Moment> {
+    /// From this exponent on, spreadsheets show a number with fewer digits than it has.
+    const ROUNDED_EXPONENT_MIN: i32 = 10;
+    let (mantissa, exponent) = match text.split_once(['e', 'E']) {
+        Some((mantissa, exponent)) => (mantissa, i32::from(exponent.parse::<i8>().ok()?)),
+        None => (text, 0),
+    };
+    let (whole, fraction) = mantissa.split_once(['.', ',']).unwrap_or((mantissa, ""));
+    // `1,234` may be a fraction or more than a thousand.
+    let is_ambiguous = mantissa.contains(',') && fraction.len() == 3 && whole.len() <= 3 && whole != "0";
+    let digits = || whole.bytes().chain(fraction.bytes());
+    if is_ambiguous || digits().next().is_none() || !digits().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let kept = usize::try_from(i32::try_from(whole.len()).ok()? + exponent + 9).unwrap_or(0);
+    let mut padded = digits().chain(std::iter::repeat(b'0')).take(kept);
+    let exact =
+        padded.try_fold(0u128, |sum, digit| sum.checked_mul(10)?.checked_add((digit - b'0').into()))?;
+    let is_rounded = exponent >= ROUNDED_EXPONENT_MIN && i32::try_from(fraction.len()).ok()? < exponent;
+    let notation = if is_rounded { Notation::Rounded } else { Notation::Number };
+    Moment { whole: 0, billionths: 0, notation }.with_exact(exact)
+}
+
+/// Parses a date as in RFC 3339, or as Go, Java, Python and SQL print it. One without an offset is in UTC.
+fn date(text: &str) -> Option<Moment> {
+    // Go adds the name of the zone and a monotonic clock, and Java the name of the zone in brackets.
+    let end = text.match_indices(' ').nth(2).map(|(at, _)| at).or_else(|| text.find('['));
+    let text = text[..end.unwrap_or(text.len())].replace(',', ".");
+    let parsed = ["", "Z", ":00"].into_iter().find_map(|zone| (text.clone() + zone).parse().ok());
+    let parsed: DateTime<FixedOffset> = parsed?;
+    let whole = u64::try_from(parsed.timestamp_nanos_opt()?).ok()?;
+    Some(Moment { whole, billionths: 0, notation: Notation::Date })
+}
+
+/// The conversion of all times of a file to whole stamps. It keeps their order; times that become equal count as concurrent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StampScale {
+    /// The time of stamp 0, and the time between two stamps, in billionths. `None` if all times are whole numbers.
+    origin_and_step: Option<(u128, u128)>,
+}
+
+impl StampScale {
+    /// Returns the scale for some times. Whole numbers are their own stamps.
+    pub(crate) fn new(times: impl Iterator<Item = Moment> + Clone) -> Self {
+        if times.clone().all(|time| time.billionths == 0 && time.notation != Notation::Date) {
+            return Self { origin_and_step: None };
+        }
+        let origin = times.clone().map(|time| time.whole).min().unwrap_or(0);
+        let origin = u128::from(origin) * u128::from(BILLION);
+        let span = times.clone().map(Moment::exact).max().unwrap_or(0) - origin;
+        let mut step = if times.clone().all(|time| time.billionths == 0) { BILLION.into() } else { 1 };
+        while span / step >= u128::from(u64::MAX) {
+            step *= 10;
+        }
+        Self { origin_and_step: Some((origin, step)) }
+    }
+
+    /// Returns the stamp of one of the times.
+    #[inline]
+    pub(crate) fn stamp(self, time: Moment) -> u64 {
+        self.origin_and_step.map_or(time.whole, |(origin, step)| {
+            u64::try_from((time.exact() - origin) / step).expect("the step was chosen for these times")
+        })
+    }
+}

@@ -1,0 +1,138 @@
+//! Writes histories as compact TSV, so that reading them gives the same operations.
+
+use std::fmt::Write as _;
+
+use crate::format::compact::rows::scalar;
+use crate::hash::HashMap;
+use crate::history::{Completion, History, Operation};
+use crate::kv::{KvOp, KvRet};
+use crate::value::Value;
+
+/// The reason why compact TSV cannot hold a history.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("compact TSV cannot hold operation {operation}: {cause}; write JSON Lines instead")]
+pub struct Unwritable {
+    /// The number of the operation in the history, from 0.
+    pub operation: usize,
+    /// The part of the operation that the format cannot hold.
+    pub cause: &'static str,
+}
+
+/// Writes a history, one operation per line, in the order of their invocations. A key is written as a list if all its
+/// values are texts and it has no compare-and-set, otherwise as a register. In a history with appends, an empty text
+/// is written as nothing, because they mean the same there.
+///
+/// # Errors
+/// Returns an error for the first operation that the format cannot hold: a failed one, a delete, a list that is not a
+/// text, or a text that would be read as a number.
+pub fn write_tsv(history: &History<KvOp, KvRet>) -> Result<String, Unwritable> {
+    let mut out = String::new();
+    let mut keys: HashMap<&str, bool> = HashMap::default();
+    let mut grows = false;
+    for operation in history.operations() {
+        grows |= matches!(operation.op, KvOp::Append { .. });
+        let texts = keys.entry(operation.op.key().as_ref()).or_insert(true);
+        *texts &= has_text_values(operation);
+    }
+    for (number, operation) in history.operations().iter().enumerate() {
+        let is_list = keys[operation.op.key().as_ref()];
+        write_row(&mut out, operation, is_list, grows)
+            .map_err(|cause| Unwritable { operation: number, cause })?;
+    }
+    Ok(out)
+}
+
+/// Returns true if all values of an operation are texts. A read may also return nil.
+fn has_text_values(operation: &Operation<KvOp, KvRet>) -> bool {
+    let is_text = |value: &Value| matches!(value, Value::Text(_));
+    match (&operation.op, operation.ret()) {
+        (KvOp::Get { .. }, Some(KvRet::Value(value))) => *value == Value::Nil || is_text(value),
+        (KvOp::Get { .. } | KvOp::Delete { .. }, _) => true,
+        (KvOp::Put { value, .. } | KvOp::Append { value, .. }, _) => is_text(value),
+        (KvOp::Cas { .. }, _) => false,
+    }
+}
+
+/// Writes an operation as a row of the compact TSV format. `is_list` is true if the value of its key is a list, and
+/// `grows` if any operation of the history appends.
+fn write_row(
+    out: &mut String,
+    operation: &Operation<KvOp, KvRet>,
+    is_list: bool,
+    grows: bool,
+) -> Result<(), &'static str> {
+    let Operation { process, op, invoked, returned, completion } = operation;
+    write!(out, "{process}\t{invoked}\t").expect("writing to a string does not fail");
+    match (returned, completion) {
+        (_, Completion::Fail) => return Err("it failed"),
+        (Some(returned), _) => write!(out, "{returned}").expect("writing to a string does not fail"),
+        (None, _) => out.push_str("-1"),
+    }
+    let kind = match op {
+        KvOp::Get { .. } if is_list => 'g',
+        KvOp::Get { .. } => 'r',
+        KvOp::Put { .. } if is_list => 'p',
+        KvOp::Put { .. } => 'w',
+        KvOp::Append { .. } if is_list => 'a',
+        KvOp::Append { .. } => {
+            return Err("its key also has values that are not texts, to which TSV cannot append");
+        }
+        KvOp::Cas { .. } => 'c',
+        KvOp::Delete { .. } => return Err("it is a delete"),
+    };
+    let key = op.key();
+    if key.contains(['\t', '\n', '\r']) {
+        return Err("its key contains a tab or a line break");
+    }
+    write!(out, "\t{kind}\t{key}\t").expect("writing to a string does not fail");
+    match (op, operation.ret()) {
+        (_, Some(KvRet::Mismatch(_))) => return Err("it is a cas that failed because it saw another value"),
+        (KvOp::Get { .. }, Some(KvRet::Value(value))) => match value {
+            Value::Nil => {}
+            Value::Text(text) if text.is_empty() && !(is_list && grows) => return Err(EMPTY),
+            _ if is_list => write_text(out, value)?,
+            _ => write_scalar(out, value)?,
+        },
+        (KvOp::Put { value, .. } | KvOp::Append { value, .. }, _) if is_list => write_text(out, value)?,
+        (KvOp::Put { value, .. }, _) => write_scalar(out, value)?,
+        (KvOp::Cas { expected, new, .. }, _) => {
+            if matches!(expected, Value::Text(text) if text.contains(':')) {
+                return Err("the value that the cas expects contains a colon");
+            }
+            write_scalar(out, expected)?;
+            out.push(':');
+            write_scalar(out, new)?;
+        }
+        _ => {}
+    }
+    out.push('\n');
+    Ok(())
+}
+
+const EMPTY: &str = "its value is an empty text, which TSV cannot distinguish from nil";
+
+fn write_text(out: &mut String, value: &Value) -> Result<(), &'static str> {
+    let Value::Text(text) = value else { return Err("its value is not a text") };
+    if text.contains(['\t', '\n', '\r']) {
+        return Err("its value contains a tab or a line break");
+    }
+    out.push_str(text);
+    Ok(())
+}
+
+fn write_scalar(out: &mut String, value: &Value) -> Result<(), &'static str> {
+    match value {
+        Value::Nil => Ok(()),
+        Value::Int(number) => {
+            write!(out, "{number}").expect("writing to a string does not fail");
+            Ok(())
+        }
+        Value::Text(text) if text.is_empty() => Err(EMPTY),
+        Value::Text(text) if scalar(text) != *value => {
+            Err("its value is a text that would be read as a number")
+        }
+        Value::Text(_) => write_text(out, value),
+        Value::Literal(_) => Err("its value is a boolean, or a number with a fraction or of 64 bits"),
+        Value::List(_) => Err("its value is a list"),
+    }
+}

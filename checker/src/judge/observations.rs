@@ -1,0 +1,47 @@
+//! Finds out whether a history has observed anything. Writes that nothing reads are correct in every system, so they prove nothing.
+
+use crate::format::{Ending, RawOperation, Recording, Signature, step_parts};
+use crate::history::op_id;
+use crate::judged_history::JudgedHistory;
+use crate::model::Model;
+use crate::value::Value;
+use crate::verdict::{CheckOutcome, Verdict};
+
+/// The models in which a write has a condition, so that its success says something about the state.
+const WITH_CONDITIONS: [&str; 2] = ["versioned-register", "etcd"];
+
+/// Makes a valid outcome vacuous if no completed operation has observed anything. Only the operations of built-in models are
+/// known well enough.
+pub(super) fn mark_unobserved(
+    recording: &Recording<'_>,
+    model: Model,
+    history: &dyn JudgedHistory,
+    outcome: &mut CheckOutcome,
+) {
+    if outcome.verdict != Verdict::Valid
+        || !Model::all().contains(&model)
+        || WITH_CONDITIONS.contains(&model.name())
+    {
+        return;
+    }
+    let completed = (0..recording.len()).map(op_id).filter(|id| history.ending(*id) == Ending::Ok);
+    if !completed.map(|id| recording.operation(id)).any(|raw| observes(&raw)) {
+        outcome.verdict = Verdict::Vacuous;
+        outcome.reason = Some("no read completed, so nothing was observed: nothing to judge".to_owned());
+    }
+}
+
+/// Returns true if a completed operation may have returned something of the state.
+fn observes(raw: &RawOperation) -> bool {
+    let has_result = raw.output != Some(Value::Nil) && raw.output != raw.input;
+    match Signature::from_name(&raw.function) {
+        Signature::Store | Signature::Delete | Signature::Update => has_result,
+        Signature::Query | Signature::Cas | Signature::Lock => true,
+        Signature::Other => {
+            let writes = |step: &Value| {
+                step_parts(step).is_some_and(|(function, ..)| matches!(function, "w" | "append"))
+            };
+            !matches!(&raw.input, Some(Value::List(steps)) if steps.iter().all(writes))
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! If one field of a file gets a name that no reader knows, the file has the same verdict, or it is refused.
+//!
+//! Each round is generated from its number. `SQUALL_RENAMING_ROUNDS` sets how many there are.
+
+use serde_json::Value as Json;
+use squall_checker::judge::{JudgeOptions, judge};
+use squall_checker::transactions::IsolationLevel;
+use squall_checker::{Bounds, Verdict};
+
+use crate::common::Random;
+use crate::format_corpus::{LAYOUTS, disturb, run};
+
+const ROUNDS: u64 = 40;
+
+/// Returns each field of a record as the pointer to its object, and its name.
+fn fields(record: &Json, pointer: &str) -> Vec<(String, String)> {
+    let with_inner = |(name, value): (&String, &Json)| {
+        fields(value, &format!("{pointer}/{name}")).into_iter().chain([(pointer.to_owned(), name.clone())])
+    };
+    record.as_object().into_iter().flatten().flat_map(with_inner).collect()
+}
+
+fn renamed(records: &[Json], (pointer, name): &(String, String)) -> Vec<Json> {
+    let mut records = records.to_vec();
+    for object in records.iter_mut().filter_map(|record| record.pointer_mut(pointer)?.as_object_mut()) {
+        let value = object.remove(name).unwrap();
+        object.insert("zq".to_owned(), value);
+    }
+    records
+}
+
+/// Returns the numbers of renamed files with the same verdict and of those that were refused, and of invalid originals.
+fn check_rounds(rounds: u64) -> [usize; 3] {
+    let [mut same, mut refused, mut invalid] = [0; 3];
+    for round in 0..rounds {
+        let random = &mut Random(round);
+        let mut calls = run(random, 2 + round % 9);
+        (0..random.pick(3)).for_each(|_| disturb(random, &mut calls));
+        let level = if random.one_in(4) {
+            IsolationLevel::StrongSessionSerializable
+        } else {
+            IsolationLevel::StrictSerializable
+        };
+        let options = JudgeOptions { level, ..JudgeOptions::default() };
+        for (layout, records, syntaxes) in LAYOUTS {
+            let (records, (extension, write)) = (records(&calls), syntaxes[random.pick(syntaxes.len())]);
+            let name = format!("{layout}.{extension}");
+            let verdict = |text: &str| {
+                judge(&name, text.as_bytes(), &options, &Bounds::default()).map(|it| it.1.outcome.verdict)
+            };
+            let expected = verdict(&write(&records)).unwrap_or_else(|error| panic!("round {round}: {error}"));
+            invalid += usize::from(expected == Verdict::Invalid);
+            for field in fields(&records[0], "") {
+                let text = write(&renamed(&records, &field));
+                match verdict(&text) {
+                    Ok(found) if found == expected => same += 1,
+                    Ok(found) => panic!(
+                        "round {round}, {name} at {level}: {found}, not {expected}, without {field:?}:\n{text}"
+                    ),
+                    Err(_) => refused += 1,
+                }
+            }
+        }
+    }
+    [same, refused, invalid]
+}
+
+#[test]
+fn a_renamed_field_never_changes_the_verdict() {
+    let rounds = std::env::var("SQUALL_RENAMING_ROUNDS").map_or(ROUNDS, |rounds| rounds.parse().unwrap());
+    let [same, refused, invalid] = check_rounds(rounds);
+    println!("{same} files with the same verdict, {refused} refused; {invalid} invalid originals");
+    assert!(same > 100 && refused > 100 && invalid > 20, "{same}, {refused}, {invalid}");
+}
+
+#[test]
+#[ignore = "slow: .ci/long renaming"]
+fn a_renamed_field_never_changes_the_verdict_in_many_rounds() {
+    check_rounds(5_000);
+}
