@@ -47,6 +47,21 @@ fn the_columns_of_a_table_can_be_named() {
 }
 
 #[test]
+fn a_table_in_utf16_is_read_and_its_unused_fields_are_named() {
+    let folder = folder();
+    let folder = folder.path();
+    let text =
+        "\u{feff}op\tkey\tvalue\tstart\tend\tregion\rwrite\tx\t1\t0\t5\tnorth\rread\tx\t1\t6\t9\tsouth\r";
+    put(folder, "h.txt", text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>());
+    assert!(result(folder, "check h.txt").ends_with("  unused fields: region\nexit 0"));
+    let json: serde_json::Value =
+        serde_json::from_slice(&done(folder, "check h.txt --json").stdout).expect("JSON");
+    assert_eq!(json["unused_fields"], serde_json::json!(["region"]));
+    done(folder, "check h.txt --map ignore=region --certificate c.json");
+    assert!(result(folder, "verify h.txt c.json").ends_with("exit 0"));
+}
+
+#[test]
 fn the_logs_of_cobra_are_one_history() {
     let folder = folder();
     let folder = folder.path();

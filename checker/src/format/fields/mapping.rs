@@ -10,9 +10,9 @@ use super::drafts::{Draft, interval};
 use super::names::{Part, normalized};
 use super::numbered;
 use super::outcome::{Signals, StatusWord};
-use super::profile::{Context, Fact, Profile};
+use super::profile::{Context, Fact, Profile, Tally};
 use super::record::{Record, Scope};
-use super::results::{argument_facts, event_result, note_completion, take_acknowledgement};
+use super::results::{beginning_tally, event_result, note_completion, take_acknowledgement};
 use super::unused::FieldUsage;
 use super::view::{FieldNames, Phase, View};
 use crate::format::assembly::events::{EventType, Events, Process, RawEvent};
@@ -130,7 +130,10 @@ impl<'a> Mapped<'_, 'a> {
         let (name, signature) =
             (function.as_deref().unwrap_or(TRANSACTION), signature.unwrap_or(Signature::Other));
         let mut value = view.argument(name, signature);
-        let mut facts = argument_facts(view, signature, value.as_ref());
+        let mut facts = match is_invocation || !self.layout.has_invocations {
+            true => beginning_tally(view, signature, value.as_ref()),
+            false => Tally { records: 1, ..Tally::default() },
+        };
         let (mut outcome, mut error, mut actual) = (None, None, None);
         if !is_invocation {
             error = view.add_signals(&mut signals, signature)?;
@@ -142,7 +145,6 @@ impl<'a> Mapped<'_, 'a> {
                 .and_then(|_| view.take(Part::Actual).unwrap_or(&Datum::NIL).to_value());
             note_completion(&mut facts, signature, value.as_ref(), &signals, ended);
         }
-        facts.beginnings = usize::from(is_invocation || !self.layout.has_invocations);
         facts.facts.note(Fact::Invokes, is_invocation);
         facts.facts.note(Fact::IsNoMismatch, is_invocation);
         let time = view.event_time(is_invocation);
@@ -180,7 +182,7 @@ impl<'a> Mapped<'_, 'a> {
             .filter(|_| is_nested && given.function(&recorded).is_none());
         let (function, signature) = self.function(usual.unwrap_or(&recorded))?;
         let input = view.argument(&function, signature);
-        let mut tally = argument_facts(view, signature, input.as_ref());
+        let mut tally = beginning_tally(view, signature, input.as_ref());
         let error = view.add_signals(&mut signals, signature)?;
         let number = usual.map(|_| &*recorded);
         let (output, seen) = self.result(view, (&function, number), input.as_ref(), &mut signals)?;
@@ -189,7 +191,6 @@ impl<'a> Mapped<'_, 'a> {
         let outcome = signals.outcome(signature);
         note_completion(&mut tally, signature, output.as_ref(), &signals, outcome);
         let (line, offset) = (view.record.line, view.record.offset);
-        tally.beginnings = 1;
         self.account(view, &Context { tally, offset, process: &process, signature, outcome: Some(outcome) });
         let has_go_flag = view
             .field(Part::Success)

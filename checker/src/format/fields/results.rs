@@ -12,35 +12,23 @@ use crate::format::raw::Ending;
 use crate::format::syntax::datum::{Datum, is_zero};
 use crate::value::Value;
 
-/// Returns the tally of a record whose operation has this argument.
-pub(crate) fn argument_facts(view: &View<'_, '_>, signature: Signature, argument: Option<&Value>) -> Tally {
-    let mut tally = Tally { records: 1, ..Tally::default() };
-    let is_blank = argument.is_some_and(is_zero);
-    let takes_value =
-        matches!(signature, Signature::Store | Signature::Update | Signature::Cas | Signature::Other);
-    tally.facts.note(Fact::HasArgument, takes_value && !is_blank && signature != Signature::Cas);
-    tally.facts.note(Fact::HasArgument, signature == Signature::Cas && view.has(Part::Value) && !is_blank);
-    tally.facts.note(Fact::LacksArgument, takes_value && is_blank);
+/// Returns the tally of a record that begins an operation with this argument.
+pub(crate) fn beginning_tally(view: &View<'_, '_>, signature: Signature, argument: Option<&Value>) -> Tally {
+    let mut tally = Tally { records: 1, beginnings: 1, ..Tally::default() };
     if signature == Signature::Cas && view.has(Part::Expected) != view.has(Part::New) {
-        tally
-            .facts
-            .note(Fact::LacksSwap, view.has(Part::New) || view.peek(Part::Value).is_none_or(Datum::is_zero));
+        let is_blank = view.peek(Part::Value).is_none_or(Datum::is_zero);
+        tally.facts.note(Fact::LacksSwap, view.has(Part::New) || is_blank);
     }
-    let may_have_key = match argument {
-        Some(swap) if signature == Signature::Cas => {
-            pair(swap).is_some_and(|(_, inner)| pair(inner).is_some())
-        }
-        other => {
-            matches!(other, Some(Value::List(_))) && signature == Signature::Other
-                || other.and_then(pair).is_some()
-        }
+    let is_blank = argument.is_some_and(is_zero);
+    let takes_value = matches!(signature, Signature::Store | Signature::Update | Signature::Other);
+    tally.facts.note(Fact::HasArgument, takes_value && !is_blank);
+    tally.facts.note(Fact::LacksArgument, (takes_value || signature == Signature::Cas) && is_blank);
+    let may_have_key = match (signature, argument.and_then(Value::as_list)) {
+        (Signature::Cas, Some([_, inner])) => pair(inner).is_some(),
+        (Signature::Cas, Some([_, _, _])) | (Signature::Other, Some([_, ..])) | (_, Some([_, _])) => true,
+        _ => matches!(view.peek(Part::Value), Some(Datum::Pair(..))),
     };
-    let is_begun =
-        view.peek(Part::Type).and_then(Datum::word).is_none_or(|word| !matches!(word, "fail" | "info"));
-    tally.facts.note(
-        Fact::LacksKey,
-        is_begun && !may_have_key && !matches!(view.peek(Part::Value), Some(Datum::Pair(..))),
-    );
+    tally.facts.note(Fact::LacksKey, !may_have_key);
     tally
 }
 

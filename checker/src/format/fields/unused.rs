@@ -88,76 +88,82 @@ impl FieldUsage {
 
     /// Returns the part that a field with this tally may hold.
     fn doubt(&self, scope: Scope, field: Tally, has_intervals: bool) -> Option<Part> {
+        let label = || self.label(field, has_intervals);
+        self.outcome(field)
+            .or_else(|| self.value(scope, field))
+            .or_else(label)
+            .or_else(|| self.detail(scope, field))
+    }
+
+    /// Returns the part if a field has words that say how operations ended.
+    fn outcome(&self, field: Tally) -> Option<Part> {
+        let is = |fact| field.facts.has(fact);
+        if is(Fact::MismatchWord) {
+            return Some(Part::Error);
+        }
+        let is_error = self.lacks(Part::Error) && field.records < self.tally.records;
+        let has_words = is(Fact::FailureWord) || (is(Fact::SuccessWord) && is(Fact::Varies));
+        has_words.then_some(if is_error { Part::Error } else { Part::Status })
+    }
+
+    /// Returns the part if a field is filled where an argument or a result is missing.
+    fn value(&self, scope: Scope, field: Tally) -> Option<Part> {
         let (is, file_has) = (|fact| field.facts.has(fact), |fact| self.tally.facts.has(fact));
-        let is_everywhere = field.records == self.tally.records;
-        let has_only_completions = !has_intervals && !file_has(Fact::Invokes);
-        let is_label = !is(Fact::Collection) && is(Fact::Varies) && !is(Fact::ChangesInOperation);
-        // Such a field says nothing about any one operation, unless all of them have the same value.
-        let is_constant = is_everywhere && !is(Fact::Varies) && !self.lacks(Part::Value);
-        let is_clock = match has_only_completions {
-            true => is(Fact::Varies) && !is(Fact::FallsInProcess),
-            false => is(Fact::GoesBack) && is(Fact::ChangesInOperation) && !is(Fact::FallsInProcess),
-        };
         let has_inputs = self.fields.keys().any(|(scope, _)| *scope == Scope::Input);
-        let is_identifier = !is(Fact::Repeats) && field.beginnings >= IDENTIFIERS_MIN;
-        let lacks_outcome =
+        let lacks_outputs =
             [Part::Output, Part::Status, Part::Error].into_iter().all(|part| self.lacks(part));
-        let is_sparse = is(Fact::OtherWord) && !is_everywhere && self.lacks(Part::Error);
-        let candidates = [
-            (Part::Error, is(Fact::MismatchWord)),
-            (Part::Output, has_inputs && scope == Scope::Top && is(Fact::Collection) && lacks_outcome),
-            (
-                if self.lacks(Part::Error) && !is_everywhere { Part::Error } else { Part::Status },
-                is(Fact::FailureWord) || (is(Fact::SuccessWord) && is(Fact::Varies)),
-            ),
-            (
-                Part::Value,
-                scope != Scope::Output
-                    && is(Fact::LacksArgument)
-                    && !file_has(Fact::HasArgument)
-                    && !is_constant,
-            ),
-            (
-                Part::Output,
-                scope != Scope::Input && is(Fact::LacksResult) && !file_has(Fact::HasResult) && !is_constant,
-            ),
-            (
-                if self.lacks(Part::Expected) { Part::Expected } else { Part::New },
-                is(Fact::LacksSwap) && !is_constant,
-            ),
-            (
-                if is(Fact::Stores) || !is(Fact::LacksResult) { Part::Success } else { Part::Found },
-                is(Fact::Denial) && !is(Fact::NoFlag),
-            ),
-            (
-                Part::Time,
-                !has_intervals && self.lacks(Part::Time) && is_everywhere && !is(Fact::NoTime) && is_clock,
-            ),
-            (
-                Part::Process,
-                !has_intervals
-                    && self.lacks(Part::Process)
-                    && is_everywhere
-                    && (is_label || has_only_completions),
-            ),
-            (
-                Part::Key,
-                self.lacks(Part::Key)
-                    && file_has(Fact::LacksKey)
-                    && is_label
-                    && !is_identifier
-                    && field.beginnings == self.tally.beginnings,
-            ),
-            (Part::Error, scope != Scope::Input && is_sparse),
-            (
-                Part::Actual,
-                self.lacks(Part::Actual)
-                    && !is(Fact::IsNoMismatch)
-                    && !is(Fact::Collection)
-                    && !is(Fact::Sentence),
-            ),
-        ];
-        candidates.into_iter().find(|(_, fits)| *fits).map(|(part, _)| part)
+        if has_inputs && lacks_outputs && scope == Scope::Top && is(Fact::Collection) {
+            return Some(Part::Output);
+        }
+        // A constant says nothing about any one operation, unless all of them have the same value.
+        if field.records == self.tally.records && !is(Fact::Varies) && !self.lacks(Part::Value) {
+            return None;
+        }
+        if scope != Scope::Output && is(Fact::LacksArgument) && !file_has(Fact::HasArgument) {
+            return Some(Part::Value);
+        }
+        if scope != Scope::Input && is(Fact::LacksResult) && !file_has(Fact::HasResult) {
+            return Some(Part::Output);
+        }
+        is(Fact::LacksSwap).then_some(if self.lacks(Part::Expected) { Part::Expected } else { Part::New })
+    }
+
+    /// Returns the part if a field behaves as a time, a process or a key does, and the file has none.
+    fn label(&self, field: Tally, has_intervals: bool) -> Option<Part> {
+        let (is, file_has) = (|fact| field.facts.has(fact), |fact| self.tally.facts.has(fact));
+        let is_label = !is(Fact::Collection) && is(Fact::Varies) && !is(Fact::ChangesInOperation);
+        if !has_intervals && field.records == self.tally.records {
+            let is_clock = !is(Fact::NoTime) && !is(Fact::FallsInProcess) && is(Fact::Varies);
+            let changes_order =
+                !file_has(Fact::Invokes) || (is(Fact::GoesBack) && is(Fact::ChangesInOperation));
+            if self.lacks(Part::Time) && is_clock && changes_order {
+                return Some(Part::Time);
+            }
+            if self.lacks(Part::Process) && (is_label || !file_has(Fact::Invokes)) {
+                return Some(Part::Process);
+            }
+        }
+        let is_identifier = !is(Fact::Repeats) && field.beginnings >= IDENTIFIERS_MIN;
+        let is_key = is_label && !is_identifier && field.beginnings == self.tally.beginnings;
+        (is_key && self.lacks(Part::Key) && file_has(Fact::LacksKey)).then_some(Part::Key)
+    }
+
+    /// Returns the part if a field is a flag, or is filled only for some completions.
+    fn detail(&self, scope: Scope, field: Tally) -> Option<Part> {
+        let is = |fact| field.facts.has(fact);
+        if is(Fact::Denial) && !is(Fact::NoFlag) {
+            return Some(if is(Fact::LacksResult) && !is(Fact::Stores) {
+                Part::Found
+            } else {
+                Part::Success
+            });
+        }
+        let is_sparse = is(Fact::OtherWord) && field.records < self.tally.records;
+        if is_sparse && scope != Scope::Input && self.lacks(Part::Error) {
+            return Some(Part::Error);
+        }
+        let is_seen = !is(Fact::IsNoMismatch) && !is(Fact::Collection) && !is(Fact::Sentence);
+        (is_seen && self.lacks(Part::Actual)).then_some(Part::Actual)
     }
 }
 

@@ -9,6 +9,7 @@ use crate::format::error::{FormatError, quote};
 use crate::format::fields::record::{Field, Record, Records, Scope};
 use crate::format::functions::is_nemesis;
 use crate::format::source::{LineCounter, Source};
+use crate::format::surroundings::Surroundings;
 use crate::format::syntax::datum::Datum;
 use crate::format::syntax::edn::{EdnError, EdnParser};
 
@@ -50,6 +51,16 @@ pub(crate) fn collection(source: Source<'_>) -> Option<usize> {
     parser.skip_blanks().ok()?;
     let inside = parser.rest().strip_prefix(['[', '('])?;
     (!is_tuple(inside)).then_some(parser.offset)
+}
+
+/// Reads the faults and nodes of an EDN text whose events have been read without an error.
+pub(crate) fn read_surroundings(source: Source<'_>) -> Surroundings {
+    let (mut found, mut record) = (Surroundings::default(), Record::default());
+    let mut records = EdnRecords::new(source, 0..source.text.len());
+    while records.next(&mut record) == Ok(true) {
+        found.add(record.line, record.offset, &|name| record.text(name));
+    }
+    found
 }
 
 /// The operation maps of a part of a source.

@@ -15,6 +15,7 @@ use crate::format::fields::records::{self, Survey};
 use crate::format::keys::pair;
 use crate::format::recording::Recording;
 use crate::format::source::Source;
+use crate::format::surroundings::Surroundings;
 use crate::format::syntax::datum::Datum;
 use crate::hash::IndexMap;
 use crate::value::Value;
@@ -34,15 +35,12 @@ pub(crate) fn recognizes(text: &str) -> bool {
 }
 
 /// Returns the records of a JSON text, as they are written.
-pub(crate) fn plain_records<'a>(source: Source<'a>, arrangement: &Arrangement) -> JsonRecords<'a> {
+fn plain_records<'a>(source: Source<'a>, arrangement: &Arrangement) -> JsonRecords<'a> {
     JsonRecords::new(source, JsonObjects::new(source, arrangement, 0..source.text.len()), Dialect::default())
 }
 
 /// Returns the place of the records in a text, and the names of the fields of an object around them.
-pub(crate) fn arrangement(
-    source: Source<'_>,
-    given: &Columns,
-) -> Result<(Arrangement, Vec<String>), FormatError> {
+fn arrangement(source: Source<'_>, given: &Columns) -> Result<(Arrangement, Vec<String>), FormatError> {
     let plain = (Arrangement::from_text(source.text), Vec::new());
     let Some(fields) = wrapper_fields(source.text) else { return Ok(plain) };
     let has_records = |range: &Range<usize>| {
@@ -98,11 +96,13 @@ fn nested_fields(mut records: JsonRecords<'_>, given: &Columns) -> (Vec<(String,
         if record.offset > SEARCHED_MAX.1 || records.next(&mut record) != Ok(true) {
             break;
         }
+        // Beside a value, a request only describes the operation.
+        let has_value = record.fields.iter().any(|field| normalized(&field.name) == "value");
         for field in &record.fields {
             if normalized(&field.name) == "value" && is_event(&record) {
                 return (vec![(field.name.to_string(), Scope::Input)], true);
             }
-            let scope = inner_scope(field, given);
+            let scope = inner_scope(field, given).filter(|scope| !has_value || *scope == Scope::Output);
             let is_value =
                 || scope.is_none() && given.role(Scope::Top, &field.name).part() == Some(Part::Value);
             has_map_values |= matches!(field.datum, Datum::Map(_)) && is_value();
@@ -154,4 +154,19 @@ pub(crate) fn read<'a>(
         records::read(source, format, given, has_events || arrangement != Arrangement::Lines, &open)?;
     recording.remarks.unused_fields.extend(beside);
     Ok(recording)
+}
+
+/// Reads the faults and nodes of a JSON text whose events have been read without an error.
+pub(crate) fn read_surroundings(source: Source<'_>) -> Surroundings {
+    let mut found = Surroundings::default();
+    let Ok((arrangement, _)) = arrangement(source, &Columns::default()) else { return found };
+    let mut objects = JsonObjects::new(source, &arrangement, 0..source.text.len());
+    while let Ok(Some(line)) = objects.next() {
+        let object: serde_json::Value = serde_json::from_str(line.text).unwrap_or_default();
+        found.add(line.number, line.offset, &|name| {
+            let value = object.get(name).filter(|value| !value.is_null())?;
+            Some(value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+        });
+    }
+    found
 }

@@ -18,7 +18,6 @@ mod tsv;
 use super::catalog::Format;
 use super::error::FormatError;
 use super::fields::columns::Columns;
-use super::fields::record::{Record, Records};
 use super::fields::records;
 use super::recording::Recording;
 use super::source::{Source, beginning};
@@ -113,23 +112,14 @@ fn undetected(source: Source<'_>, line: Option<&str>) -> FormatError {
     source.error(0, message)
 }
 
-impl<'a> Recording<'a> {
+impl Recording<'_> {
     /// Reads the faults of the history and the nodes of its operations. JSON Lines, EDN and Jepsen's logs have them.
     pub fn surroundings(&self) -> Surroundings {
-        let source = self.source;
-        let mut records: Box<dyn Records<'a>> = match self.format() {
-            it if it == Format::JEPSEN_LOG => return jepsen_log::read_surroundings(source),
-            it if it == Format::JEPSEN_EDN => Box::new(EdnRecords::new(source, 0..source.text.len())),
-            it if it == Format::JSON_LINES => match json::arrangement(source, &Columns::default()) {
-                Ok((arrangement, _)) => Box::new(json::plain_records(source, &arrangement)),
-                Err(_) => return Surroundings::default(),
-            },
-            _ => return Surroundings::default(),
-        };
-        let (mut found, mut record) = (Surroundings::default(), Record::default());
-        while records.next(&mut record) == Ok(true) {
-            found.add(record.line, record.offset, &|name| record.text(name));
+        match self.format() {
+            it if it == Format::JSON_LINES => json::read_surroundings(self.source),
+            it if it == Format::JEPSEN_EDN => edn::read_surroundings(self.source),
+            it if it == Format::JEPSEN_LOG => jepsen_log::read_surroundings(self.source),
+            _ => Surroundings::default(),
         }
-        found
     }
 }

@@ -38,9 +38,9 @@ impl Header {
             let count = |mark: &u8| line.bytes().filter(|byte| byte == mark).count();
             let delimiter = [b'|', b'\t', b';', b','].into_iter().max_by_key(count).unwrap_or(b',');
             // A long text is no name, and a line of JSON is no header.
-            let names = line
-                .split(char::from(delimiter))
-                .filter(|name| name.len() < 100 && !name.contains([':', '{']));
+            let names = line.split(char::from(delimiter)).filter(|name| {
+                name.len() < 100 && !name.trim_start_matches([':', '"', ' ']).contains([':', '{'])
+            });
             let parts = names.take(200).filter_map(|name| given.role(Scope::Top, unquoted(name)).part());
             Self { offset, delimiter, parts: parts.fold(0, |parts, part| parts | part.bit()) }
         });
