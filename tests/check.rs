@@ -105,14 +105,16 @@ fn the_result_folder_of_a_test_holds_one_history() {
     put(&folder, "store/lin-kv/20260101T000000/results.edn", "{:valid? true}");
     put(&folder, "store/lin-kv/20260101T000000/node-logs/n0.log", "started");
     insta::assert_snapshot!(terminal(&folder, &["check", "store/lin-kv/20260101T000000"]), @"
-    valid: register, store/lin-kv/20260101T000000/history.edn (1 operation, 1 key, format edn, model register, guessed)
-    1 history, 1 operation: 1 valid
-    exit 0
+    vacuous: register, store/lin-kv/20260101T000000/history.edn (1 operation, 1 key, format edn, model register, guessed)
+      no read completed, so nothing was observed: nothing to judge
+    1 history, 1 operation: 1 vacuous
+    exit 4
     ");
     insta::assert_snapshot!(terminal(&folder, &["check", "store"]), @"
-    valid: register, store/lin-kv/20260101T000000/history.edn (1 operation, 1 key, format edn, model register, guessed)
-    1 history, 1 operation: 1 valid
-    exit 0
+    vacuous: register, store/lin-kv/20260101T000000/history.edn (1 operation, 1 key, format edn, model register, guessed)
+      no read completed, so nothing was observed: nothing to judge
+    1 history, 1 operation: 1 vacuous
+    exit 4
     ");
 }
 

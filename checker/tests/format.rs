@@ -120,12 +120,12 @@ fn errors_in_json_lines() {
         {"process":4,"type":"invoke","key":"x","value":4}
     "#);
     assert_snapshot!(one(r#"{"process":[4],"type":"invoke","f":"write","key":"x","value":4}"#), @r#"
-    h.jsonl:2:13: invalid type: integer `-4`, expected the number or the name of a process; expected an event like {"process":1,"type":"invoke","f":"read","key":"x","value":null}
-        {"process":-4,"type":"invoke","f":"write","key":"x","value":4}
+    h.jsonl:2:1: the process is neither a number nor a name; expected for example 1
+        {"process":[4],"type":"invoke","f":"write","key":"x","value":4}
     "#);
     assert_snapshot!(one(r#"{"process":4,"type":"invoke","f":"write","key":"x","value":18446744073709551616}"#), @r#"
     h.jsonl:2:1: the value has an unsupported type; expected nil, a number, a boolean, a text, a list, a map or a set
-        {"process":4,"type":"invoke","f":"write","key":"x","value":18446744073709551615}
+        {"process":4,"type":"invoke","f":"write","key":"x","value":18446744073709551616}
     "#);
     assert_snapshot!(one(r#"{"process":4,"type":"invoke","f":"write","key":{"x":1},"value":4}"#), @r#"
     h.jsonl:2:1: the key has an unsupported type; expected a text or a number
@@ -291,9 +291,9 @@ fn errors_in_operations_of_edn() {
     h.edn:1:1: the value has an unsupported type; expected nil, a number, a boolean, a text, a list, a map or a set
         {:process 1 :type :invoke :f :write :value #inst 1}
     ");
-    assert_snapshot!(one("{:process 1 :type :invoke :f :write :value 9x9}"), @r"
-    h.edn:1:44: invalid number, or one of more than 64 bits; expected EDN as Jepsen writes it
-        {:process 1 :type :invoke :f :write :value 99999999999999999999}
+    assert_snapshot!(one("{:process 1 :type :invoke :f :write :value 9x9}"), @"
+    h.edn:1:44: invalid number; expected EDN as Jepsen writes it
+        {:process 1 :type :invoke :f :write :value 9x9}
     ");
     assert_snapshot!(one("{:process 1 :type :invoke :f :txn :value [[:append 9 11] [:append 6 3]]}"), @r"
     h.edn:1:1: the transaction has 2 operations; transactions of a key-value history have one

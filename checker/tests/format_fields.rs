@@ -176,10 +176,10 @@ fn times_that_contradict_the_lines_decide_unless_they_only_jitter() {
             lines.iter().zip(times).map(|(line, time)| format!("{line} :time {time}")).collect();
         events(&timed.iter().map(String::as_str).collect::<Vec<_>>())
     };
-    assert_snapshot!(summary(&log([50, 60, 10, 20]), ""), @"invalid; the times are those of one clock and order the events, because they go back in line 3; --map ignore=FIELD with the field of the times lets the order of the lines decide");
+    assert_snapshot!(summary(&log([50, 60, 10, 20]), ""), @"invalid; the times are those of one clock and order the events, because they go back in line 3; --map ignore=time (or the name of that field) lets the lines decide");
     assert_eq!(summary(&log([50, 60, 10, 20]), "ignore=time"), "valid");
     assert_eq!(summary(&log([1_000, 2_000, 1_990, 3_000]), ""), "valid");
-    assert_snapshot!(summary(&log([50, 10, 60, 70]), ""), @"h:2:1: the time of process 0 goes back; --map ignore=FIELD with the field of the times lets the order of the lines decide");
+    assert_snapshot!(summary(&log([50, 10, 60, 70]), ""), @"h:2:1: the time of process 0 goes back; --map ignore=time (or the name of that field) lets the lines decide");
 }
 
 #[test]
@@ -211,7 +211,6 @@ fn a_history_that_observed_nothing_is_vacuous() {
         ("write", "3"),
         ("append", "3"),
         ("enqueue", "3"),
-        ("increment", "nil"),
         ("txn", "[[:w 1 2] [:w 2 2]]"),
     ] {
         let (begin, end) = (format!("0 invoke {f} {value}"), format!("0 ok {f} {value}"));

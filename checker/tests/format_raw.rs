@@ -136,7 +136,7 @@ fn maps_and_sets_are_sorted_lists() {
     assert_snapshot!(read_as("bank.jsonl", json), @r#"
     jsonl
     line 1, process 0, 0 to 1: transfer [["amount", 5], ["from", 0], ["to", 1]]: ok [["amount", 5], ["from", 0], ["to", 1]]
-    line 3, process 0, 2 to never: read [["a", [18446744073709551615]]]: info nil
+    line 3, process 0, 2 to never: read (no value): info nil
     line 4, process 1, 3 to never: read (no value): info nil
     "#);
 }
@@ -177,7 +177,7 @@ fn a_completion_must_have_the_function_and_key_of_its_invocation() {
     };
     assert_snapshot!(ends("{:process 0 :type :fail :f :enqueue :key 8 :value 1}"), @r#"
     h.edn:2:1: process 0 completes enqueue of "8", but its operation of line 1 is enqueue of "7"
-        {:process 0 :type :ok :f :enqueue :key 8 :value 1}
+        {:process 0 :type :fail :f :enqueue :key 8 :value 1}
     "#);
     assert_snapshot!(ends("{:process 0 :type :info :f :dequeue :key 7}"), @r#"
     h.edn:2:1: process 0 completes dequeue of "7", but its operation of line 1 is enqueue of "7"
