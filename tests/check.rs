@@ -243,7 +243,7 @@ fn a_failed_cas_is_evidence_if_the_history_says_so() {
     put(
         &folder,
         "h.log",
-        "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n1\t:invoke\t:cas\t[1 2]\n1\t:fail\t:cas\t[1 2]\n",
+        "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n1\t:invoke\t:cas\t[1 2]\n1\t:fail\t:cas\t[1 2]\n2\t:invoke\t:read\tnil\n2\t:ok\t:read\t1\n",
     );
     assert_eq!(results(&squall(&folder, &["check", "h.log"])).0, 0);
     assert_eq!(results(&squall(&folder, &["check", "h.log", "--failed-cas", "always"])).0, 1);

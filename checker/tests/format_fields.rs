@@ -207,12 +207,7 @@ fn a_value_that_a_failed_write_explains_is_not_assumed_at_first() {
 
 #[test]
 fn a_history_that_observed_nothing_is_vacuous() {
-    for (f, value) in [
-        ("write", "3"),
-        ("append", "3"),
-        ("enqueue", "3"),
-        ("txn", "[[:w 1 2] [:w 2 2]]"),
-    ] {
+    for (f, value) in [("write", "3"), ("append", "3"), ("enqueue", "3"), ("txn", "[[:w 1 2] [:w 2 2]]")] {
         let (begin, end) = (format!("0 invoke {f} {value}"), format!("0 ok {f} {value}"));
         assert_eq!(verdict(&events(&[&begin, &end])), "vacuous", "{f}");
     }

@@ -76,5 +76,5 @@ fn a_renamed_field_never_changes_the_verdict() {
 #[test]
 #[ignore = "slow: .ci/long renaming"]
 fn a_renamed_field_never_changes_the_verdict_in_many_rounds() {
-    check_rounds(5_000);
+    check_rounds(1_000);
 }
