@@ -105,14 +105,16 @@ fn the_result_folder_of_a_test_holds_one_history() {
     put(&folder, "store/lin-kv/20260101T000000/results.edn", "{:valid? true}");
     put(&folder, "store/lin-kv/20260101T000000/node-logs/n0.log", "started");
     insta::assert_snapshot!(terminal(&folder, &["check", "store/lin-kv/20260101T000000"]), @"
-    valid: register, store/lin-kv/20260101T000000/history.edn (1 operation, 1 key, format edn, model register, guessed)
-    1 history, 1 operation: 1 valid
-    exit 0
+    vacuous: register, store/lin-kv/20260101T000000/history.edn (1 operation, 1 key, format edn, model register, guessed)
+      no read completed, so nothing was observed: nothing to judge
+    1 history, 1 operation: 1 vacuous
+    exit 4
     ");
     insta::assert_snapshot!(terminal(&folder, &["check", "store"]), @"
-    valid: register, store/lin-kv/20260101T000000/history.edn (1 operation, 1 key, format edn, model register, guessed)
-    1 history, 1 operation: 1 valid
-    exit 0
+    vacuous: register, store/lin-kv/20260101T000000/history.edn (1 operation, 1 key, format edn, model register, guessed)
+      no read completed, so nothing was observed: nothing to judge
+    1 history, 1 operation: 1 vacuous
+    exit 4
     ");
 }
 
@@ -241,7 +243,7 @@ fn a_failed_cas_is_evidence_if_the_history_says_so() {
     put(
         &folder,
         "h.log",
-        "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n1\t:invoke\t:cas\t[1 2]\n1\t:fail\t:cas\t[1 2]\n",
+        "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n1\t:invoke\t:cas\t[1 2]\n1\t:fail\t:cas\t[1 2]\n2\t:invoke\t:read\tnil\n2\t:ok\t:read\t1\n",
     );
     assert_eq!(results(&squall(&folder, &["check", "h.log"])).0, 0);
     assert_eq!(results(&squall(&folder, &["check", "h.log", "--failed-cas", "always"])).0, 1);

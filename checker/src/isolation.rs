@@ -25,7 +25,7 @@
 //!
 //! The four session guarantees are those of Terry and others ("Session Guarantees for Weakly Consistent Replicated Data", PDIS
 //! 1994), on top of read committed. Read atomic is from Bailis and others ("Scalable Atomic Visibility with RAMP Transactions",
-//! SIGMOD 2014). [`Level`] has these levels and the further ones that Elle names.
+//! SIGMOD 2014). [`ConsistencyLevel`] has these levels and the further ones that Elle names.
 
 mod level;
 mod statuses;
@@ -36,7 +36,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::format::UnknownName;
-pub use level::Level;
+pub use level::ConsistencyLevel;
 pub use statuses::LevelStatuses;
 
 /// An isolation level that a history of transactions can be checked against. No level is weaker than one before it.
@@ -202,8 +202,13 @@ impl FromStr for IsolationLevel {
     type Err = UnknownName;
 
     fn from_str(name: &str) -> Result<Self, UnknownName> {
-        let level = name.parse().ok().filter(|level: &Level| Level::from(level.base()) == *level);
-        level.map(Level::base).ok_or_else(|| UnknownName::new("level", name, &Self::ALL.map(Self::name)))
+        let level = name
+            .parse()
+            .ok()
+            .filter(|level: &ConsistencyLevel| ConsistencyLevel::from(level.base()) == *level);
+        level
+            .map(ConsistencyLevel::base)
+            .ok_or_else(|| UnknownName::new("level", name, &Self::ALL.map(Self::name)))
     }
 }
 

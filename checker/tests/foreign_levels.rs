@@ -1,20 +1,18 @@
 //! Judges transactions from the test suites of other checkers, and compares the
 //! verdicts with the manifest of the corpus.
 //!
-//! The corpus is not part of the repository, see `format_corpus.rs`. Its small histories are also in
+//! The corpus is not part of the repository. Its small histories are also in
 //! `transactions/known_levels.rs`.
 
 use std::io::Read as _;
 use std::{fs, mem};
 
 use squall_checker::judge::{JudgeOptions, Model, judge_at_level};
-use squall_checker::transactions::{IsolationLevel, Level};
+use squall_checker::transactions::{ConsistencyLevel, IsolationLevel};
 use squall_checker::{Bounds, Verdict};
 
-use crate::format_corpus::corpus;
-
 /// Returns the verdict on a file at a level, whose proof was verified.
-fn verdict(file: &str, bytes: &[u8], model: Model, level: Level) -> Verdict {
+fn verdict(file: &str, bytes: &[u8], model: Model, level: ConsistencyLevel) -> Verdict {
     let options = JudgeOptions { model: Some(model), ..JudgeOptions::default() };
     let bounds = Bounds { certificates: true, ..Bounds::default() };
     let (_, judged) =
@@ -25,17 +23,17 @@ fn verdict(file: &str, bytes: &[u8], model: Model, level: Level) -> Verdict {
 }
 
 #[test]
+#[ignore = "slow: .ci/long corpus"]
 fn levels_of_foreign_transactions_are_those_of_the_manifest() {
     use IsolationLevel::{
         BiswasEneaReadAtomic, BiswasEneaReadCommitted, Causal, ReadCommitted, ReadUncommitted,
     };
-    let Some(folder) = corpus().map(|folder| folder.join("foreign")).filter(|folder| folder.is_dir()) else {
-        return;
-    };
+    let corpus = std::env::var_os("SQUALL_HISTORIES").expect("SQUALL_HISTORIES names the corpus");
+    let folder = std::path::Path::new(&corpus).join("foreign");
     let manifest = fs::read_to_string(folder.join("manifest.tsv")).unwrap();
     let (registers, lists): (Model, Model) = ("rw-register".parse().unwrap(), "list-append".parse().unwrap());
     let mut wrong = Vec::new();
-    let mut expect = |file: &str, model: Model, level: Level, holds: bool| {
+    let mut expect = |file: &str, model: Model, level: ConsistencyLevel, holds: bool| {
         let mut bytes = fs::read(folder.join(file)).unwrap();
         if file.ends_with(".gz") {
             let packed = mem::take(&mut bytes);
@@ -71,10 +69,10 @@ fn levels_of_foreign_transactions_are_those_of_the_manifest() {
             row[3].starts_with("valid"),
         );
         // All are runs of a database with snapshot isolation, also those that other checkers did not decide.
-        expect(&file, registers, Level::STRONG_SESSION_SNAPSHOT_ISOLATION, true);
+        expect(&file, registers, ConsistencyLevel::STRONG_SESSION_SNAPSHOT_ISOLATION, true);
     }
     for file in ["yugabyte-21.jsonl", "dgraph-800.jsonl.gz"] {
-        expect(file, registers, Level::STRONG_SESSION_SNAPSHOT_ISOLATION, false);
+        expect(file, registers, ConsistencyLevel::STRONG_SESSION_SNAPSHOT_ISOLATION, false);
     }
     expect("one-transaction.edn", registers, ReadCommitted.into(), false);
     expect("indeterminate-may-have-aborted.edn", lists, ReadUncommitted.into(), true);

@@ -18,16 +18,16 @@ use super::IsolationLevel::{
 use super::{Anomaly, CycleScope, IsolationLevel};
 use crate::format::UnknownName;
 
-/// A level that a history can be checked against. Every [`IsolationLevel`] converts to one, and [`Level::all`] has more.
+/// A level that a history can be checked against. Every [`IsolationLevel`] converts to one, and [`ConsistencyLevel::all`] has more.
 ///
 /// ```
-/// use squall_checker::isolation::{IsolationLevel, Level};
-/// let level: Level = "strong-session-snapshot-isolation".parse()?;
+/// use squall_checker::isolation::{IsolationLevel, ConsistencyLevel};
+/// let level: ConsistencyLevel = "strong-session-snapshot-isolation".parse()?;
 /// assert!(level.implies(IsolationLevel::Causal.into()));
 /// # Ok::<(), squall_checker::format::UnknownName>(())
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Level(usize);
+pub struct ConsistencyLevel(usize);
 
 /// The definition of a level that is no [`IsolationLevel`].
 struct FurtherLevel {
@@ -131,12 +131,13 @@ const CLASSIC: usize = IsolationLevel::ALL.len();
 
 /// For each level, one bit for each level that it implies.
 static IMPLIED: LazyLock<Vec<u64>> = LazyLock::new(|| {
-    let implied =
-        |level: Level| Level::all().filter(|weaker| level.entails(*weaker)).map(|weaker| 1 << weaker.0).sum();
-    Level::all().map(implied).collect()
+    let implied = |level: ConsistencyLevel| {
+        ConsistencyLevel::all().filter(|weaker| level.entails(*weaker)).map(|weaker| 1 << weaker.0).sum()
+    };
+    ConsistencyLevel::all().map(implied).collect()
 });
 
-impl Level {
+impl ConsistencyLevel {
     /// Snapshot isolation in which each snapshot has the earlier transactions of its process.
     pub const STRONG_SESSION_SNAPSHOT_ISOLATION: Self = Self(CLASSIC);
     /// Snapshot isolation in which each snapshot has all transactions that finished before its transaction began.
@@ -242,25 +243,25 @@ impl Level {
     }
 }
 
-impl From<IsolationLevel> for Level {
+impl From<IsolationLevel> for ConsistencyLevel {
     fn from(level: IsolationLevel) -> Self {
         Self(level as usize)
     }
 }
 
-impl fmt::Debug for Level {
+impl fmt::Debug for ConsistencyLevel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Level({self})")
+        write!(f, "ConsistencyLevel({self})")
     }
 }
 
-impl fmt::Display for Level {
+impl fmt::Display for ConsistencyLevel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
 }
 
-impl FromStr for Level {
+impl FromStr for ConsistencyLevel {
     type Err = UnknownName;
 
     /// Reads a name in any letter case, also as Elle's keyword: `:PL-2+`.
@@ -272,13 +273,13 @@ impl FromStr for Level {
     }
 }
 
-impl Serialize for Level {
+impl Serialize for ConsistencyLevel {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.name())
     }
 }
 
-impl<'de> Deserialize<'de> for Level {
+impl<'de> Deserialize<'de> for ConsistencyLevel {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{JudgeError, JudgeOptions, LikelyInitial, Model, RecordingVerdict, interpret};
 use crate::certificate::{Certificate, Proof};
 use crate::format::{Columns, Format, Recording, UnknownName};
-use crate::isolation::Level;
+use crate::isolation::ConsistencyLevel;
 use crate::kv::InitialValues;
 use crate::model::FailedCas;
 use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, Verdict};
@@ -28,7 +28,7 @@ pub struct CertifiedVerdict {
     columns: Columns,
     model: String,
     failed_cas: FailedCas,
-    level: Level,
+    level: ConsistencyLevel,
     /// The values of registers before the first operation, given or assumed.
     #[serde(default, skip_serializing_if = "InitialValues::is_absent")]
     initial: InitialValues,
@@ -61,12 +61,12 @@ impl CertifiedVerdict {
 
     /// Sets the level, for a verdict of [`judge_at_level`](super::judge_at_level).
     #[must_use]
-    pub fn at_level(self, level: Level) -> Self {
+    pub fn at_level(self, level: ConsistencyLevel) -> Self {
         Self { level, ..self }
     }
 
     /// Returns the level of the verdict.
-    pub fn level(&self) -> Level {
+    pub fn level(&self) -> ConsistencyLevel {
         self.level
     }
 

@@ -3,14 +3,14 @@
 use super::history::TransactionHistory;
 use super::{IsolationOutcome, check_level, outcome, verdict, verify};
 use crate::certificate::Proof;
-use crate::isolation::{Level, LevelStatus};
+use crate::isolation::{ConsistencyLevel, LevelStatus};
 use crate::verdict::{Bounds, Verdict};
 
 /// Checks a bracketed level. It holds if `stronger` does. It is violated by an anomaly that it forbids, or if its base is.
 pub(super) fn check(
     history: &TransactionHistory,
-    level: Level,
-    stronger: Level,
+    level: ConsistencyLevel,
+    stronger: ConsistencyLevel,
     bounds: &Bounds<'_>,
 ) -> IsolationOutcome {
     // A violation of the stronger level need not be one of this level.
@@ -19,7 +19,7 @@ pub(super) fn check(
     levels.asked = level;
     let mut violations = above.violations;
     violations.retain(|violation| verify::violation_of_level(history, level, violation, bounds).is_ok());
-    if violations.is_empty() && levels.of(level) != LevelStatus::Holds {
+    if violations.is_empty() && levels.status_of(level) != LevelStatus::Holds {
         violations = check_level(history, level.base().into(), bounds).outcome.violations;
     }
     let proof = match violations.first() {
@@ -39,7 +39,7 @@ pub(super) fn check(
             level.base()
         ),
     };
-    let verdict = match levels.of(level) {
+    let verdict = match levels.status_of(level) {
         // The check was stopped before it could name the anomaly.
         LevelStatus::Violated if violations.is_empty() => (Verdict::Unknown, Some(super::STOPPED.to_owned())),
         _ => verdict(history, level, &levels, undecided),

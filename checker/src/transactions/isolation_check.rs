@@ -16,7 +16,7 @@ use super::{IsolationOutcome, STOPPED, cycles, explain, list_versions, outcome, 
 use super::{serial_order_search, temporal_order, verdict, verify, witness};
 use crate::certificate::{Proof, Reduction};
 use crate::history::OpId;
-use crate::isolation::{Anomaly, CycleScope, IsolationLevel, Level, LevelStatus, LevelStatuses};
+use crate::isolation::{Anomaly, ConsistencyLevel, CycleScope, IsolationLevel, LevelStatus, LevelStatuses};
 use crate::sort::SharedSort;
 use crate::verdict::{Bounds, StopSignal, Verdict, Violation};
 
@@ -34,7 +34,7 @@ const LONG_HISTORY: usize = 16_384;
 /// Checks a history against a level that is decided exactly.
 pub(super) fn run(
     history: &TransactionHistory,
-    level: Level,
+    level: ConsistencyLevel,
     bounds: &Bounds<'_>,
     stop: &StopSignal<'_>,
 ) -> IsolationOutcome {
@@ -50,13 +50,13 @@ pub(super) fn run(
 /// A check of one history against one isolation level, in progress.
 struct IsolationCheck<'h> {
     history: &'h TransactionHistory,
-    level: Level,
+    level: ConsistencyLevel,
     bounds: &'h Bounds<'h>,
     stop: &'h StopSignal<'h>,
     dependencies: Dependencies<'h>,
     levels: LevelStatuses,
     /// The verified orders, each with the level that it proves, the strongest one first.
-    orders: Vec<(Level, Vec<OpId>)>,
+    orders: Vec<(ConsistencyLevel, Vec<OpId>)>,
     /// True if the search at the weakest level that proves the requested one reached a bound.
     gave_up: bool,
 }
@@ -75,7 +75,7 @@ impl IsolationCheck<'_> {
             if self.history.has_times() { CycleScope::RealTimeOrder } else { CycleScope::SessionOrder };
         if sorted.len() == nodes as usize
             && self.dependencies.anomalies.kinds.is_empty()
-            && self.prove(Level::serial(widest), self.dependencies.effective_transactions(&sorted))
+            && self.prove(ConsistencyLevel::serial(widest), self.dependencies.effective_transactions(&sorted))
         {
             return self.outcome(Vec::new());
         }
@@ -90,7 +90,7 @@ impl IsolationCheck<'_> {
             self.find_serial_order(&graph, scope);
             self.find_snapshot_order(scope);
         }
-        if self.levels.of(self.level) == LevelStatus::Violated {
+        if self.levels.status_of(self.level) == LevelStatus::Violated {
             self.bounds.progress.inspect(|progress| progress.violate());
         }
         let violations = self.violations(&graph);
@@ -98,7 +98,7 @@ impl IsolationCheck<'_> {
     }
 
     /// Lets the verifier replay an order. Marks the level as held and returns true if the order proves it.
-    fn prove(&mut self, level: Level, order: Vec<OpId>) -> bool {
+    fn prove(&mut self, level: ConsistencyLevel, order: Vec<OpId>) -> bool {
         let is_proof = verify::order_of_level(self.history, level, &order, self.bounds).is_ok();
         if is_proof {
             self.levels.mark_held(level);
@@ -114,7 +114,7 @@ impl IsolationCheck<'_> {
 
     /// Returns true if the requested level is undecided, or if it holds and still lacks its certificate.
     fn is_unfinished(&self) -> bool {
-        match self.levels.of(self.level) {
+        match self.levels.status_of(self.level) {
             LevelStatus::Unknown => true,
             LevelStatus::Holds => self.bounds.certificates && self.proof_of_level().is_none(),
             LevelStatus::Violated => false,
@@ -122,15 +122,16 @@ impl IsolationCheck<'_> {
     }
 
     /// Returns the weakest level whose order proves the requested one.
-    fn weakest_proof(&self) -> Level {
-        let family = if self.needs_serial_order() { Level::serial } else { Level::snapshot };
+    fn weakest_proof(&self) -> ConsistencyLevel {
+        let family =
+            if self.needs_serial_order() { ConsistencyLevel::serial } else { ConsistencyLevel::snapshot };
         family(self.level.scope_of_proof())
     }
 
     /// Returns the steps that a search at a level may take.
-    fn steps_max(&self, level: Level) -> u64 {
+    fn steps_max(&self, level: ConsistencyLevel) -> u64 {
         let steps_max = self.bounds.steps_max;
-        let is_serial = level == Level::serial(level.scope());
+        let is_serial = level == ConsistencyLevel::serial(level.scope());
         match self.is_unfinished() && level.implies(self.level) {
             true if level == self.weakest_proof() => steps_max,
             true => steps_max / HELPFUL_SHARE,
@@ -140,8 +141,8 @@ impl IsolationCheck<'_> {
     }
 
     fn find_serial_order(&mut self, graph: &Subgraph, scope: CycleScope) {
-        let (level, labels) = (Level::serial(scope), cycles::labels_of_scope(scope));
-        if self.levels.of(level) != LevelStatus::Unknown
+        let (level, labels) = (ConsistencyLevel::serial(scope), cycles::labels_of_scope(scope));
+        if self.levels.status_of(level) != LevelStatus::Unknown
             || self.prove(
                 level,
                 self.dependencies.effective_transactions(&graph.graph.topological_order(labels)),
@@ -173,10 +174,10 @@ impl IsolationCheck<'_> {
     }
 
     fn find_snapshot_order(&mut self, scope: CycleScope) {
-        let level = Level::snapshot(scope);
+        let level = ConsistencyLevel::snapshot(scope);
         let helps = self.is_unfinished() && level.implies(self.level);
-        let is_wanted = match self.levels.of(level) {
-            LevelStatus::Unknown if self.levels.of(self.level) == LevelStatus::Unknown && helps => true,
+        let is_wanted = match self.levels.status_of(level) {
+            LevelStatus::Unknown if self.levels.status_of(self.level) == LevelStatus::Unknown && helps => true,
             LevelStatus::Unknown => scope == CycleScope::Dependencies,
             LevelStatus::Holds => helps,
             LevelStatus::Violated => false,
@@ -194,7 +195,7 @@ impl IsolationCheck<'_> {
             && (self.history.datatype() == Datatype::Register || unknown_order.is_none())
     }
 
-    fn event_search(&self, level: Level) -> EventSearch<'_> {
+    fn event_search(&self, level: ConsistencyLevel) -> EventSearch<'_> {
         let writes = self.dependencies.writes.as_ref().expect("the inference keeps its index");
         EventSearch {
             history: self.history,
@@ -205,13 +206,13 @@ impl IsolationCheck<'_> {
         }
     }
 
-    fn record(&mut self, level: Level, answer: Answer<OpId>) {
+    fn record(&mut self, level: ConsistencyLevel, answer: Answer<OpId>) {
         match answer {
             Answer::Found(order) => {
                 let is_proof = self.prove(level, order);
                 debug_assert!(is_proof, "the verifier accepts the order of a search");
             }
-            Answer::Impossible if level == Level::serial(level.scope()) => {
+            Answer::Impossible if level == ConsistencyLevel::serial(level.scope()) => {
                 self.levels.mark_violated(Anomaly::NoSerialOrder(level.scope()));
             }
             Answer::Impossible => self.levels.mark_broken(level),
@@ -267,7 +268,7 @@ impl IsolationCheck<'_> {
     /// Explains the anomalies that violate the requested level.
     fn violations(&self, graph: &Subgraph) -> Vec<Violation> {
         let (history, level) = (self.history, self.level);
-        if self.levels.of(level) != LevelStatus::Violated {
+        if self.levels.status_of(level) != LevelStatus::Violated {
             return Vec::new();
         }
         // A fractured read closes a cycle, which explains more.
@@ -291,8 +292,9 @@ impl IsolationCheck<'_> {
         let explainer = EdgeExplainer::new(history, &transactions, self.stop);
         violations.extend(found.iter().map(|(anomaly, cycle)| explain::cycle(&explainer, *anomaly, cycle)));
         if violations.is_empty() {
-            let family = if self.needs_serial_order() { Level::serial } else { Level::snapshot };
-            let is_violated = |level: &Level| self.levels.of(*level) == LevelStatus::Violated;
+            let family =
+                if self.needs_serial_order() { ConsistencyLevel::serial } else { ConsistencyLevel::snapshot };
+            let is_violated = |level: &ConsistencyLevel| self.levels.status_of(*level) == LevelStatus::Violated;
             let weakest = cycles::SCOPES.into_iter().map(family).find(is_violated);
             violations.push(match weakest.filter(|_| !self.stop.is_set()) {
                 Some(weakest) => explain::no_order(
@@ -324,7 +326,8 @@ impl IsolationCheck<'_> {
         let (verdict, reason) = verdict(self.history, self.level, &self.levels, unknown);
         let proof = self.bounds.certificates.then(|| self.proof(verdict, &violations)).flatten();
         let outcome = outcome(self.history, (verdict, reason), violations, proof);
-        let serial = self.orders.into_iter().find(|(level, _)| *level == Level::serial(level.scope()));
+        let serial =
+            self.orders.into_iter().find(|(level, _)| *level == ConsistencyLevel::serial(level.scope()));
         IsolationOutcome {
             outcome,
             levels: self.levels,

@@ -5,7 +5,7 @@ use super::history::{Datatype, StepEffect, TransactionHistory};
 use super::verify::no_order;
 use crate::hash::HashSet;
 use crate::history::OpId;
-use crate::isolation::Level;
+use crate::isolation::ConsistencyLevel;
 use crate::sort::sorted_unique;
 use crate::verdict::{StopSignal, Violation};
 
@@ -19,7 +19,7 @@ const POSITIONS_MAX: usize = 10_000;
 /// much faster than the verifier.
 pub(super) fn find(
     history: &TransactionHistory,
-    level: Level,
+    level: ConsistencyLevel,
     violations: &[Violation],
     search: Option<(EventSearch<'_>, u64)>,
     stop: &StopSignal<'_>,

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::transactions::{
-    self, Datatype, Level, LevelStatus, MicroOperation, Transaction, TransactionHistory, verify,
+    self, ConsistencyLevel, Datatype, LevelStatus, MicroOperation, Transaction, TransactionHistory, verify,
 };
 use squall_checker::{Bounds, Completion, ProcessId, Value, Verdict};
 
@@ -187,7 +187,7 @@ fn random_run(random: &mut Random, datatype: Datatype) -> Vec<Plain> {
 
 fn compare_with_brute_force(numbers: std::ops::Range<u64>) {
     let mut counts = BTreeMap::<String, u64>::new();
-    let levels = LEVELS.map(|(name, ..)| name.parse::<Level>().unwrap());
+    let levels = LEVELS.map(|(name, ..)| name.parse::<ConsistencyLevel>().unwrap());
     for number in numbers.clone() {
         let random = &mut Random(number ^ 0x51_0000_0000);
         let datatype = if random.one_in(5) { Datatype::ListAppend } else { Datatype::Register };
@@ -199,7 +199,7 @@ fn compare_with_brute_force(numbers: std::ops::Range<u64>) {
         let (checked, holds) =
             (check_level_verified(&history, levels[at]), can_run(&all, datatype, has_snapshots, scope));
         let expected = if holds { LevelStatus::Holds } else { LevelStatus::Violated };
-        assert_eq!(checked.levels.of(levels[at]), expected, "{name}: {checked:#?}");
+        assert_eq!(checked.levels.status_of(levels[at]), expected, "{name}: {checked:#?}");
         *counts.entry(format!("{name} {holds}")).or_default() += 1;
         let by_search =
             checked.outcome.violations.iter().filter(|violation| violation.kind.starts_with("no-snapshot"));

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use squall_checker::certificate::{Proof, Reduction};
 use squall_checker::judge::{CertifiedVerdict, JudgeError, JudgeOptions, judge, judge_at_level};
 use squall_checker::transactions::{
-    Datatype, IsolationLevel, Level, Transaction, TransactionHistory, verify,
+    ConsistencyLevel, Datatype, IsolationLevel, Transaction, TransactionHistory, verify,
 };
 use squall_checker::{Bounds, Completion, OpId, Value, Verdict};
 
@@ -22,15 +22,18 @@ const READ_SKEW: &str = "0 0 9 w x 1, w y 1\n1 0 9 r x, r y 1";
 const LONG_FORK: &str = "0 0 9 w x 1\n1 0 9 w y 1\n2 0 9 r x 1, r y\n3 0 9 r x, r y 1";
 const OWN_WRITE_MISSED: &str = "0 0 1 w x 1\n0 2 3 r x";
 
-fn level(name: &str) -> Level {
+fn level(name: &str) -> ConsistencyLevel {
     name.parse().unwrap()
 }
 
 #[test]
 fn levels_have_the_names_that_elle_gives_them() {
-    for level in Level::all() {
+    for level in ConsistencyLevel::all() {
         assert_eq!(level.name().parse(), Ok(level));
-        assert_eq!(serde_json::from_str::<Level>(&serde_json::to_string(&level).unwrap()).unwrap(), level);
+        assert_eq!(
+            serde_json::from_str::<ConsistencyLevel>(&serde_json::to_string(&level).unwrap()).unwrap(),
+            level
+        );
         assert!(
             include_str!("../../../docs/levels.md").contains(&format!("`{level}`")),
             "{level} is documented"
@@ -39,7 +42,7 @@ fn levels_have_the_names_that_elle_gives_them() {
     for classic in IsolationLevel::ALL {
         assert_eq!(
             serde_json::to_string(&classic).unwrap(),
-            serde_json::to_string(&Level::from(classic)).unwrap()
+            serde_json::to_string(&ConsistencyLevel::from(classic)).unwrap()
         );
     }
     assert_eq!(level(":PL-2+"), level("consistent-view"));
@@ -61,8 +64,8 @@ fn textbook_histories_tell_the_levels_apart() {
         ("an aborted read", "0 0 9 ! w x 1\n1 0 9 r x 1"),
     ];
     let further = || {
-        Level::all().filter(|level| {
-            *level == self::level("snapshot-isolation") || Level::from(level.base()) != *level
+        ConsistencyLevel::all().filter(|level| {
+            *level == self::level("snapshot-isolation") || ConsistencyLevel::from(level.base()) != *level
         })
     };
     let describe = |(name, lines): (&str, &str)| {
@@ -150,7 +153,7 @@ fn no_level_holds_without_those_that_it_implies() {
         all.iter().for_each(|transaction| builder.push(transaction).unwrap());
         let history = builder.build().unwrap();
         let _case = PrintedCase(number, &history);
-        let verdicts: Vec<_> = Level::all()
+        let verdicts: Vec<_> = ConsistencyLevel::all()
             .map(|level| (level, check_level_verified(&history, level).outcome.verdict))
             .collect();
         for (held, _) in verdicts.iter().filter(|(_, verdict)| *verdict == Verdict::Valid) {
@@ -215,14 +218,14 @@ fn the_verifier_refuses_anomalies_that_a_level_allows() {
 fn a_certificate_keeps_a_further_level() {
     let (text, options) = (b"w(1,5,0,1)\nr(1,0,0,2)\n", JudgeOptions::default());
     let (strong, bounds) =
-        (Level::STRONG_SNAPSHOT_ISOLATION, Bounds { certificates: true, ..Bounds::default() });
+        (ConsistencyLevel::STRONG_SNAPSHOT_ISOLATION, Bounds { certificates: true, ..Bounds::default() });
     let (recorded, judged) = judge_at_level("h.txt", text, &options, strong, &bounds).unwrap();
     assert_eq!(
         judged.outcome.reason.as_deref(),
         Some("serializable holds; strong-session-snapshot-isolation does not")
     );
     let certified = CertifiedVerdict::new(&recorded, &options, &judged);
-    let verifies = |level: Level| {
+    let verifies = |level: ConsistencyLevel| {
         let text = serde_json::to_string(&certified.clone().at_level(level)).unwrap();
         serde_json::from_str::<CertifiedVerdict>(&text)
             .unwrap()

@@ -2,7 +2,7 @@
 
 use squall_checker::Bounds;
 use squall_checker::transactions::{
-    self, IsolationLevel, IsolationOutcome, Level, TransactionHistory, verify,
+    self, ConsistencyLevel, IsolationLevel, IsolationOutcome, TransactionHistory, verify,
 };
 
 /// Returns the verified result of checking a history against a level.
@@ -11,7 +11,10 @@ pub(crate) fn check_verified(history: &TransactionHistory, level: IsolationLevel
 }
 
 /// Does the same for any level.
-pub(crate) fn check_level_verified(history: &TransactionHistory, level: Level) -> IsolationOutcome {
+pub(crate) fn check_level_verified(
+    history: &TransactionHistory,
+    level: ConsistencyLevel,
+) -> IsolationOutcome {
     let checked =
         transactions::check_level(history, level, &Bounds { certificates: true, ..Bounds::default() });
     let proven = verify::outcome_of_level(history, level, &checked.outcome, &Bounds::default());

@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
+use crate::format::error::{FormatError, shortened};
 use crate::format::source::Source;
-use crate::format::{FormatError, shortened};
 use crate::hash::HashMap;
 use crate::json_text::{fields, items, split_value};
 use crate::sort::SharedSort;

@@ -3,17 +3,22 @@
 //! These are model programs, etcd's store and the versioned register. Nothing in a document is dropped or renamed here.
 
 mod entries;
+mod meaning;
 mod versions;
 
 use std::sync::Arc;
 
-use super::source::Source;
-use super::{Ending, EventPlace, Format, FormatError, Limits, RawOperation, Recording};
+use crate::format::catalog::Format;
+use crate::format::error::FormatError;
+use crate::format::limits::Limits;
+use crate::format::raw::{Ending, EventPlace, RawOperation};
+use crate::format::recording::Recording;
+use crate::format::source::Source;
 use crate::hash::HashMap;
 use crate::history::{OpId, ProcessId};
-use crate::json_text::{compact, fields};
-use crate::value::Value;
+use crate::json_text::fields;
 use entries::{Document, documents};
+use meaning::Meaning;
 
 /// The function of an operation whose input and output are JSON texts.
 pub(crate) const DOCUMENT: &str = "document";
@@ -22,23 +27,6 @@ pub(crate) const ETCD_REQUEST: &str = "etcd-request";
 
 /// The number of bytes by which documents are recognized.
 const SAMPLE_BYTES: usize = 1 << 14;
-
-/// The parts of an operation that a document decides.
-struct Meaning {
-    function: &'static str,
-    key: Option<Arc<str>>,
-    input: Value,
-    output: Value,
-    ending: Ending,
-}
-
-impl Meaning {
-    /// Keeps the input and the output as texts. The output is nil if none was recorded.
-    fn untouched(function: &'static str, document: &Document<'_>) -> Self {
-        let output = document.output.map_or(Value::Nil, |output| Value::text(compact(output)));
-        Self { function, key: None, input: Value::text(compact(document.input)), output, ending: Ending::Ok }
-    }
-}
 
 /// Returns the beginning of a text in lower case, if it may be JSON in Porcupine's format.
 fn sample(source: Source<'_>, format: Option<Format>) -> Option<String> {

@@ -6,9 +6,10 @@
 
 use serde::Deserialize;
 
-use super::Meaning;
 use super::entries::Document;
-use crate::format::{Ending, key_of};
+use super::meaning::Meaning;
+use crate::format::keys::key_of;
+use crate::format::raw::Ending;
 use crate::value::Value;
 
 #[derive(Deserialize)]

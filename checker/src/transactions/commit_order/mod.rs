@@ -22,7 +22,7 @@ use super::shortest_cycle::{CycleShape, shortest_cycle};
 use super::subgraph::Subgraph;
 use super::temporal_order;
 use crate::history::OpId;
-use crate::isolation::{CycleScope, IsolationLevel, Level};
+use crate::isolation::{ConsistencyLevel, CycleScope, IsolationLevel};
 use crate::verdict::{StopSignal, Violation};
 use demands::{Demand, Demands};
 use explain::Explainer;
@@ -45,7 +45,11 @@ pub(super) enum CommitOrder {
 }
 
 /// Finds a commit order of a level, or the reasons why there is none.
-pub(super) fn find(history: &TransactionHistory, level: Level, stop: &StopSignal<'_>) -> CommitOrder {
+pub(super) fn find(
+    history: &TransactionHistory,
+    level: ConsistencyLevel,
+    stop: &StopSignal<'_>,
+) -> CommitOrder {
     let mut observations = Observations::new(history, level.base(), stop);
     let (mut edges, mut nodes) = (EdgeList::default(), history.count());
     let lists = match history.datatype() {

@@ -12,7 +12,7 @@ use super::super::write_index::{ValueWriter, WriteIndex};
 use super::problem::{KeyRead, KeyWrite, NONE, ORIGIN, Problem, number};
 use crate::hash::{HashMap, HashSet};
 use crate::history::OpId;
-use crate::isolation::{CycleScope, Level};
+use crate::isolation::{ConsistencyLevel, CycleScope};
 
 /// A problem that is being built from some transactions of a history.
 pub(super) struct Encoding<'h> {
@@ -40,7 +40,7 @@ impl<'h> Encoding<'h> {
     pub(super) fn encode(
         history: &'h TransactionHistory,
         writes: &'h WriteIndex,
-        level: Level,
+        level: ConsistencyLevel,
         kept: &'h [u32],
     ) -> (Problem, Vec<Option<OpId>>) {
         let mut encoding = Self {
@@ -58,7 +58,7 @@ impl<'h> Encoding<'h> {
         assert_eq!(encoding.add_event(None), ORIGIN);
         let placed = encoding.survey();
         let (has_snapshots, mut reads) =
-            (level == Level::snapshot(level.scope()), ExternalReads::new(history));
+            (level == ConsistencyLevel::snapshot(level.scope()), ExternalReads::new(history));
         for id in &placed {
             encoding.add_transaction(*id, has_snapshots, &mut reads);
         }

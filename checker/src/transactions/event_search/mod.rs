@@ -24,7 +24,7 @@ mod replay;
 use super::history::TransactionHistory;
 use super::write_index::WriteIndex;
 use crate::history::OpId;
-use crate::isolation::Level;
+use crate::isolation::ConsistencyLevel;
 use crate::verdict::StopSignal;
 use budget::Budget;
 use encoding::Encoding;
@@ -36,7 +36,7 @@ pub(super) struct EventSearch<'s> {
     pub(super) history: &'s TransactionHistory,
     pub(super) writes: &'s WriteIndex,
     /// Serializability or snapshot isolation, with any scope.
-    pub(super) level: Level,
+    pub(super) level: ConsistencyLevel,
     pub(super) bytes_max: usize,
     pub(super) stop: &'s StopSignal<'s>,
 }

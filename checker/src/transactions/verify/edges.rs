@@ -3,7 +3,7 @@
 
 use super::super::history::{Datatype, StepEffect, TransactionHistory};
 use crate::history::OpId;
-use crate::isolation::{Anomaly, IsolationLevel, Level};
+use crate::isolation::{Anomaly, ConsistencyLevel, IsolationLevel};
 use crate::verdict::{Edge, EdgeKind, StopSignal};
 
 /// Returns true if an edge follows from its transactions and its evidence. It may use the rules that the
@@ -11,7 +11,7 @@ use crate::verdict::{Edge, EdgeKind, StopSignal};
 pub(super) fn follows(
     history: &TransactionHistory,
     edge: &Edge,
-    (anomaly, level): (Anomaly, Level),
+    (anomaly, level): (Anomaly, ConsistencyLevel),
     stop: &StopSignal<'_>,
 ) -> bool {
     let (OpId(from), OpId(to)) = (edge.from, edge.to);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::super::history::{Datatype, StepEffect, StoredStep, TransactionHistory};
 use crate::hash::HashSet;
 use crate::history::{Completion, OpId, Operation, ProcessId};
-use crate::isolation::{CycleScope, IsolationLevel, Level};
+use crate::isolation::{ConsistencyLevel, CycleScope, IsolationLevel};
 use crate::spec::Spec;
 use crate::verdict::StopSignal;
 use crate::verify::{NotProven, ReducedOperation, try_all_orders};
@@ -25,7 +25,7 @@ const VALUES_MAX: usize = 32_000_000;
 /// [`NotProven`] if there is an order, if there are too many to try, or if the level needs none.
 pub(in super::super) fn no_order(
     history: &TransactionHistory,
-    level: Level,
+    level: ConsistencyLevel,
     kept: &[OpId],
     positions_max: usize,
     stop: &StopSignal<'_>,

@@ -1,7 +1,6 @@
 //! `squall check`: checks or converts recorded histories of Squall and of other programs, without a simulation.
 
 mod appends;
-mod cobra;
 mod etcd_report;
 mod initial;
 pub(super) mod inputs;
@@ -18,7 +17,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use squall_checker::format::{Columns, Format, Limits, read_with_columns};
 use squall_checker::judge::{CertifiedVerdict, FailedCas, JudgeOptions, Model, judge_at_level};
 use squall_checker::kv::InitialValues;
-use squall_checker::transactions::Level;
+use squall_checker::transactions::ConsistencyLevel;
 use squall_checker::{Bounds, Verdict, model_program};
 
 use crate::experiment::UnknownName;
@@ -49,8 +48,9 @@ pub(super) struct CheckCommand {
     /// The format of the histories, or auto; `squall list formats` shows all formats
     #[arg(long, value_name = "NAME", default_value = "auto", value_parser = format)]
     format: OrAuto<Format>,
-    /// The columns of a table with a header, such as process=client,f=op,start=t0; parts: process, type, f, key, value, output,
-    /// start, end, error
+    /// The fields of a table, of JSON or of EDN, such as process=client,f=op,start=t0; parts: process, type, status, f, key, value,
+    /// expected, new, output, actual, error, success, found, unknown, time, start, end, duration. Also write=1 for an operation
+    /// with another name, and ignore=FIELD
     #[arg(long, value_name = "PART=COLUMN,…", value_parser = columns)]
     map: Option<Columns>,
     /// The model that the histories must satisfy, or auto; `squall list models` shows all models
@@ -69,7 +69,7 @@ pub(super) struct CheckCommand {
     failed_cas: FailedCas,
     /// The level that the histories must satisfy, such as causal or sequential; `squall list levels` shows all levels
     #[arg(long, value_name = "NAME", default_value = "strict-serializable", value_parser = level)]
-    level: Level,
+    level: ConsistencyLevel,
     /// The time limit per history; its verdict is then unknown
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     timeout: Option<Duration>,
@@ -128,7 +128,7 @@ fn model(text: &str) -> Result<OrAuto<Model>, String> {
     or_auto("model", text, &Model::all().iter().map(|model| model.name()).collect::<Vec<_>>())
 }
 
-fn level(text: &str) -> Result<Level, String> {
+fn level(text: &str) -> Result<ConsistencyLevel, String> {
     text.parse().map_err(|unknown: UnknownName| unknown.to_string())
 }
 
@@ -354,6 +354,7 @@ impl CheckCommand {
         let recorded = read_with_columns(&name, &bytes, self.format.0, Limits::default(), &columns)?;
         let text = recorded.converted(format)?;
         let mut state = watchdog.state();
+        output::remarks(&recorded).lines().skip(1).for_each(|remark| print_line(remark.trim_start()));
         match file {
             None => console.data(&text)?,
             Some(file) => {
