@@ -15,6 +15,7 @@ use super::recording::Recording;
 use super::rows::{NEVER, RowKind, Rows};
 use super::source::{Source, SourceLine};
 use super::table::{Cells, Table};
+use super::write_tsv::unmarked;
 use crate::parallel;
 
 pub(super) static FORMAT: FormatDefinition = FormatDefinition {
@@ -114,7 +115,7 @@ fn parse_row(line: &str) -> Option<Cells<'_>> {
     let is_valid = invoked <= returned
         && memchr(b'\t', value.as_bytes()).is_none()
         && (kind != RowKind::Cas || value.contains(':'));
-    is_valid.then_some(Cells { process, invoked, returned, kind, key, value })
+    is_valid.then_some(Cells { process, invoked, returned, kind, key: unmarked(key), value: unmarked(value) })
 }
 
 /// Parses a number and the tab after it, and returns the rest of the text.

@@ -84,7 +84,9 @@ fn write_row(
     if key.contains(['\t', '\n', '\r']) {
         return Err("its key contains a tab or a line break");
     }
-    write!(out, "\t{kind}\t{key}\t").expect("writing to a string does not fail");
+    let mark = if is_formula(key) { "'" } else { "" };
+    write!(out, "\t{kind}\t{mark}{key}\t").expect("writing to a string does not fail");
+    let cell = out.len();
     match (op, operation.ret()) {
         (_, Some(KvRet::Mismatch(_))) => return Err("it is a cas that failed because it saw another value"),
         (KvOp::Get { .. }, Some(KvRet::Value(value))) => match value {
@@ -105,8 +107,24 @@ fn write_row(
         }
         _ => {}
     }
+    if is_formula(&out[cell..]) {
+        out.insert(cell, '\'');
+    }
     out.push('\n');
     Ok(())
+}
+
+/// Returns true if a spreadsheet could take a cell for a formula, with or without the quotes at its beginning. Such a cell is
+/// written behind an apostrophe.
+fn is_formula(cell: &str) -> bool {
+    cell.trim_start_matches(['\'', '"', ' ']).starts_with(['=', '+', '-', '@'])
+        && cell.parse::<i64>().is_err()
+}
+
+/// Returns a key or a value without the apostrophe that keeps it from being a formula.
+#[inline]
+pub(super) fn unmarked(cell: &str) -> &str {
+    cell.strip_prefix('\'').filter(|rest| is_formula(rest)).unwrap_or(cell)
 }
 
 const EMPTY: &str = "its value is an empty text, which TSV cannot distinguish from nil";
