@@ -307,7 +307,8 @@ impl Node {
             if found["value"] != body["from"] {
                 return Some(json!({"type": "error", "code": 22, "text": "another value"}));
             }
-            return self.ask("lin-kv", json!({"type": "write", "key": request["key"], "value": body["to"]}));
+            self.ask("lin-kv", json!({"type": "write", "key": request["key"], "value": body["to"]}))?;
+            return Some(json!({}));
         }
         self.ask("lin-kv", request)
     }

@@ -31,7 +31,7 @@ pub use counter::{CounterWorkload, counter};
 pub use decide::Decide;
 pub use key_value::{Flavour, KeyValue, append, kv, register};
 pub use log::{LogWorkload, log};
-pub use maelstrom::MaelstromWorkload;
+pub use maelstrom::{MaelstromTest, MaelstromWorkload};
 pub use mutex::{MutexWorkload, mutex};
 pub use registers::{Registers, multi, swap};
 pub use script::AddOrRead;

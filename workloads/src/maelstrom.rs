@@ -2,6 +2,14 @@
 //!
 //! The operations are recorded as Jepsen records them, and judged like a recorded history, by the model of that name. Two kinds
 //! promise only that all updates arrive in the end: for them the final reads count.
+//!
+//! A [`MaelstromWorkload`] alone issues the requests of revision 1, which stored plans need. [`MaelstromTest`] issues Maelstrom's.
+
+mod checks;
+mod kafka;
+mod network;
+mod pace;
+mod test;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -10,19 +18,25 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use squall_checker::isolation::IsolationLevel;
-use squall_checker::judge::{JudgeOptions, Model, judge};
-use squall_checker::models::counter::{Counter, CounterAction, CounterRet};
-use squall_checker::models::set::{Set, SetAction, SetRet};
-use squall_checker::{
-    Bounds, Check, CheckOutcome, Completion, History, Operation, Spec, Value, Verdict, Violation,
-};
+use squall_checker::judge::Model;
+use squall_checker::{Check, Spec};
 
 use crate::decide::{Decide, Draw};
 use crate::script::{Keys, drawn_scripts, element, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
+#[doc(hidden)]
+pub use network::{Latency, Topology};
+#[doc(hidden)]
+pub use pace::Pace;
+pub use test::MaelstromTest;
+#[doc(hidden)]
+pub use test::READY;
+
 /// The largest number of steps in a drawn transaction.
 const TRANSACTION_STEPS_MAX: u64 = 4;
+/// The number of values that are reserved for the parts of one transaction.
+const PARTS: i64 = 8;
 /// The time that updates have to reach all nodes before the final reads, in simulated milliseconds.
 const CONVERGENCE_MS: u64 = 5_000;
 /// The result of a compare-and-set that found another value.
@@ -173,6 +187,48 @@ impl MaelstromWorkload {
         }
     }
 
+    /// Returns the operation of a step. `key` gives the key in a slot, and a transaction has at most `parts` parts.
+    fn operation_on(
+        self,
+        step: &ScriptedStep<MaelstromStep>,
+        seen: &Observations,
+        key: &dyn Fn(&u32) -> u64,
+        parts: i64,
+    ) -> MaelstromOp {
+        let value = element(step.id);
+        let op = |function, slot, value| MaelstromOp::new(function, Some(key(slot)), value);
+        match &step.step {
+            MaelstromStep::Generate => MaelstromOp::new("generate", None, json!(null)),
+            // A counter gets every amount once, so a sum shows which of them it contains.
+            MaelstromStep::Add if self == Self::PnCounter && step.id % 2 == 1 => {
+                MaelstromOp::new("add", None, json!(-value))
+            }
+            MaelstromStep::Add => MaelstromOp::new("add", None, json!(value)),
+            MaelstromStep::ReadAll => MaelstromOp::new("read", None, json!(null)),
+            MaelstromStep::Read { slot } => op("read", slot, json!(null)),
+            MaelstromStep::Write { slot } => op("write", slot, json!(value)),
+            MaelstromStep::Cas { slot } => {
+                let expected = seen.values.get(&key(slot)).cloned().unwrap_or_default();
+                op("cas", slot, json!([expected, value]))
+            }
+            MaelstromStep::Send { slot } => op("send", slot, json!(value)),
+            MaelstromStep::Poll { slot } => {
+                op("poll", slot, json!(seen.positions.get(&key(slot)).unwrap_or(&0)))
+            }
+            MaelstromStep::Commit { slot } => {
+                op("commit", slot, json!(seen.positions.get(&key(slot)).unwrap_or(&0)))
+            }
+            MaelstromStep::Assign { slot } => op("assign", slot, json!(null)),
+            MaelstromStep::Transaction { steps } => {
+                let part = |(at, part): (i64, &TransactionPart)| match part.writes {
+                    true => json!([self.change(), key(&part.slot), value * parts + at]),
+                    false => json!(["r", key(&part.slot), null]),
+                };
+                MaelstromOp::new("txn", None, (0..).zip(steps).map(part).collect())
+            }
+        }
+    }
+
     /// Returns a transaction that changes these keys.
     fn changes(self, keys: impl Iterator<Item = u64>, id: u32) -> MaelstromOp {
         let change = |(at, key)| json!([self.change(), key, part_value(id, at)]);
@@ -187,7 +243,7 @@ impl MaelstromWorkload {
 
 /// Returns the value that a part of a transaction writes. It is unique in the run.
 fn part_value(id: u32, part: i64) -> i64 {
-    element(id) * 8 + part
+    element(id) * PARTS + part
 }
 
 /// A step of one of Maelstrom's workloads.
@@ -327,6 +383,8 @@ impl Spec for MaelstromSpec {
 pub struct Observations {
     values: BTreeMap<u64, Json>,
     positions: BTreeMap<u64, u64>,
+    /// The offset of the last record that the client has polled from each log.
+    polled: BTreeMap<u64, u64>,
 }
 
 impl Workload for MaelstromWorkload {
@@ -359,39 +417,7 @@ impl Workload for MaelstromWorkload {
         step: &ScriptedStep<MaelstromStep>,
         issuer: &IssueContext<'_, Observations>,
     ) -> MaelstromOp {
-        let key = |slot: &u32| self.key_table().number(*slot, issuer.now_ms);
-        let value = element(step.id);
-        let op = |function, slot, value| MaelstromOp::new(function, Some(key(slot)), value);
-        match &step.step {
-            MaelstromStep::Generate => MaelstromOp::new("generate", None, json!(null)),
-            // A counter gets every amount once, so a sum shows which of them it contains.
-            MaelstromStep::Add if *self == Self::PnCounter && step.id % 2 == 1 => {
-                MaelstromOp::new("add", None, json!(-value))
-            }
-            MaelstromStep::Add => MaelstromOp::new("add", None, json!(value)),
-            MaelstromStep::ReadAll => MaelstromOp::new("read", None, json!(null)),
-            MaelstromStep::Read { slot } => op("read", slot, json!(null)),
-            MaelstromStep::Write { slot } => op("write", slot, json!(value)),
-            MaelstromStep::Cas { slot } => {
-                let expected = issuer.seen.values.get(&key(slot)).cloned().unwrap_or_default();
-                op("cas", slot, json!([expected, value]))
-            }
-            MaelstromStep::Send { slot } => op("send", slot, json!(value)),
-            MaelstromStep::Poll { slot } => {
-                op("poll", slot, json!(issuer.seen.positions.get(&key(slot)).unwrap_or(&0)))
-            }
-            MaelstromStep::Commit { slot } => {
-                op("commit", slot, json!(issuer.seen.positions.get(&key(slot)).unwrap_or(&0)))
-            }
-            MaelstromStep::Assign { slot } => op("assign", slot, json!(null)),
-            MaelstromStep::Transaction { steps } => {
-                let part = |(at, part): (i64, &TransactionPart)| match part.writes {
-                    true => json!([self.change(), key(&part.slot), part_value(step.id, at)]),
-                    false => json!(["r", key(&part.slot), null]),
-                };
-                MaelstromOp::new("txn", None, (0..).zip(steps).map(part).collect())
-            }
-        }
+        self.operation_on(step, issuer.seen, &|slot| self.key_table().number(*slot, issuer.now_ms), PARTS)
     }
 
     fn remember(&self, seen: &mut Observations, op: &MaelstromOp, ret: Option<&Json>) {
@@ -476,7 +502,7 @@ impl Workload for MaelstromWorkload {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check<MaelstromSpec>>> {
-        vec![Box::new(RecordedHistory(*self))]
+        checks::all(&MaelstromTest::first_revision(*self))
     }
 
     fn encode(&self, op: &MaelstromOp, ret: Option<&Json>) -> Encoded {
@@ -496,101 +522,5 @@ impl Workload for MaelstromWorkload {
 
     fn is_mismatch(&self, ret: &Json) -> bool {
         ret == MISMATCH
-    }
-}
-
-/// The check of a history by the model that judges such recordings.
-#[derive(Clone, Copy, Debug)]
-struct RecordedHistory(MaelstromWorkload);
-
-impl RecordedHistory {
-    /// Writes the history in JSON Lines.
-    fn text(self, history: &History<MaelstromOp, Json>) -> String {
-        let mut events: Vec<(u64, Json)> = Vec::new();
-        for operation in history.operations() {
-            let event = |kind, ret, error: Option<&str>| {
-                let Encoded { function, key, value } = self.0.encode(&operation.op, ret);
-                let process = operation.process;
-                json!({"process": process, "type": kind, "f": function, "key": key, "value": value, "error": error})
-            };
-            events.push((operation.invoked, event("invoke", None, None)));
-            let completion = match &operation.completion {
-                Completion::Ok(ret) if self.0.is_mismatch(ret) => event("fail", None, Some(MISMATCH)),
-                Completion::Ok(ret) => event("ok", Some(ret), None),
-                Completion::Fail => event("fail", None, Some("refused")),
-                Completion::Info => continue,
-            };
-            events.push((operation.returned.expect("the operation is complete"), completion));
-        }
-        events.sort_by_key(|(stamp, _)| *stamp);
-        events.into_iter().map(|(_, event)| format!("{event}\n")).collect()
-    }
-
-    /// Converts the history to that of a set or a counter, and checks that it converges.
-    fn check_convergence(self, history: &History<MaelstromOp, Json>, bounds: &Bounds<'_>) -> CheckOutcome {
-        let number = |value: &Json| value.as_i64().unwrap_or_default();
-        if matches!(self.0, MaelstromWorkload::GCounter | MaelstromWorkload::PnCounter) {
-            let history = converted(history, |op, ret| match (&*op.function, ret) {
-                ("add", _) => (CounterAction::Add { amount: number(&op.value) }, CounterRet::Done),
-                (_, ret) => (CounterAction::Read, CounterRet::Sum(ret.map(number).unwrap_or_default())),
-            });
-            return Counter::convergence().check(&Counter, &history, bounds);
-        }
-        let history = converted(history, |op, ret| match (&*op.function, ret) {
-            ("add", _) => (SetAction::Add { element: number(&op.value).into() }, SetRet::Done),
-            (_, ret) => {
-                let elements = ret.and_then(Json::as_array).map_or(&[][..], |elements| elements);
-                let elements = elements.iter().map(|element| Value::Int(number(element)));
-                (SetAction::Read, SetRet::Elements(elements.collect()))
-            }
-        });
-        Set::convergence().check(&Set, &history, bounds)
-    }
-}
-
-/// Converts the operations of a history to those of another object. Operations keep their ids.
-fn converted<A, R>(
-    history: &History<MaelstromOp, Json>,
-    convert: impl Fn(&MaelstromOp, Option<&Json>) -> (A, R),
-) -> History<squall_checker::models::KeyedAction<A>, R> {
-    let convert = |operation: &Operation<MaelstromOp, Json>| {
-        let (action, ret) = convert(&operation.op, operation.ret());
-        let completion = match operation.completion {
-            Completion::Ok(_) => Completion::Ok(ret),
-            Completion::Fail => Completion::Fail,
-            Completion::Info => Completion::Info,
-        };
-        let Operation { process, invoked, returned, .. } = *operation;
-        (invoked, Operation { process, op: action.into(), invoked, returned, completion })
-    };
-    let operations = history.operations().iter().map(convert).collect();
-    History::from_intervals(operations).expect("the history was well-formed before")
-}
-
-impl Check<MaelstromSpec> for RecordedHistory {
-    fn name(&self) -> Cow<'static, str> {
-        Cow::Borrowed(self.0.name())
-    }
-
-    fn check(
-        &self,
-        _: &MaelstromSpec,
-        history: &History<MaelstromOp, Json>,
-        bounds: &Bounds<'_>,
-    ) -> CheckOutcome {
-        let Some((model, level)) = self.0.model() else { return self.check_convergence(history, bounds) };
-        let text = self.text(history);
-        let options = JudgeOptions { model: Some(model), level, ..JudgeOptions::default() };
-        match judge("history.jsonl", text.as_bytes(), &options, bounds) {
-            Ok((_, judged)) => judged.outcome,
-            // A node has answered with something that is no result of the operation.
-            Err(error) => CheckOutcome {
-                check: self.name().into(),
-                verdict: Verdict::Invalid,
-                violations: vec![Violation::new("protocol", "malformed", error.to_string())],
-                reason: None,
-                partitions: Vec::new(),
-            },
-        }
     }
 }

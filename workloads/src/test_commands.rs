@@ -2,9 +2,10 @@
 //!
 //! The names of the commands say when they may run, by the convention of Antithesis: `first_` before all others, the drivers and
 //! `anytime_` while faults occur, `eventually_` and `finally_` when they have ended. A command fails if it exits with another code
-//! than zero.
+//! than zero. A name may begin with a test template, as in `main/first_schema`; a run has the commands of one template.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use squall_checker::{Bounds, Check, CheckOutcome, History, OpId, Spec, Verdict, 
 
 use crate::decide::Decide;
 use crate::script::{drawn_scripts, weighted};
-use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
+use crate::workload::{ClientScript, Encoded, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload};
 
 /// The time that servers have after the last fault and before the last command, in simulated milliseconds.
 const CONVERGENCE_MS: u64 = 5_000;
@@ -53,6 +54,7 @@ impl CommandKind {
 
     /// Returns the kind of the command with this name; `None` if it has none.
     pub fn of(name: &str) -> Option<Self> {
+        let name = split(name).1;
         Self::ALL.into_iter().find(|(_, prefix)| name.starts_with(prefix)).map(|(kind, _)| kind)
     }
 
@@ -70,6 +72,11 @@ impl CommandKind {
             Self::First | Self::SingletonDriver | Self::Eventually | Self::Finally => 0,
         }
     }
+}
+
+/// Splits the name of a command into its template, which may be empty, and the name of its file.
+fn split(name: &str) -> (&str, &str) {
+    name.rsplit_once('/').unwrap_or(("", name))
 }
 
 /// The workload `commands`: clients run the test commands of a project.
@@ -151,6 +158,38 @@ impl TestCommands {
         !self.mix().is_empty() || self.of_kind(CommandKind::SingletonDriver).next().is_some()
     }
 
+    /// Returns the commands of the template that has this command.
+    fn template_of(&self, command: &str) -> Self {
+        let commands = self.commands.iter().filter(|(_, name)| split(name).0 == split(command).0);
+        Self { commands: commands.cloned().collect() }
+    }
+
+    /// Chooses one of the templates that have something to test with.
+    fn draw_template(&self, decide: &Decide) -> Self {
+        let testing =
+            self.commands.iter().filter(|(kind, _)| kind.is_driver() || *kind == CommandKind::Anytime);
+        let templates: BTreeMap<&str, &str> = testing.map(|(_, name)| (split(name).0, &**name)).collect();
+        let chosen = decide.at("commands.template", &[]).index(templates.len().max(1));
+        templates.into_values().nth(chosen).map_or_else(|| self.clone(), |command| self.template_of(command))
+    }
+
+    /// Returns the commands around the scripts of a run: one of the `first_` commands of their template, and all that may end it.
+    #[doc(hidden)]
+    pub fn frame(
+        &self,
+        scripts: &[ClientScript<CommandStep>],
+        decide: &Decide,
+    ) -> (Option<Arc<str>>, Vec<Arc<str>>) {
+        let step = scripts.iter().find_map(|script| script.steps.first());
+        let template =
+            step.map_or_else(|| self.draw_template(decide), |step| self.template_of(&step.step.command));
+        let count = template.of_kind(CommandKind::First).count();
+        let first =
+            template.of_kind(CommandKind::First).nth(decide.at("commands.first", &[]).index(count.max(1)));
+        let endings = template.of_kind(CommandKind::Eventually).chain(template.of_kind(CommandKind::Finally));
+        (first.cloned(), endings.cloned().collect())
+    }
+
     /// Chooses a driver that shall be the only one of its run; `None` for a run with others.
     fn draw_singleton(&self, decide: &Decide) -> Option<&Arc<str>> {
         let singletons: Vec<_> = self.of_kind(CommandKind::SingletonDriver).collect();
@@ -174,10 +213,11 @@ impl Workload for TestCommands {
     }
 
     fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<CommandStep>> {
-        let singleton = self.draw_singleton(decide);
+        let template = self.draw_template(decide);
+        let singleton = template.draw_singleton(decide);
         let is_possible =
             |name: &str| singleton.is_none() || !CommandKind::of(name).is_some_and(CommandKind::is_driver);
-        let mix: Vec<_> = self.mix().into_iter().filter(|(_, name)| is_possible(name)).collect();
+        let mix: Vec<_> = template.mix().into_iter().filter(|(_, name)| is_possible(name)).collect();
         let mut scripts = match mix[..] {
             [] => vec![ClientScript { steps: Vec::new() }; shape.clients as usize],
             _ => {
@@ -231,6 +271,18 @@ impl Workload for TestCommands {
         let code = ret.map(|end| end.code);
         Encoded { function: op.to_string().into(), key: None, value: json!(code) }
     }
+
+    fn run_rules(&self) -> RunRules {
+        RunRules { is_one_operation_enough: true, ..RunRules::default() }
+    }
+}
+
+/// Returns the violation for a command that has exited with another code than zero.
+#[doc(hidden)]
+pub fn failed_command(name: &str, end: &CommandEnd) -> Violation {
+    let errors =
+        if end.errors.is_empty() { String::new() } else { format!("; it wrote last: {}", end.errors) };
+    Violation::new("commands", "exit", format!("the command {name} exited with code {}{errors}", end.code))
 }
 
 /// The check that every command exits with code zero.
@@ -250,13 +302,7 @@ impl Check<CommandSpec> for ExitCodes {
     ) -> CheckOutcome {
         let failed = (0..).zip(history.operations()).filter_map(|(id, operation)| {
             let end = operation.ret().filter(|end| end.code != 0)?;
-            let errors = if end.errors.is_empty() {
-                String::new()
-            } else {
-                format!("; it wrote last: {}", end.errors)
-            };
-            let text = format!("the command {} exited with code {}{errors}", operation.op, end.code);
-            Some(Violation { operations: vec![OpId(id)], ..Violation::new("commands", "exit", text) })
+            Some(Violation { operations: vec![OpId(id)], ..failed_command(&operation.op.to_string(), end) })
         });
         let violations: Vec<_> = failed.collect();
         let verdict = if violations.is_empty() { Verdict::Valid } else { Verdict::Invalid };
@@ -293,6 +339,22 @@ mod tests {
         ];
         let chosen: BTreeSet<_> = drawn(&names, 1).into_iter().flatten().collect();
         assert_eq!(chosen, ["anytime_d", "parallel_driver_b", "serial_driver_c"].map(Arc::from).into());
+    }
+
+    #[test]
+    fn a_run_has_one_template_and_one_of_its_first_commands() {
+        let names =
+            ["a/first_1", "a/first_2", "a/anytime_x", "a/finally_y", "b/serial_driver_x", "c/first_3"];
+        let commands = test_commands(names);
+        let run = |key| {
+            let decide = Decide::new(key);
+            let (first, endings) = commands.frame(&commands.script(&SHAPE, &decide), &decide);
+            let used: BTreeSet<_> = drawn(&names, key).into_iter().flatten().collect();
+            first.into_iter().chain(used).chain(endings).collect::<Vec<_>>().join(" ")
+        };
+        let expected =
+            ["a/first_1 a/anytime_x a/finally_y", "a/first_2 a/anytime_x a/finally_y", "b/serial_driver_x"];
+        assert_eq!((0..30).map(run).collect::<BTreeSet<_>>(), expected.map(String::from).into());
     }
 
     #[test]

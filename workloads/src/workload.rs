@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use squall_checker::{Check, Spec};
+use squall_checker::{Check, ProcessId, Spec};
 
 use crate::decide::Decide;
 
@@ -140,6 +140,46 @@ pub trait Workload: Sync + 'static {
     fn is_mismatch(&self, _ret: &<Self::Spec as Spec>::Ret) -> bool {
         false
     }
+
+    /// Returns the ways in which a run of this workload differs from others.
+    #[doc(hidden)]
+    fn run_rules(&self) -> RunRules {
+        RunRules::default()
+    }
+
+    /// Returns the final read that continues one with this result, such as the poll of further records.
+    #[doc(hidden)]
+    fn next_final_read(
+        &self,
+        _op: &<Self::Spec as Spec>::Op,
+        _ret: &<Self::Spec as Spec>::Ret,
+    ) -> Option<<Self::Spec as Spec>::Op> {
+        None
+    }
+
+    /// Returns true while the system is known to work on the operation of this process, or of any. No time limit of the run ends
+    /// meanwhile, so the workload must have one of its own.
+    #[doc(hidden)]
+    fn is_in_progress(&self, _process: Option<ProcessId>) -> bool {
+        false
+    }
+}
+
+/// The ways in which the runs of a workload differ from others. Times are in simulated milliseconds.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct RunRules {
+    /// True if a client stays with its server after an error.
+    pub keeps_server: bool,
+    /// True if one successful operation makes a run count, because the user has chosen how much happens.
+    pub is_one_operation_enough: bool,
+    /// True if the last server suffers no faults, and all clients connect to it.
+    pub spares_last_server: bool,
+    /// The time that the system has for its first answer, beyond the usual.
+    pub start_extra_ms: u64,
+    /// The time that the final reads have, beyond the usual.
+    pub final_reads_extra_ms: u64,
 }
 
 /// An operation or its result, as written to `history.jsonl`.

@@ -31,6 +31,7 @@
 //! This crate knows nothing of networks, faults and histories.
 
 mod command;
+mod writers;
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #[path = "linux/mod.rs"]
@@ -42,6 +43,8 @@ mod platform;
 
 pub use command::{Command, EPOCH_S, End, LaunchError};
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_processor_time, widen};
+#[doc(hidden)]
+pub use writers::WriterFiles;
 
 /// Checks that this machine can run programs in simulated time.
 ///

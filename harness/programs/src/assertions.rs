@@ -4,65 +4,30 @@
 //! named at the end if that has not happened.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
-use std::path::PathBuf;
 
 use serde::Deserialize;
 use serde_json::Value as Json;
+use squall_checker::{CheckOutcome, Verdict};
+use squall_engine::trial::Outcome;
 
+/// The beginning of the name of a check that stands for an assertion. It is vacuous if the assertion was not met.
+pub const ASSERTION_CHECK: &str = "the assertion ";
 /// The most assertions that are remembered.
 const ASSERTIONS_MAX: usize = 10_000;
-/// The most bytes that are read at once.
-const READ_BYTES_MAX: u64 = 1 << 20;
 /// The most characters of an assertion's details that a failure shows.
 const SHOWN_DETAILS_MAX: usize = 400;
 
-/// The file to which a program writes its assertions.
-#[derive(Debug)]
-pub(crate) struct AssertionFile {
-    path: PathBuf,
-    /// The number of bytes that were read.
-    position: u64,
+/// Returns true for the line that the library for Python prints to the standard output when it is imported.
+pub(crate) fn is_library_output(line: &str) -> bool {
+    line.starts_with("Assertion output will be sent to: ")
 }
 
-impl AssertionFile {
-    pub(crate) fn new(path: PathBuf) -> Self {
-        Self { path, position: 0 }
-    }
-
-    /// Returns the complete lines that were written since the last call.
-    pub(crate) fn take_lines(&mut self) -> Vec<String> {
-        let Ok(length) = std::fs::metadata(&self.path).map(|file| file.len()) else { return Vec::new() };
-        if length < self.position {
-            // Another process of the program has begun the file anew.
-            self.position = 0;
-        }
-        let mut bytes = Vec::new();
-        if length == self.position || self.read(&mut bytes).is_err() {
-            return Vec::new();
-        }
-        let end = match bytes.iter().rposition(|byte| *byte == b'\n') {
-            Some(last) => last + 1,
-            // Nothing that is so long is an assertion.
-            None if bytes.len() as u64 == READ_BYTES_MAX => bytes.len(),
-            None => 0,
-        };
-        self.position += end as u64;
-        String::from_utf8_lossy(&bytes[..end]).lines().map(str::to_owned).collect()
-    }
-
-    fn read(&self, bytes: &mut Vec<u8>) -> std::io::Result<usize> {
-        let mut file = File::open(&self.path)?;
-        file.seek(SeekFrom::Start(self.position))?;
-        file.take(READ_BYTES_MAX).read_to_end(bytes)
-    }
-}
-
-/// A line of the file. Other lines have no assertion.
+/// A line of the file.
 #[derive(Deserialize)]
 struct Line {
-    antithesis_assert: Assertion,
+    antithesis_assert: Option<Assertion>,
+    #[serde(default)]
+    antithesis_setup: Json,
 }
 
 #[derive(Deserialize)]
@@ -86,23 +51,33 @@ enum AssertType {
     Reachability,
 }
 
-/// The assertions of a run that must hold or be reached at least once, and whether that has happened.
+/// What the programs of a run have asserted and signalled.
 #[derive(Debug, Default)]
-pub(crate) struct Assertions(BTreeMap<String, bool>);
+pub(crate) struct Assertions {
+    /// The assertions that must hold or be reached at least once, by the names of their checks: what is missing, if anything.
+    wanted: BTreeMap<String, Option<String>>,
+    /// True when a program has signalled `setup_complete`.
+    pub(crate) is_set_up: bool,
+}
 
 impl Assertions {
+    fn want(&mut self, name: String, missing: Option<String>) {
+        if self.wanted.len() < ASSERTIONS_MAX || self.wanted.contains_key(&name) {
+            let known = self.wanted.entry(name).or_insert_with(|| missing.clone());
+            *known = known.take().and(missing);
+        }
+    }
+
     /// Notes a line of a program. Returns a sentence if it says that an assertion is broken.
     pub(crate) fn note(&mut self, line: &str) -> Option<String> {
-        let Assertion { hit, must_hit, assert_type, message, condition, details } =
-            serde_json::from_str::<Line>(line).ok()?.antithesis_assert;
-        let is_met = hit && (condition || assert_type != AssertType::Sometimes);
-        let wanted = match assert_type {
-            AssertType::Sometimes => "never held",
-            _ if must_hit => "was never reached",
-            _ => "",
-        };
-        if !wanted.is_empty() && self.0.len() < ASSERTIONS_MAX {
-            *self.0.entry(format!("the assertion {message:?} {wanted}")).or_default() |= is_met;
+        let line = serde_json::from_str::<Line>(line).ok()?;
+        self.is_set_up |= line.antithesis_setup["status"] == "complete";
+        let Assertion { hit, must_hit, assert_type, message, condition, details } = line.antithesis_assert?;
+        let is_sometimes = assert_type == AssertType::Sometimes;
+        if is_sometimes || must_hit {
+            let missing = if is_sometimes { "never held" } else { "was never reached" };
+            let is_met = hit && (condition || !is_sometimes);
+            self.want(format!("{ASSERTION_CHECK}{message:?}"), (!is_met).then(|| missing.into()));
         }
         let is_broken = match assert_type {
             AssertType::Always => hit && !condition,
@@ -119,15 +94,41 @@ impl Assertions {
     }
 
     /// Returns a sentence for each assertion that has not held, or was not reached.
-    pub(crate) fn unmet(&self) -> impl Iterator<Item = String> {
-        self.0.iter().filter(|(_, is_met)| !**is_met).map(|(sentence, _)| sentence.clone())
+    fn unmet(&self) -> impl Iterator<Item = String> {
+        self.wanted.iter().filter_map(|(name, missing)| Some(format!("{name} {}", missing.as_ref()?)))
     }
+
+    /// Adds a check for each assertion to the outcome of the run, and a remark for each that was not met.
+    pub(crate) fn complete(&self, outcome: &mut Outcome) {
+        outcome.remarks.extend(self.unmet());
+        if self.wanted.len() == ASSERTIONS_MAX {
+            outcome
+                .remarks
+                .push(format!("only the first {ASSERTIONS_MAX} assertions are listed if they are not met"));
+        }
+        outcome.checks.extend(self.wanted.iter().map(|(name, missing)| CheckOutcome {
+            check: name.clone(),
+            verdict: if missing.is_some() { Verdict::Vacuous } else { Verdict::Valid },
+            violations: Vec::new(),
+            reason: missing.clone(),
+            partitions: Vec::new(),
+        }));
+    }
+}
+
+/// Lets the assertions that another branch of a run has met count in this outcome.
+pub(crate) fn merge_assertions(outcome: &mut Outcome, other: &Outcome) {
+    let mut all = Assertions::default();
+    let checks =
+        outcome.checks.iter().chain(&other.checks).filter(|check| check.check.starts_with(ASSERTION_CHECK));
+    checks.for_each(|check| all.want(check.check.clone(), check.reason.clone()));
+    outcome.checks.retain(|check| !check.check.starts_with(ASSERTION_CHECK));
+    outcome.remarks.retain(|remark| !remark.starts_with(ASSERTION_CHECK));
+    all.complete(outcome);
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write;
-
     use super::*;
 
     fn line(kind: &str, must_hit: bool, hit: bool, condition: bool) -> String {
@@ -149,6 +150,7 @@ mod tests {
         assert_eq!(assertions.note(&line("sometimes", true, true, false)), None);
         assert_eq!(assertions.note("no JSON"), None);
         assert_eq!(assertions.note(r#"{"antithesis_setup":{"status":"complete"}}"#), None);
+        assert!(assertions.is_set_up);
     }
 
     #[test]
@@ -168,21 +170,5 @@ mod tests {
         assertions.note(&line("sometimes", true, true, true));
         assertions.note(&line("always", true, true, true));
         assert!(unmet(&assertions).is_empty());
-    }
-
-    #[test]
-    fn lines_are_read_once_and_whole() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("sdk.jsonl");
-        let mut file = AssertionFile::new(path.clone());
-        assert!(file.take_lines().is_empty(), "the file does not exist yet");
-        let mut written = File::create(&path).expect("a file");
-        written.write_all(b"one\ntwo\nthr").expect("space");
-        assert_eq!(file.take_lines(), ["one", "two"]);
-        assert!(file.take_lines().is_empty());
-        written.write_all(b"ee\n").expect("space");
-        assert_eq!(file.take_lines(), ["three"]);
-        std::fs::write(&path, "new\n").expect("space");
-        assert_eq!(file.take_lines(), ["new"]);
     }
 }

@@ -1,10 +1,14 @@
 //! The protocols by which clients speak to servers: what a request looks like on the wire, and what its answer means.
 
+use std::borrow::Cow;
+
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use squall_checker::Value;
 use squall_checker::kv::{KvOp, KvRet};
 use squall_workloads::OpError;
+
+use crate::assertions::is_library_output;
 
 /// The most headers of an HTTP response.
 const HEADERS_MAX: usize = 64;
@@ -276,9 +280,38 @@ enum AnswerKind {
     Info,
 }
 
+/// Returns the finished lines of a client's program that are not empty.
+fn output_lines(received: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
+    let lines = received.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"));
+    lines.map(|line| String::from_utf8_lossy(line.trim_ascii())).filter(|line| !line.is_empty())
+}
+
+/// Removes the lines that a library prints for its program from the beginning of a client's output.
+pub(crate) fn remove_library_output(received: &mut Vec<u8>) {
+    while let Some(end) = received.iter().position(|byte| *byte == b'\n') {
+        let line = String::from_utf8_lossy(received[..end].trim_ascii());
+        if !line.is_empty() && !is_library_output(&line) {
+            return;
+        }
+        received.drain(..=end);
+    }
+}
+
+/// Describes the first line of a client's program that is no answer, or one more than the number that is expected.
+pub(crate) fn stray_output(received: &[u8], expected: usize) -> Option<String> {
+    output_lines(received).enumerate().find_map(|(nth, line)| {
+        match serde_json::from_str::<CommandAnswer>(&line) {
+            Err(error) => Some(format!("wrote a line that is no answer ({error}): {}", shortened(&line))),
+            Ok(_) if nth >= expected => {
+                Some(format!("wrote a second answer to an operation: {}", shortened(&line)))
+            }
+            Ok(_) => None,
+        }
+    })
+}
+
 fn command_answer(op: &KvOp, received: &[u8]) -> Option<Answer> {
-    let end = received.iter().position(|byte| *byte == b'\n')?;
-    let line = String::from_utf8_lossy(&received[..end]);
+    let line = output_lines(received).next()?;
     let answer: CommandAnswer = match serde_json::from_str(&line) {
         Ok(answer) => answer,
         Err(error) => {

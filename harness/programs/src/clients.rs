@@ -11,10 +11,11 @@ use squall_checker::kv::{KvOp, KvSpec};
 use squall_engine::driven::RequestId;
 use squall_workloads::OpError;
 
-use crate::client_protocol::{Answer, ClientProtocol, uncertain};
+use crate::client_protocol::{Answer, ClientProtocol, remove_library_output, stray_output, uncertain};
 use crate::connection::Connection;
 use crate::machine::{Machine, MachineProgram};
 use crate::ports::PortKind;
+use crate::program_run::CLIENT_OUTPUT;
 
 /// The most programs of clients on one machine.
 const PROGRAMS_MAX: usize = 100;
@@ -83,6 +84,10 @@ impl Request {
             Way::Program(running) => {
                 let (output, has_acted) = machine.run(running);
                 self.received.extend(output);
+                if let Err(error) = check_output(&mut self.received, 1, machine) {
+                    running.program.stop();
+                    return (Some(Err(error)), has_acted);
+                }
                 let failure = running.program.failure();
                 if let Some((_, text)) = &failure {
                     let text = format!("has a client that {text}{}", running.program.stop());
@@ -95,6 +100,16 @@ impl Request {
     }
 }
 
+/// Ends the run if a client has written anything but this number of answers. Later answers would belong to the wrong operations.
+fn check_output(output: &mut Vec<u8>, expected: usize, machine: &mut Machine) -> Result<(), OpError> {
+    remove_library_output(output);
+    let Some(text) = stray_output(output, expected) else { return Ok(()) };
+    let advice =
+        "a client writes one answer per operation to its standard output, and logs to standard error";
+    machine.fail(CLIENT_OUTPUT, format!("has a client that {text}; {advice}"));
+    Err(OpError::Indeterminate(text))
+}
+
 impl Clients for RegisterClients {
     type Spec = KvSpec;
 
@@ -103,7 +118,10 @@ impl Clients for RegisterClients {
         let refused = || OpError::Refused("the cluster's file has no request for this".into());
         let bytes = protocol.request(&op).ok_or_else(refused)?;
         let way = if let ClientProtocol::Command { command } = &protocol {
-            let idle = self.idle.pop();
+            let mut idle = self.idle.pop();
+            if let Some(running) = &mut idle {
+                check_output(&mut machine.run(running).0, 0, machine)?;
+            }
             if idle.is_none() && self.requests.len() >= PROGRAMS_MAX {
                 return Err(OpError::Definite(format!("{PROGRAMS_MAX} clients wait for answers")));
             }

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::Duration;
 
 use serde::Deserialize;
 use squall_conductor::Command;
@@ -14,6 +16,8 @@ use crate::ports::{PortKind, Ports};
 
 /// The most nodes of a cluster.
 const NODES_MAX: u32 = 9;
+/// The simulated time after which a test command is ended, in seconds, unless the file names another one.
+const COMMAND_TIMEOUT_S: u32 = 600;
 
 /// A cluster of servers, as its file describes it.
 #[derive(Clone, Debug)]
@@ -25,6 +29,10 @@ pub struct ClusterFile {
     client: Option<ClientProtocol>,
     /// The folder with the test commands, and their names.
     tests: Option<(PathBuf, Vec<String>)>,
+    /// The simulated time after which a test command is ended.
+    pub(crate) command_timeout: Duration,
+    /// True if a program signals `setup_complete`. Unless the file says so, the first run finds it out.
+    pub(crate) signals_setup: OnceLock<bool>,
     /// True if the servers reach each other without Squall between them in real time, because they tell each other their addresses.
     pub(crate) is_direct: bool,
     /// The folder of the file.
@@ -51,6 +59,9 @@ struct Description {
     environment: BTreeMap<String, String>,
     client: Option<ClientProtocol>,
     tests: Option<PathBuf>,
+    test_machine: Option<Words>,
+    command_timeout_s: Option<std::num::NonZeroU32>,
+    setup_complete: Option<bool>,
     #[serde(default)]
     direct: bool,
 }
@@ -71,11 +82,11 @@ impl ClusterFile {
 
     fn parse(text: &str, folder: PathBuf) -> Result<Self, String> {
         let description: Description = toml::from_str(text).map_err(|error| error.to_string())?;
-        let Description { nodes, command, commands, environment, client, tests, direct } = description;
+        let Description { nodes, command, commands, environment, client, tests, direct, .. } = description;
         if !(1..=NODES_MAX).contains(&nodes) {
             return Err(format!("nodes is {nodes}; it must be between 1 and {NODES_MAX}"));
         }
-        let commands = match (command, commands.len()) {
+        let mut commands = match (command, commands.len()) {
             (Some(command), 0) => vec![command; nodes as usize],
             (None, count) if count == nodes as usize => commands,
             (None, 0) => return Err("it needs a command, which starts each node".into()),
@@ -89,7 +100,21 @@ impl ClusterFile {
             return Err(mistake);
         }
         let tests = tests.map(|tests| list_commands(folder.join(tests))).transpose()?;
-        let cluster = Self { nodes, commands, environment, client, tests, is_direct: direct, folder };
+        commands.extend(description.test_machine);
+        let command_timeout =
+            Duration::from_secs(description.command_timeout_s.map_or(COMMAND_TIMEOUT_S, Into::into).into());
+        let signals_setup = description.setup_complete.map_or_else(OnceLock::new, OnceLock::from);
+        let cluster = Self {
+            nodes,
+            commands,
+            environment,
+            client,
+            tests,
+            command_timeout,
+            signals_setup,
+            is_direct: direct,
+            folder,
+        };
         cluster.check_places()?;
         Ok(cluster)
     }
@@ -125,6 +150,11 @@ impl ClusterFile {
     /// Returns the workload of the project's own test commands, if the file names their folder.
     pub fn test_commands(&self) -> Option<TestCommands> {
         self.tests.as_ref().map(|(_, names)| test_commands(names.iter().map(String::as_str)))
+    }
+
+    /// Returns true if test commands run on a machine of their own, which follows the servers.
+    pub(crate) fn has_test_machine(&self) -> bool {
+        self.commands.len() > self.nodes as usize
     }
 
     /// Returns the path of a test command.
@@ -210,7 +240,8 @@ impl ClusterFile {
                 let other = other.filter(|number| (1..=self.nodes).contains(number));
                 (other.ok_or_else(|| format!("{{{place}}} names no node"))?, name)
             }
-            None => (node, place),
+            // The test machine has the addresses of the first server.
+            None => (if node > self.nodes { 1 } else { node }, place),
         };
         Ok(match name {
             "name" => format!("n{node}"),
@@ -234,10 +265,18 @@ impl ClusterFile {
 /// Lists the test commands in a folder.
 fn list_commands(folder: PathBuf) -> Result<(PathBuf, Vec<String>), String> {
     let error = |error| format!("tests: {}: {error}", folder.display());
-    let entries = fs::read_dir(&folder).map_err(error)?;
-    let names: Result<Vec<_>, _> =
-        entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect();
-    let mut names = names.map_err(error)?;
+    let list = |folder: &Path| -> std::io::Result<Vec<String>> {
+        fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+    };
+    let (templates, mut names): (Vec<_>, Vec<_>) =
+        list(&folder).map_err(error)?.into_iter().partition(|name| folder.join(name).is_dir());
+    // Without commands of its own, the directory is one of test templates.
+    let has_templates = names.iter().all(|name| CommandKind::of(name).is_none());
+    for template in templates.iter().filter(|name| has_templates && !name.starts_with("helper_")) {
+        names.extend(
+            list(&folder.join(template)).map_err(error)?.iter().map(|name| format!("{template}/{name}")),
+        );
+    }
     names.retain(|name| CommandKind::of(name).is_some());
     names.sort_unstable();
     if !test_commands(names.iter().map(String::as_str)).has_drivers() {

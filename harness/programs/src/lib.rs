@@ -5,13 +5,17 @@
 //! every other node, and a failing run repeats. Where that is not possible, the programs run in real time, and the simulated world
 //! waits for it. This crate knows nothing of commands and files.
 
+mod assertion_file;
 mod assertions;
 mod client_protocol;
 mod clients;
 mod cluster_file;
 mod command_clients;
+mod command_run;
 mod connection;
+mod figures;
 mod machine;
+mod maelstrom_tests;
 mod messages;
 mod node;
 mod node_program;
@@ -31,13 +35,16 @@ use squall_engine::trial::{
     MAELSTROM_MODE, Outcome, Plan, RunOptions, SERVERS_MODE, Simulator, SystemUnderTest,
 };
 use squall_workloads::test_commands::TestCommands;
-use squall_workloads::{Decide, KeyValue, MaelstromWorkload, Workload};
+use squall_workloads::{Decide, KeyValue, MaelstromTest, MaelstromWorkload, Workload};
 
+#[doc(hidden)]
+pub use assertions::ASSERTION_CHECK;
 use clients::{Clients, RegisterClients};
 pub use cluster_file::{ClusterFile, ClusterFileError};
-use command_clients::{CommandClients, Gate};
+#[doc(hidden)]
+pub use figures::{Figures, Quantiles};
 use machine::ServerRun;
-use node::{ProgramNode, Shared};
+pub use maelstrom_tests::MaelstromTestSystem;
 use ports::Ports;
 use program_run::ProgramRun;
 use server_node::ServerNode;
@@ -90,14 +97,7 @@ impl SystemUnderTest<MaelstromWorkload> for MaelstromSystem {
         plan: &Plan<<MaelstromWorkload as Workload>::Step>,
         options: RunOptions,
     ) -> Outcome {
-        let shared = Arc::new(Mutex::new(Shared::new(plan.key)));
-        let (command, workload_of_nodes) = (Arc::clone(&self.command), *workload);
-        let programs = ProgramRun::new(self.is_in_real_time);
-        let programs_of_nodes = Arc::clone(&programs);
-        let start =
-            move |boot| ProgramNode::new(boot, workload_of_nodes, &command, &shared, &programs_of_nodes);
-        let options = program_options(options, self.is_in_real_time);
-        programs.complete(driven(plan.config.nodes, start).run(workload, plan, options))
+        self.run_test(&MaelstromTest::first_revision(*workload), plan, options)
     }
 
     fn default_simulator(&self) -> Simulator {
@@ -152,7 +152,7 @@ impl ServerSystem {
         workload: &W,
         plan: &Plan<W::Step>,
         options: RunOptions,
-        clients: impl Fn() -> C + Send + Sync + 'static,
+        clients: impl Fn(&Arc<ProgramRun>) -> C + Send + Sync + 'static,
     ) -> Outcome {
         let data = tempfile::Builder::new().prefix("squall-servers-").tempdir();
         let data = data.unwrap_or_else(|error| panic!("the servers have no folder for their data: {error}"));
@@ -167,7 +167,7 @@ impl ServerSystem {
             decide: Decide::new(plan.key),
             files: Mutex::default(),
         });
-        let start = move |boot: Boot<u64>| ServerNode::new(&boot, &run, clients());
+        let start = move |boot: Boot<u64>| ServerNode::new(&boot, &run, clients(&run.programs));
         let options = program_options(options, self.is_in_real_time);
         programs.complete(driven(nodes, start).ordered_links().run(workload, plan, options))
     }
@@ -192,7 +192,7 @@ impl SystemUnderTest<KeyValue> for ServerSystem {
         plan: &Plan<<KeyValue as Workload>::Step>,
         options: RunOptions,
     ) -> Outcome {
-        Self::run(self, workload, plan, options, RegisterClients::default)
+        Self::run(self, workload, plan, options, |_| RegisterClients::default())
     }
 
     fn default_simulator(&self) -> Simulator {
@@ -219,8 +219,7 @@ impl SystemUnderTest<TestCommands> for ServerSystem {
         plan: &Plan<<TestCommands as Workload>::Step>,
         options: RunOptions,
     ) -> Outcome {
-        let gate = Arc::new(Mutex::new(Gate::default()));
-        Self::run(self, workload, plan, options, move || CommandClients::new(&gate))
+        self.run_commands(workload, plan, options)
     }
 
     fn default_simulator(&self) -> Simulator {

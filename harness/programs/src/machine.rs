@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 use squall_conductor::{Command, SyncedFiles, isolate_network, widen};
 use squall_workloads::Decide;
 
-use crate::assertions::AssertionFile;
+use crate::assertion_file::AssertionFile;
 use crate::cluster_file::ClusterFile;
 use crate::connection::Connection;
 use crate::node_program::{NodeProgram, NodeTime};
@@ -138,11 +138,8 @@ impl Machine {
     pub(crate) fn start(&mut self, command: Command) -> Result<MachineProgram, String> {
         self.started += 1;
         let name = format!("assertions/n{}-{}-{}", self.number, self.restarts, self.started);
-        let folder = self.run.folder.join(name);
-        fs::create_dir_all(&folder).map_err(|error| format!("has no folder for its assertions: {error}"))?;
-        let assertions = folder.join("sdk.jsonl");
-        let command =
-            command.env("ANTITHESIS_OUTPUT_DIR", &folder).env("ANTITHESIS_SDK_LOCAL_OUTPUT", &assertions);
+        let assertions = AssertionFile::create(&self.run.folder.join(name))?;
+        let command = assertions.offer_to(command);
         let key = [self.number.into(), self.restarts, self.started];
         let seed = self.run.decide.at("server.program", &key).u64();
         let mut program = NodeProgram::new(&self.run.programs);
@@ -151,7 +148,7 @@ impl Machine {
             let others = self.ports.of_others(self.number).map(|(_, port)| port).collect();
             program.redirect_connections(others, self.listener_port());
         }
-        Ok(MachineProgram { program, assertions: AssertionFile::new(assertions) })
+        Ok(MachineProgram { program, assertions })
     }
 
     fn listener_port(&self) -> u16 {

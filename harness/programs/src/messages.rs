@@ -5,36 +5,39 @@ use std::sync::Mutex;
 
 use serde_json::{Value as Json, json};
 use squall_workloads::maelstrom::{MISMATCH, MaelstromOp};
-use squall_workloads::{MaelstromWorkload, OpError};
+use squall_workloads::{MaelstromTest, MaelstromWorkload, OpError};
 
 /// The most kinds of messages that get names of their own in traces, and their longest name.
 const KINDS_MAX: usize = 1_000;
 const KIND_BYTES_MAX: usize = 60;
 
-/// The codes of errors after which an operation may have taken effect: a timeout and a crash.
-const INDETERMINATE: [i64; 2] = [0, 13];
+/// The codes of errors after which an operation has certainly not taken effect. All others are indefinite.
+const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, NO_KEY, 21, OTHER_VALUE, 30];
 /// The code for a key that does not exist.
 const NO_KEY: i64 = 20;
 /// The code for a compare-and-set that found another value.
 const OTHER_VALUE: i64 = 22;
-/// Codes from here on are defined by the program, so their meaning is unknown.
-const OWN_CODES_MIN: i64 = 1_000;
 
 /// Returns the body of the request for an operation. `name` is that of the request, which no other one has.
 pub(crate) fn request(workload: MaelstromWorkload, op: &MaelstromOp, name: &str) -> Json {
     use MaelstromWorkload as W;
     let (key, value) = (op.key, &op.value);
-    let log = key.unwrap_or_default().to_string();
+    // An operation on one log has its key; one on several has a map or a list of them.
+    let log = key.map(|key| key.to_string());
+    let offsets = || log.as_ref().map_or_else(|| value.clone(), |log| json!({log: value}));
     match (workload, &*op.function) {
-        (W::Echo, _) => json!({"type": "echo", "echo": echo(name)}),
+        (W::Echo, _) => json!({"type": "echo", "echo": format!("please echo {name}")}),
         (W::UniqueIds, _) => json!({"type": "generate"}),
         (W::Broadcast, "add") => json!({"type": "broadcast", "message": value}),
         (W::GSet, "add") => json!({"type": "add", "element": value}),
         (W::GCounter | W::PnCounter, "add") => json!({"type": "add", "delta": value}),
         (W::Kafka, "send") => json!({"type": "send", "key": log, "msg": value}),
-        (W::Kafka, "poll") => json!({"type": "poll", "offsets": {log: value}}),
-        (W::Kafka, "commit") => json!({"type": "commit_offsets", "offsets": {log: value}}),
-        (W::Kafka, _) => json!({"type": "list_committed_offsets", "keys": [log]}),
+        (W::Kafka, "poll") => json!({"type": "poll", "offsets": offsets()}),
+        (W::Kafka, "commit") => json!({"type": "commit_offsets", "offsets": offsets()}),
+        (W::Kafka, _) => {
+            let keys = log.as_ref().map_or_else(|| value.clone(), |log| json!([log]));
+            json!({"type": "list_committed_offsets", "keys": keys})
+        }
         (W::TxnRwRegister | W::TxnListAppend, _) => json!({"type": "txn", "txn": value}),
         (W::LinKv, "write") => json!({"type": "write", "key": key, "value": value}),
         (W::LinKv, "cas") => json!({"type": "cas", "key": key, "from": value[0], "to": value[1]}),
@@ -43,44 +46,123 @@ pub(crate) fn request(workload: MaelstromWorkload, op: &MaelstromOp, name: &str)
     }
 }
 
-/// Returns the text that a request sends to have it back.
-fn echo(name: &str) -> String {
-    format!("please echo {name}")
+/// Converts a field of a reply to the result of its operation; `None` if it is malformed. The first argument is the request.
+type Convert = fn(&Json, &Json) -> Option<Json>;
+
+/// Returns the field that the reply to a request has, what it must be, and its conversion. `None` for a mere acknowledgement.
+fn field_of_reply(
+    workload: MaelstromWorkload,
+    request: &str,
+) -> Option<(&'static str, &'static str, Convert)> {
+    use MaelstromWorkload as W;
+    let any: Convert = |_, value| Some(value.clone());
+    Some(match (workload, request) {
+        (_, "echo") => ("echo", "the text of the request", |request, text| {
+            (*text == request["echo"]).then(|| text.clone())
+        }),
+        (_, "generate") => ("id", "a unique value", any),
+        (W::Broadcast, "read") => ("messages", "a list", |_, value| list(value)),
+        (W::GSet, "read") => ("value", "a list", |_, value| list(value)),
+        (W::LinKv, "read") => ("value", "the value of the key", any),
+        (_, "read") => ("value", "an integer", |_, value| value.as_i64().map(Json::from)),
+        (_, "send") => ("offset", "an integer from 0", |_, value| value.as_u64().map(Json::from)),
+        (_, "poll") => ("msgs", "a map from keys to lists of [offset, message]", records),
+        (_, "list_committed_offsets") => ("offsets", "a map from keys to integers", committed_offsets),
+        (_, "txn") => {
+            ("txn", "the [function, key, value] of the request, with the value of each read", transaction)
+        }
+        _ => return None,
+    })
 }
 
-/// Returns the result of an operation from the body of the answer. `None` if the answer is none for this request.
-pub(crate) fn result(
-    workload: MaelstromWorkload,
-    op: &MaelstromOp,
-    name: &str,
-    body: &Json,
-) -> Option<Result<Json, OpError>> {
-    use MaelstromWorkload as W;
-    if body["type"] == "error" {
-        return Some(error(op, body));
-    }
-    let log = op.key.unwrap_or_default().to_string();
-    let field = |name: &str| body.get(name).cloned();
-    let answer = match (workload, &*op.function) {
-        (W::Echo, _) => field("echo").filter(|text| *text == echo(name)),
-        (W::UniqueIds, _) => field("id"),
-        (W::Broadcast, "read") => field("messages").filter(Json::is_array),
-        (W::GSet, "read") => field("value").filter(Json::is_array),
-        (W::GCounter | W::PnCounter, "read") => field("value").filter(Json::is_i64),
-        (W::Kafka, "send") => field("offset").filter(Json::is_u64),
-        (W::Kafka, "poll") => {
-            let records = field("msgs").filter(Json::is_object)?;
-            Some(records.get(&log).cloned().unwrap_or_else(|| json!([])))
-        }
-        (W::Kafka, "assign") => {
-            let offsets = field("offsets").filter(Json::is_object)?;
-            Some(offsets.get(&log).cloned().unwrap_or_else(|| json!(0)))
-        }
-        (W::TxnRwRegister | W::TxnListAppend, _) => field("txn").filter(Json::is_array),
-        (W::LinKv, "read") => field("value"),
-        _ => Some(Json::Null),
+/// Returns a list. Go and other languages write an empty one as null.
+fn list(value: &Json) -> Option<Json> {
+    if value.is_null() { Some(json!([])) } else { value.is_array().then(|| value.clone()) }
+}
+
+/// Converts the values of a map, and leaves out the keys that were not requested. Null is an empty map.
+fn converted_map(
+    map: &Json,
+    is_requested: impl Fn(&str) -> bool,
+    convert: fn(&Json) -> Option<Json>,
+) -> Option<Json> {
+    let entries = map.as_object().into_iter().flatten().filter(|(key, _)| is_requested(key));
+    let entries: Option<Json> = entries.map(|(key, value)| Some((key.clone(), convert(value)?))).collect();
+    entries.filter(|_| map.is_object() || map.is_null())
+}
+
+fn records(request: &Json, polled: &Json) -> Option<Json> {
+    converted_map(
+        polled,
+        |key| request["offsets"].get(key).is_some(),
+        |records| {
+            let is_record =
+                |record: &Json| record[0].is_u64() && record.as_array().is_some_and(|pair| pair.len() == 2);
+            list(records).filter(|records| records.as_array().into_iter().flatten().all(is_record))
+        },
+    )
+}
+
+fn committed_offsets(request: &Json, offsets: &Json) -> Option<Json> {
+    let is_requested = |key: &str| request["keys"].as_array().into_iter().flatten().any(|asked| asked == key);
+    converted_map(offsets, is_requested, |offset| offset.as_i64().map(Json::from))
+}
+
+fn transaction(request: &Json, done: &Json) -> Option<Json> {
+    let (asked, parts) = (request["txn"].as_array()?, done.as_array()?);
+    let fits = |(asked, part): (&Json, &Json)| {
+        part[0] == asked[0] && part.as_array().is_some_and(|part| part.len() == 3)
     };
-    answer.map(Ok)
+    (asked.len() == parts.len() && asked.iter().zip(parts).all(fits)).then(|| done.clone())
+}
+
+/// Returns the result of an operation from its request and the body of the reply.
+///
+/// # Errors
+///
+/// The field by which the reply is malformed, and what was expected there.
+pub(crate) fn result(
+    test: &MaelstromTest,
+    op: &MaelstromOp,
+    request: &Json,
+    body: &Json,
+) -> Result<Result<Json, OpError>, String> {
+    if body["type"] == "error" {
+        return Ok(error(op, body));
+    }
+    let kind = request["type"].as_str().expect("a request has a type");
+    if body["type"] != format!("{kind}_ok") {
+        return Err(format!("the field `type` must be \"{kind}_ok\" or \"error\""));
+    }
+    let field = field_of_reply(test.workload(), kind);
+    if test.pace().is_some() {
+        check_other_fields(body, field.map(|(name, ..)| name))?;
+    }
+    let Some((name, expected, convert)) = field else { return Ok(Ok(Json::Null)) };
+    let value =
+        body.get(name).ok_or_else(|| format!("the field `{name}` is missing; it must be {expected}"))?;
+    let value = convert(request, value).ok_or_else(|| format!("the field `{name}` must be {expected}"))?;
+    let of_log = |key: u64, absent: Json| value.get(key.to_string()).cloned().unwrap_or(absent);
+    Ok(Ok(match (&*op.function, op.key) {
+        ("poll", Some(key)) => of_log(key, json!([])),
+        ("assign", Some(key)) => of_log(key, json!(0)),
+        _ => value,
+    }))
+}
+
+/// Checks that a reply has no field beside its own and those of every reply. Maelstrom rejects such a reply.
+fn check_other_fields(body: &Json, own: Option<&str>) -> Result<(), String> {
+    for (name, value) in body.as_object().into_iter().flatten() {
+        match name.as_str() {
+            "msg_id" if !value.is_i64() => {
+                return Err("the field `msg_id` must be an integer, or absent".into());
+            }
+            "type" | "msg_id" | "in_reply_to" => {}
+            name if Some(name) == own => {}
+            name => return Err(format!("the field `{name}` does not belong in this reply")),
+        }
+    }
+    Ok(())
 }
 
 /// Returns the result of an operation that was answered with an error.
@@ -89,22 +171,24 @@ fn error(op: &MaelstromOp, body: &Json) -> Result<Json, OpError> {
     let text =
         body["text"].as_str().map_or_else(|| format!("error {code}"), |text| format!("error {code}: {text}"));
     match (&*op.function, code) {
-        ("read", NO_KEY) => Ok(Json::Null),
+        ("read", NO_KEY) if op.key.is_some() => Ok(Json::Null),
         // A node that has no word for an absent value finds another one than the expected.
         ("cas", OTHER_VALUE) if !op.value[0].is_null() => Ok(json!(MISMATCH)),
         ("cas", NO_KEY | OTHER_VALUE) => Err(OpError::Refused(text)),
-        _ if op.is_read() => Err(OpError::Definite(text)),
-        _ if !(0..OWN_CODES_MIN).contains(&code) || INDETERMINATE.contains(&code) => {
-            Err(OpError::Indeterminate(text))
-        }
-        _ => Err(OpError::Definite(text)),
+        _ if op.is_read() || DEFINITE.contains(&code) => Err(OpError::Definite(text)),
+        _ => Err(OpError::Indeterminate(text)),
     }
 }
 
 /// Returns the kind of a message as a name that lives as long as the process.
-pub(crate) fn kind(body: &Json) -> &'static str {
+pub(crate) fn kind(test: &MaelstromTest, body: &Json) -> &'static str {
     static KINDS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
-    let name = body["type"].as_str().unwrap_or_default();
+    let name = match body["type"].as_str().unwrap_or_default() {
+        // These are the kinds of the clients' messages, which are counted apart.
+        "request" if !test.is_first_revision() => "request of a node",
+        "reply" if !test.is_first_revision() => "reply of a node",
+        name => name,
+    };
     let mut kinds = KINDS.lock().expect("no panic while the names are locked");
     if let Some(known) = kinds.get(name) {
         return known;
@@ -115,4 +199,56 @@ pub(crate) fn kind(body: &Json) -> &'static str {
     let name = Box::leak(Box::from(name));
     kinds.insert(name);
     name
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the result of a reply to an operation, or the reason why it is malformed.
+    fn reply(
+        test: &str,
+        function: &'static str,
+        value: Json,
+        body: Json,
+    ) -> Result<Result<Json, OpError>, String> {
+        let test: MaelstromTest = test.parse().expect("a test");
+        let op = MaelstromOp { function: function.into(), key: None, value };
+        result(&test, &op, &request(test.workload(), &op, "n1-1"), &body)
+    }
+
+    #[test]
+    fn null_is_an_empty_list() {
+        let read = reply("broadcast", "read", Json::Null, json!({"type": "read_ok", "messages": null}));
+        assert_eq!(read, Ok(Ok(json!([]))));
+        let poll = |msgs| {
+            reply("kafka:revision=2", "poll", json!({"1": 0}), json!({"type": "poll_ok", "msgs": msgs}))
+        };
+        assert_eq!(
+            (poll(json!({"1": null})), poll(Json::Null)),
+            (Ok(Ok(json!({"1": []}))), Ok(Ok(json!({}))))
+        );
+    }
+
+    #[test]
+    fn only_listed_error_codes_are_definite() {
+        let add = |code| reply("g-set", "add", json!(1), json!({"type": "error", "code": code}));
+        for code in [0, 2, 13, 500, 1_000] {
+            assert!(matches!(add(code), Ok(Err(OpError::Indeterminate(_)))), "{code}");
+        }
+        assert!(matches!(add(11), Ok(Err(OpError::Definite(_)))));
+        let sum = reply("g-counter", "read", Json::Null, json!({"type": "error", "code": 20}));
+        assert!(matches!(sum, Ok(Err(OpError::Definite(_)))), "a failed read shows no sum");
+    }
+
+    #[test]
+    fn a_malformed_reply_is_explained_by_its_field() {
+        let read =
+            |body| reply("g-counter:revision=2,rate=5", "read", Json::Null, body).expect_err("malformed");
+        assert_eq!(read(json!({"type": "ok"})), "the field `type` must be \"read_ok\" or \"error\"");
+        assert_eq!(read(json!({"type": "read_ok"})), "the field `value` is missing; it must be an integer");
+        assert_eq!(read(json!({"type": "read_ok", "value": "1"})), "the field `value` must be an integer");
+        let extra = json!({"type": "read_ok", "value": 1, "sum": 1});
+        assert_eq!(read(extra), "the field `sum` does not belong in this reply");
+    }
 }

@@ -1,53 +1,41 @@
 //! A node of the simulated world that is a program: its messages go through standard input and output.
 //!
-//! The node gets `init` when it starts, and everything else only after its answer; with the workload `broadcast`, after
-//! `topology`, which follows when all nodes have answered. Requests to services travel like messages, but suffer no faults.
+//! The node gets `init` when it starts, and requests only after its answer; with the workload `broadcast`, after `topology`, which
+//! follows when all nodes have answered. Requests to services travel like messages, but suffer no faults.
+
+mod names;
+mod routing;
+mod shared;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use squall_conductor::Command;
 use squall_engine::driven::{Boot, DrivenNode, Io, RequestId};
-use squall_workloads::decide::Draw;
-use squall_workloads::maelstrom::{MaelstromOp, MaelstromSpec};
-use squall_workloads::{Decide, MaelstromWorkload, OpError};
+use squall_workloads::OpError;
+use squall_workloads::maelstrom::{MaelstromOp, MaelstromSpec, Pace, READY};
 
-use crate::messages::{kind, request, result};
+use crate::assertion_file::AssertionFile;
+use crate::messages::request;
 use crate::node_program::{NodeProgram, NodeTime};
-use crate::program_run::ProgramRun;
-use crate::services::Services;
 
-/// The time in which a node must answer `init`.
+pub(crate) use names::Names;
+use routing::Transit;
+pub(crate) use shared::{FLOOD, NodeRun};
+use shared::{OpenRequest, Shared};
+
+/// The time in which a node must answer `init` and `topology`, and that at Maelstrom's pace.
 const INIT_MAX: Duration = Duration::from_secs(5);
+const PACED_INIT_MAX: Duration = Duration::from_secs(10);
 /// The longest time between two looks at a program.
 const LOOK_MAX: Duration = Duration::from_secs(1);
-/// The time of a message to a service, or from one, in milliseconds.
-const SERVICE_MS: std::ops::RangeInclusive<u64> = 1..=3;
-/// The number of messages in a run after which nodes are said to flood the network.
-const MESSAGES_MAX: u64 = 500_000;
-/// The longest line that a failure shows, in characters.
+/// The longest line that a failure shows, and that a log keeps, in characters.
 const SHOWN_LINE_MAX: usize = 200;
+const LOGGED_LINE_MAX: usize = 2_000;
 /// The name under which clients appear that only prepare the nodes.
 const PREPARING_CLIENT: &str = "c0";
-
-/// The state that the nodes of a run share.
-#[derive(Debug)]
-pub(crate) struct Shared {
-    decide: Decide,
-    services: Services,
-    /// The nodes that have answered `init`.
-    initialized: Vec<u64>,
-    messages: u64,
-}
-
-impl Shared {
-    pub(crate) fn new(key: u64) -> Self {
-        Self { decide: Decide::new(key), services: Services::new(), initialized: Vec::new(), messages: 0 }
-    }
-}
 
 /// A line that one program sends to another.
 #[derive(Clone)]
@@ -62,15 +50,6 @@ impl fmt::Debug for Line {
     }
 }
 
-/// A message between a node and a service, or of a node to itself.
-#[derive(Debug)]
-enum Transit {
-    /// It arrives at the node.
-    ToNode(String),
-    /// It arrives at a service. The random numbers decide about the answer.
-    ToService { service: String, id: Json, body: Json, draw: Draw },
-}
-
 /// The progress of a node until it takes requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
@@ -78,8 +57,8 @@ enum Stage {
     Initializing(Duration),
     /// It waits until all nodes have answered `init`.
     Initialized,
-    /// It has been sent `topology`.
-    Connecting,
+    /// It has been sent `topology` at this time.
+    Connecting(Duration),
     Ready,
     /// It has ended or has never started. That is reported once.
     Ended,
@@ -88,102 +67,110 @@ enum Stage {
 /// A program as a node of the simulated world.
 #[derive(Debug)]
 pub(crate) struct ProgramNode {
-    workload: MaelstromWorkload,
-    command: Arc<Command>,
-    shared: Arc<Mutex<Shared>>,
+    run: Arc<NodeRun>,
     number: u64,
-    nodes: Vec<u64>,
     restarts: u64,
-    run: Arc<ProgramRun>,
     program: NodeProgram,
+    assertions: Option<AssertionFile>,
     stage: Stage,
     now: NodeTime,
-    /// The beginning of a line that the program has not finished.
-    unfinished: Vec<u8>,
-    /// The requests without an answer, by the ids of their messages.
-    requests: BTreeMap<u64, (RequestId, MaelstromOp)>,
+    /// The beginning of a line that the program has not finished, in its standard output and in its standard error.
+    unfinished: [Vec<u8>; 2],
     last_id: u64,
     transits: BTreeMap<(Duration, u64), Transit>,
     transits_begun: u64,
     /// The last millisecond in which random numbers were drawn, and how often before in it.
     drawn: (u64, u64),
-    /// The lines that wait until the node is ready.
-    held: Vec<String>,
+    /// True if the program has sent another node a message before it was ready. It may need the answer to become so.
+    has_asked_nodes: bool,
+    /// True if the program was given a line after its last turn.
+    has_new_input: bool,
+    /// The lines of other nodes and of clients that wait until the node is ready. True for those of nodes.
+    held: Vec<(bool, String)>,
+    /// The lines that the program was given in this turn, if the run records them.
+    received: Vec<String>,
 }
 
 impl ProgramNode {
-    pub(crate) fn new(
-        boot: Boot<()>,
-        workload: MaelstromWorkload,
-        command: &Arc<Command>,
-        shared: &Arc<Mutex<Shared>>,
-        run: &Arc<ProgramRun>,
-    ) -> Self {
+    pub(crate) fn new(boot: &Boot<()>, run: &Arc<NodeRun>) -> Self {
         Self {
-            workload,
-            command: Arc::clone(command),
-            shared: Arc::clone(shared),
-            number: boot.node,
-            nodes: boot.nodes,
-            restarts: boot.restarts,
-            program: NodeProgram::new(run),
             run: Arc::clone(run),
+            number: boot.node,
+            restarts: boot.restarts,
+            program: NodeProgram::new(&run.programs),
+            assertions: None,
             stage: Stage::Initializing(Duration::ZERO),
             now: NodeTime::default(),
-            unfinished: Vec::new(),
-            requests: BTreeMap::new(),
+            unfinished: Default::default(),
             last_id: 0,
             transits: BTreeMap::new(),
             transits_begun: 0,
             drawn: (0, 0),
+            has_asked_nodes: false,
+            has_new_input: false,
             held: Vec::new(),
+            received: Vec::new(),
         }
     }
 
-    fn shared(&self) -> std::sync::MutexGuard<'_, Shared> {
-        self.shared.lock().expect("no panic while the nodes use it")
+    fn shared(&self) -> MutexGuard<'_, Shared> {
+        self.run.shared()
+    }
+
+    fn pace(&self) -> Option<&Pace> {
+        self.run.test.pace()
     }
 
     fn name(&self) -> String {
-        name_of(self.number)
-    }
-
-    /// Returns the name of the request with this id, which no other request of the run has.
-    fn request_name(&self, id: u64) -> String {
-        format!("{}-{id}", self.name())
+        self.run.names.of(self.number)
     }
 
     /// Starts the program and sends it `init`.
-    fn start(&mut self, io: &mut Io<Self>) {
-        let seed = self.shared().decide.at("maelstrom.program", &[self.number, self.restarts]).u64();
-        if let Err(error) = self.program.start(&self.command, seed, self.number, self.now) {
-            return self.fail("start", error, io);
-        }
+    fn start(&mut self) -> Result<(), String> {
+        let folder = self.run.folder.join(format!("{}-{}", self.number, self.restarts));
+        let assertions = AssertionFile::create(&folder)?;
+        let command = assertions.offer_to(self.run.command.clone());
+        let seed = self.run.decide.at("maelstrom.program", &[self.number, self.restarts]).u64();
+        self.program.start(&command, seed, self.number, self.now)?;
+        self.assertions = Some(assertions);
         self.stage = Stage::Initializing(self.now.steady);
-        let names: Vec<_> = self.nodes.iter().copied().map(name_of).collect();
-        self.prepare(json!({"type": "init", "node_id": self.name(), "node_ids": names}));
+        self.prepare(json!({"type": "init", "node_id": self.name(), "node_ids": self.run.names.all()}));
+        Ok(())
     }
 
     /// Sends the program a message that prepares it, whether it is ready or not.
-    fn prepare(&mut self, body: Json) {
-        let line = self.line_from(PREPARING_CLIENT, body);
-        self.write(&line);
+    fn prepare(&mut self, mut body: Json) {
+        body["msg_id"] = json!(self.next_id());
+        self.write(&self.run.line(PREPARING_CLIENT, &self.name(), &body));
     }
 
-    /// Returns the line of a message to this node, with a new id.
-    fn line_from(&mut self, source: &str, mut body: Json) -> String {
+    fn next_id(&mut self) -> u64 {
         self.last_id += 1;
-        body["msg_id"] = json!(self.last_id);
-        json!({"src": source, "dest": self.name(), "body": body}).to_string()
+        self.last_id
     }
 
     fn write(&mut self, line: &str) {
+        if self.pace().is_some_and(|pace| pace.logs_received) {
+            self.received.push(line.to_owned());
+        }
+        self.has_new_input = true;
         self.program.write_input(format!("{line}\n").as_bytes());
     }
 
-    /// Passes a line to the program, now or when it is ready.
-    fn pass(&mut self, line: &str) {
-        if self.stage == Stage::Ready { self.write(line) } else { self.held.push(line.to_owned()) }
+    /// Passes a line of a node or a client to the program, now or when it is ready.
+    fn pass(&mut self, line: &str, is_of_node: bool) {
+        if self.stage == Stage::Ready || (is_of_node && self.has_asked_nodes) {
+            self.write(line);
+        } else {
+            self.held.push((is_of_node, line.to_owned()));
+        }
+    }
+
+    /// Passes on the lines that need not wait any longer.
+    fn release(&mut self) {
+        for (is_of_node, line) in std::mem::take(&mut self.held) {
+            self.pass(&line, is_of_node);
+        }
     }
 
     /// Lets the program run at this time, and handles what it writes.
@@ -192,38 +179,68 @@ impl ProgramNode {
         if self.stage == Stage::Ended {
             return;
         }
-        self.run.begin_turn(self.number, self.now.steady);
-        if !self.program.is_running() {
-            self.start(io);
+        self.run.programs.begin_turn(self.number, self.now.steady);
+        if !self.program.is_running()
+            && let Err(error) = self.start()
+        {
+            return self.fail("start", error, io);
         }
         self.prepare_further(io);
         while let Some(entry) = self.transits.first_entry().filter(|entry| entry.key().0 <= self.now.steady) {
             let transit = entry.remove();
             self.arrive(transit, io);
         }
+        let turns = self.program.turns();
         let output = self.program.run(self.now);
-        self.unfinished.extend(output);
-        for line in self.finished_lines() {
+        self.has_new_input = false;
+        self.log(io);
+        if turns.is_none() || turns != self.program.turns() {
+            self.check_assertions(io);
+        }
+        for line in finished_lines(&mut self.unfinished[0], output) {
             self.handle_line(&line, io);
         }
-        self.report_end(io);
+        if let Some((kind, text)) = self.program.failure() {
+            self.fail(kind, text, io);
+        }
         self.schedule(io);
+    }
+
+    /// Records what the program was given and what it wrote to its standard error, as far as the user has asked for that.
+    fn log(&mut self, io: &mut Io<Self>) {
+        let mut lines: Vec<String> = self.received.drain(..).map(|line| format!("receives {line}")).collect();
+        if self.pace().is_some_and(|pace| pace.logs_errors) {
+            lines.extend(finished_lines(
+                &mut self.unfinished[1],
+                std::mem::take(&mut self.program.new_errors),
+            ));
+        }
+        lines.iter().for_each(|line| io.event("log", cut(line, LOGGED_LINE_MAX)));
+    }
+
+    fn check_assertions(&mut self, io: &mut Io<Self>) {
+        let lines = self.assertions.as_mut().map(AssertionFile::take_lines).unwrap_or_default();
+        for line in lines {
+            if let Some(broken) = self.run.programs.note_assertion(&line) {
+                self.fail("assertion", broken, io);
+            }
+        }
     }
 
     /// Sends `topology` when all nodes have answered `init`, and reports a node that does not answer.
     fn prepare_further(&mut self, io: &mut Io<Self>) {
+        let limit = if self.pace().is_some() { PACED_INIT_MAX } else { INIT_MAX };
         match self.stage {
-            Stage::Initializing(since) if self.now.steady - since > INIT_MAX => {
-                self.fail("init", format!("has not answered the message `init` within {INIT_MAX:?}"), io);
+            Stage::Initializing(since) if self.now.steady - since > limit => {
+                self.fail("init", format!("has not answered the message `init` within {limit:?}"), io);
             }
-            Stage::Initialized if self.shared().initialized.len() == self.nodes.len() => {
-                let topology: serde_json::Map<_, _> = self
-                    .nodes
-                    .iter()
-                    .map(|node| (name_of(*node), json!(neighbours(*node, &self.nodes))))
-                    .collect();
-                self.prepare(json!({"type": "topology", "topology": topology}));
-                self.stage = Stage::Connecting;
+            // A node that restarts may be cut off or paused meanwhile.
+            Stage::Connecting(since) if self.now.steady - since > limit && self.restarts == 0 => {
+                self.fail("init", format!("has not answered the message `topology` within {limit:?}"), io);
+            }
+            Stage::Initialized if self.shared().initialized.len() == self.run.names.count() => {
+                self.prepare(json!({"type": "topology", "topology": self.run.topology()}));
+                self.stage = Stage::Connecting(self.now.steady);
             }
             _ => {}
         }
@@ -241,131 +258,11 @@ impl ProgramNode {
             .chain(transit)
             .min()
             .map_or(LOOK_MAX, |next| next.saturating_sub(self.now.steady));
-        // Programs that wait for others are looked at soon.
-        let longest = if self.stage == Stage::Initialized { Duration::from_millis(1) } else { LOOK_MAX };
+        // Programs that wait for others, or have something to read, are looked at soon.
+        let has_input = self.has_new_input && !self.run.test.is_first_revision();
+        let longest =
+            if self.stage == Stage::Initialized || has_input { Duration::from_millis(1) } else { LOOK_MAX };
         io.tick_after(next.clamp(Duration::from_micros(100), longest));
-    }
-
-    /// Takes the lines that the program has finished.
-    fn finished_lines(&mut self) -> Vec<String> {
-        let Some(end) = self.unfinished.iter().rposition(|byte| *byte == b'\n') else { return Vec::new() };
-        let finished: Vec<u8> = self.unfinished.drain(..=end).collect();
-        let lines = finished.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
-        lines.map(|line| String::from_utf8_lossy(line).into_owned()).collect()
-    }
-
-    fn handle_line(&mut self, line: &str, io: &mut Io<Self>) {
-        let message: Json = serde_json::from_str(line).unwrap_or_default();
-        let (Some(target), body) = (message["dest"].as_str(), &message["body"]) else {
-            let text = format!(
-                "wrote a line to its standard output that is no message: {}; write logs to standard error",
-                shortened(line)
-            );
-            return self.fail("output", text, io);
-        };
-        let messages = {
-            let mut shared = self.shared();
-            shared.messages += 1;
-            shared.messages
-        };
-        if messages == MESSAGES_MAX {
-            let text = format!("sent the {messages}th message of the run: the nodes flood the network");
-            return self.fail("storm", text, io);
-        }
-        let node = target.strip_prefix('n').and_then(|number| number.parse().ok());
-        match node.filter(|node| self.nodes.contains(node)) {
-            Some(node) if node == self.number => {
-                let latency = self.draw().range(SERVICE_MS);
-                self.send_after(latency, Transit::ToNode(line.to_owned()));
-            }
-            Some(node) => io.send(node, Line { text: line.into(), kind: kind(body) }),
-            None if Services::has(target) => {
-                let (id, body) = (body["msg_id"].clone(), body.clone());
-                let mut draw = self.draw();
-                let latency = draw.range(SERVICE_MS);
-                self.send_after(latency, Transit::ToService { service: target.to_owned(), id, body, draw });
-            }
-            None if target.starts_with('c') => self.handle_answer(body, io),
-            None => self.fail("destination", format!("sent a message to {target}, which does not exist"), io),
-        }
-    }
-
-    /// Handles the answer to a request of a client.
-    fn handle_answer(&mut self, body: &Json, io: &mut Io<Self>) {
-        match (self.stage, body["type"].as_str()) {
-            (Stage::Initializing(_), Some("init_ok")) => {
-                let mut shared = self.shared();
-                if !shared.initialized.contains(&self.number) {
-                    shared.initialized.push(self.number);
-                }
-                drop(shared);
-                let has_topology = self.workload == MaelstromWorkload::Broadcast;
-                self.stage = Stage::Initialized;
-                if !has_topology {
-                    self.begin_service();
-                }
-            }
-            (Stage::Connecting, Some("topology_ok")) => self.begin_service(),
-            _ if !body["in_reply_to"].is_u64() => {
-                let text = "sent a client a message without `in_reply_to`, which says what it answers";
-                self.fail("answer", format!("{text}: {}", shortened(&body.to_string())), io);
-            }
-            _ => {
-                let id = body["in_reply_to"].as_u64().unwrap_or_default();
-                // Nodes may answer twice, or after the client has given up.
-                let Some((request, op)) = self.requests.remove(&id) else { return };
-                match result(self.workload, &op, &self.request_name(id), body) {
-                    Some(result) => io.reply(request, result),
-                    None => {
-                        let text = format!("answered {op} with {}", shortened(&body.to_string()));
-                        self.fail("answer", text, io);
-                        io.reply(request, Err(OpError::Indeterminate("the answer makes no sense".into())));
-                    }
-                }
-            }
-        }
-    }
-
-    /// Passes on what has waited for the program to be ready.
-    fn begin_service(&mut self) {
-        self.stage = Stage::Ready;
-        for line in std::mem::take(&mut self.held) {
-            self.write(&line);
-        }
-    }
-
-    /// Returns the random numbers for a message that is sent now. They do not depend on earlier messages, so that a smaller plan
-    /// decides as before.
-    fn draw(&mut self) -> Draw {
-        let now_ms = u64::try_from(self.now.steady.as_millis()).expect("a time of this century");
-        self.drawn = if self.drawn.0 == now_ms { (now_ms, self.drawn.1 + 1) } else { (now_ms, 0) };
-        self.shared().decide.at("maelstrom.service", &[self.number, now_ms, self.drawn.1])
-    }
-
-    fn send_after(&mut self, latency_ms: u64, transit: Transit) {
-        self.transits_begun += 1;
-        let at = self.now.steady + Duration::from_millis(latency_ms);
-        self.transits.insert((at, self.transits_begun), transit);
-    }
-
-    fn arrive(&mut self, transit: Transit, io: &mut Io<Self>) {
-        match transit {
-            Transit::ToNode(line) => self.pass(&line),
-            Transit::ToService { service, id, body, mut draw } => {
-                let name = self.name();
-                let mut answer = self.shared().services.handle(&service, &name, &body, &mut draw);
-                io.note(format!("asks {service}: {} → {}", in_words(&body), in_words(&answer)));
-                answer["in_reply_to"] = id;
-                let line = self.line_from(&service, answer);
-                self.send_after(draw.range(SERVICE_MS), Transit::ToNode(line));
-            }
-        }
-    }
-
-    fn report_end(&mut self, io: &mut Io<Self>) {
-        if let Some((kind, text)) = self.program.failure() {
-            self.fail(kind, text, io);
-        }
     }
 
     /// Reports a failure of the program, with what it wrote last, and ends it.
@@ -378,13 +275,6 @@ impl ProgramNode {
     }
 }
 
-/// Describes the body of a message to or from a service: `cas key "sum" from 3 to 5`.
-fn in_words(body: &Json) -> String {
-    let field = |name: &&str| Some(format!(" {name} {}", body.get(name)?));
-    let fields: String = ["key", "value", "from", "to", "ts", "text"].iter().filter_map(field).collect();
-    shortened(&format!("{}{fields}", body["type"].as_str().unwrap_or("?")))
-}
-
 impl DrivenNode for ProgramNode {
     type Spec = MaelstromSpec;
     type Message = Line;
@@ -395,16 +285,28 @@ impl DrivenNode for ProgramNode {
     }
 
     fn receive(&mut self, _from: u64, message: Line, io: &mut Io<Self>) {
-        self.pass(&message.text);
+        self.pass(&message.text, true);
         self.advance(io);
     }
 
     fn request(&mut self, id: RequestId, op: MaelstromOp, io: &mut Io<Self>) {
-        let body = request(self.workload, &op, &self.request_name(self.last_id + 1));
+        if op.function == READY {
+            let is_ready = self.shared().ready.len() == self.run.names.count();
+            return io.reply(id, is_ready.then_some(Json::Null).ok_or(OpError::Definite("not ready".into())));
+        }
         // Each connection of a client has a name of its own, beside the one that prepares the nodes.
-        let line = self.line_from(&format!("c{}", (id.0 >> 32) + 1), body);
-        self.requests.insert(self.last_id, (id, op));
-        self.pass(&line);
+        let client = format!("c{}", (id.0 >> 32) + 1);
+        // In Maelstrom, each client counts its messages.
+        let (counting, message_id) = match self.pace() {
+            Some(_) => (client.clone(), id.0 & u64::from(u32::MAX)),
+            None => (self.name(), self.next_id()),
+        };
+        let mut body = request(self.run.test.workload(), &op, &format!("{counting}-{message_id}"));
+        body["msg_id"] = json!(message_id);
+        let line = self.run.line(&client, &self.name(), &body);
+        let open = OpenRequest { id, node: self.number, op, body };
+        self.shared().requests.entry(client).or_default().insert(message_id, open);
+        self.pass(&line, false);
         self.advance(io);
     }
 
@@ -421,25 +323,22 @@ impl DrivenNode for ProgramNode {
     }
 }
 
-fn name_of(node: u64) -> String {
-    format!("n{node}")
+/// Adds bytes to the beginning of a line, and takes the lines that are finished and not empty.
+fn finished_lines(unfinished: &mut Vec<u8>, bytes: Vec<u8>) -> Vec<String> {
+    let end = bytes.iter().rposition(|byte| *byte == b'\n').map(|end| unfinished.len() + end);
+    unfinished.extend(bytes);
+    let Some(end) = end else { return Vec::new() };
+    let finished: Vec<u8> = unfinished.drain(..=end).collect();
+    let lines = finished.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
+    lines.map(|line| String::from_utf8_lossy(line).into_owned()).collect()
 }
 
 fn shortened(text: &str) -> String {
-    let mut characters = text.chars();
-    let shown: String = characters.by_ref().take(SHOWN_LINE_MAX).collect();
-    if characters.next().is_some() { shown + " …" } else { shown }
+    cut(text, SHOWN_LINE_MAX)
 }
 
-/// Returns the neighbours of a node in a grid, as in Maelstrom's default topology.
-fn neighbours(node: u64, nodes: &[u64]) -> Vec<String> {
-    let width =
-        (1..).find(|width| width * width >= nodes.len()).expect("a grid is wide enough for all nodes");
-    let place = nodes.iter().position(|other| *other == node).expect("a node of the cluster");
-    let is_next = |other: usize| {
-        let (rows, columns) =
-            ((place / width).abs_diff(other / width), (place % width).abs_diff(other % width));
-        rows + columns == 1
-    };
-    (0..nodes.len()).filter(|other| is_next(*other)).map(|other| name_of(nodes[other])).collect()
+fn cut(text: &str, characters_max: usize) -> String {
+    let mut characters = text.chars();
+    let shown: String = characters.by_ref().take(characters_max).collect();
+    if characters.next().is_some() { shown + " …" } else { shown }
 }

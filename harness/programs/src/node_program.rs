@@ -40,6 +40,8 @@ pub(crate) struct NodeProgram {
     running: Option<Running>,
     /// The end of what the program has written to its standard error.
     errors: String,
+    /// What it has written there in its last turn.
+    pub(crate) new_errors: Vec<u8>,
 }
 
 #[derive(Debug)]
@@ -50,7 +52,7 @@ enum Running {
 
 impl NodeProgram {
     pub(crate) fn new(run: &Arc<ProgramRun>) -> Self {
-        Self { run: Arc::clone(run), running: None, errors: String::new() }
+        Self { run: Arc::clone(run), running: None, errors: String::new(), new_errors: Vec::new() }
     }
 
     /// Starts the program of this node. `seed` decides its random numbers.
@@ -108,6 +110,7 @@ impl NodeProgram {
             None => return Vec::new(),
         };
         self.errors.push_str(&String::from_utf8_lossy(&errors));
+        self.new_errors = errors;
         let excess = self.errors.chars().count().saturating_sub(SHOWN_ERRORS_MAX);
         if excess > 0 {
             self.errors = self.errors.chars().skip(excess).collect();

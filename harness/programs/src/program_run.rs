@@ -4,11 +4,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use squall_checker::Verdict;
 use squall_conductor::take_processor_time;
 use squall_engine::trial::Outcome;
 
 use crate::assertions::Assertions;
 use crate::real_time::RealTime;
+
+/// The name of the failure of a client that writes something else than answers.
+pub(crate) const CLIENT_OUTPUT: &str = "client-output";
 
 /// The state that all programs of a run share.
 #[derive(Debug)]
@@ -52,6 +56,11 @@ impl ProgramRun {
         self.assertions.lock().expect("no panic while they are in use").note(line)
     }
 
+    /// Returns true when a program has signalled `setup_complete`.
+    pub(crate) fn is_set_up(&self) -> bool {
+        self.assertions.lock().expect("no panic while they are in use").is_set_up
+    }
+
     /// Adds to the outcome of the run what the programs have shown.
     pub(crate) fn complete(&self, mut outcome: Outcome) -> Outcome {
         let was_interrupted = self.was_interrupted.load(Ordering::Relaxed);
@@ -62,7 +71,13 @@ impl ProgramRun {
             let text = "a program computed for seconds while others waited, and was interrupted: the run may not repeat";
             outcome.remarks.push(text.into());
         }
-        outcome.remarks.extend(self.assertions.lock().expect("no panic while they are in use").unmet());
+        self.assertions.lock().expect("no panic while they are in use").complete(&mut outcome);
+        // The system under test is not to blame for the output of its client.
+        if let Some(at) = outcome.violations.iter().position(|violation| violation.kind == CLIENT_OUTPUT) {
+            let text = outcome.violations.remove(at).message;
+            outcome.remarks.insert(0, text);
+            (outcome.verdict, outcome.violations) = (Verdict::Unknown, Vec::new());
+        }
         outcome
     }
 }

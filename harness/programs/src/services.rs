@@ -13,39 +13,49 @@ const REPLICAS: usize = 3;
 type Store = BTreeMap<String, Json>;
 
 /// The services of one run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Services {
     /// The number of requests so far.
     requests: u64,
     linearizable: Store,
     sequential: SequentialStore,
-    replicas: Vec<BTreeMap<String, (u64, Json)>>,
+    replicas: [Replica; REPLICAS],
     timestamps: u64,
 }
 
 /// A store that may answer a node with any state since the last one that the node has seen.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct SequentialStore {
-    /// The latest states, the oldest first.
-    states: VecDeque<Store>,
-    /// The number of older states that were dropped.
+    latest: Store,
+    /// The latest changes, the oldest first: each key with the value that it had before.
+    changes: VecDeque<(String, Option<Json>)>,
+    /// The number of older changes that were dropped.
     dropped: usize,
-    /// The number of the last state that each node has seen.
+    /// The number of changes in the last state that each node has seen.
     seen: BTreeMap<String, usize>,
 }
 
-impl Services {
-    pub(crate) fn new() -> Self {
-        let states = VecDeque::from([Store::new()]);
-        Self {
-            requests: 0,
-            linearizable: Store::new(),
-            sequential: SequentialStore { states, dropped: 0, seen: BTreeMap::new() },
-            replicas: (0..REPLICAS).map(|_| BTreeMap::new()).collect(),
-            timestamps: 0,
+/// A replica of the store in which the last write of a key wins.
+#[derive(Debug, Default)]
+struct Replica {
+    /// The value of each key, with the number of the request that wrote it.
+    values: BTreeMap<String, (u64, Json)>,
+    /// The keys in the order of their changes.
+    changed: Vec<String>,
+    /// The number of changes that this replica has taken from each other one.
+    taken: [usize; REPLICAS],
+}
+
+impl Replica {
+    fn write(&mut self, key: String, at: u64, value: Json) {
+        if self.values.get(&key).is_none_or(|(known, _)| at > *known) {
+            self.changed.push(key.clone());
+            self.values.insert(key, (at, value));
         }
     }
+}
 
+impl Services {
     /// Returns true if a service has this name.
     pub(crate) fn has(name: &str) -> bool {
         ["lin-kv", "seq-kv", "lww-kv", "lin-tso"].contains(&name)
@@ -54,58 +64,61 @@ impl Services {
     /// Handles a request of a node, and returns the body of the answer. `draw` decides how old it is.
     pub(crate) fn handle(&mut self, service: &str, node: &str, body: &Json, draw: &mut Draw) -> Json {
         self.requests += 1;
+        let key = body["key"].to_string();
         match service {
             "lin-tso" => {
                 self.timestamps += 1;
                 json!({"type": "ts_ok", "ts": self.timestamps - 1})
             }
-            "seq-kv" => self.handle_sequentially(node, body, draw),
-            "lww-kv" => self.handle_on_replica(body, draw),
-            _ => execute(&mut self.linearizable, body),
-        }
-    }
-
-    /// Answers from an old state if the request changes nothing there. So a compare-and-set may fail, or write what is written
-    /// already, long after the value has changed.
-    fn handle_sequentially(&mut self, node: &str, body: &Json, draw: &mut Draw) -> Json {
-        let SequentialStore { states, dropped, seen } = &self.sequential;
-        let first = seen.get(node).map_or(0, |seen| seen.saturating_sub(*dropped));
-        let chosen = first + index(draw, states.len() - first);
-        let mut state = states[chosen].clone();
-        let answer = execute(&mut state, body);
-        if state == states[chosen] {
-            self.sequential.seen.insert(node.into(), chosen + dropped);
-            return answer;
-        }
-        let mut latest = states.back().expect("there is always a state").clone();
-        let answer = execute(&mut latest, body);
-        let SequentialStore { states, dropped, seen } = &mut self.sequential;
-        states.push_back(latest);
-        if states.len() > STATES_MAX {
-            states.pop_front();
-            *dropped += 1;
-        }
-        seen.insert(node.into(), states.len() - 1 + *dropped);
-        answer
-    }
-
-    /// Answers from one of several replicas, which exchange their writes from time to time. The last write of a key wins.
-    fn handle_on_replica(&mut self, body: &Json, draw: &mut Draw) -> Json {
-        let (from, to) = (index(draw, REPLICAS), index(draw, REPLICAS));
-        let newer = self.replicas[from].clone();
-        for (key, (at, value)) in newer {
-            let known = self.replicas[to].entry(key).or_insert_with(|| (0, Json::Null));
-            if at > known.0 {
-                *known = (at, value);
+            "seq-kv" => self.sequential.handle(node, key, body, draw),
+            "lww-kv" => self.handle_on_replica(key, body, draw),
+            _ => {
+                let (answer, new) = execute(self.linearizable.get(&key), body);
+                self.linearizable.extend(new.map(|new| (key, new)));
+                answer
             }
         }
-        let mut store: Store =
-            self.replicas[to].iter().map(|(key, (_, value))| (key.clone(), value.clone())).collect();
-        let before = store.clone();
-        let answer = execute(&mut store, body);
-        let at = self.requests;
-        let changed = store.into_iter().filter(|(key, value)| before.get(key) != Some(value));
-        self.replicas[to].extend(changed.map(|(key, value)| (key, (at, value))));
+    }
+
+    /// Answers from one of several replicas, which exchange their writes from time to time.
+    fn handle_on_replica(&mut self, key: String, body: &Json, draw: &mut Draw) -> Json {
+        let (from, to) = (index(draw, REPLICAS), index(draw, REPLICAS));
+        let count = self.replicas[from].changed.len();
+        for nth in std::mem::replace(&mut self.replicas[to].taken[from], count)..count {
+            let key = self.replicas[from].changed[nth].clone();
+            let (at, value) = self.replicas[from].values[&key].clone();
+            self.replicas[to].write(key, at, value);
+        }
+        let replica = &mut self.replicas[to];
+        let (answer, new) = execute(replica.values.get(&key).map(|(_, value)| value), body);
+        if let Some(new) = new {
+            replica.write(key, self.requests, new);
+        }
+        answer
+    }
+}
+
+impl SequentialStore {
+    /// Answers from an old state if the request changes nothing there. So a compare-and-set may fail, or write what is written
+    /// already, long after the value has changed.
+    fn handle(&mut self, node: &str, key: String, body: &Json, draw: &mut Draw) -> Json {
+        let first = self.seen.get(node).map_or(0, |seen| seen.saturating_sub(self.dropped));
+        let chosen = first + index(draw, self.changes.len() + 1 - first);
+        let next_change = self.changes.range(chosen..).find(|(changed, _)| *changed == key);
+        let old = next_change.map_or(self.latest.get(&key), |(_, before)| before.as_ref());
+        if let (answer, None) = execute(old, body) {
+            self.seen.insert(node.into(), chosen + self.dropped);
+            return answer;
+        }
+        let before = self.latest.get(&key).cloned();
+        let (answer, new) = execute(before.as_ref(), body);
+        self.latest.extend(new.map(|new| (key.clone(), new)));
+        self.changes.push_back((key, before));
+        if self.changes.len() == STATES_MAX {
+            self.changes.pop_front();
+            self.dropped += 1;
+        }
+        self.seen.insert(node.into(), self.changes.len() + self.dropped);
         answer
     }
 }
@@ -115,33 +128,19 @@ fn index(draw: &mut Draw, count: usize) -> usize {
     usize::try_from(draw.below(count as u64)).expect("below a count")
 }
 
-/// Executes a request on a store.
-fn execute(store: &mut Store, body: &Json) -> Json {
-    let key = body["key"].to_string();
-    let absent = || json!({"type": "error", "code": 20, "text": "key does not exist"});
-    match body["type"].as_str().unwrap_or_default() {
-        "read" => store.get(&key).map_or_else(absent, |value| json!({"type": "read_ok", "value": value})),
-        "write" => {
-            store.insert(key, body["value"].clone());
-            json!({"type": "write_ok"})
+/// Executes a request on the value of its key. Returns the answer, and the new value if it is another one.
+fn execute(value: Option<&Json>, body: &Json) -> (Json, Option<Json>) {
+    let error = |code: u64, text: &str| (json!({"type": "error", "code": code, "text": text}), None);
+    let write = |kind: &str, new: &Json| (json!({"type": kind}), (value != Some(new)).then(|| new.clone()));
+    match (body["type"].as_str().unwrap_or_default(), value) {
+        ("read", Some(value)) => (json!({"type": "read_ok", "value": value}), None),
+        ("write", _) => write("write_ok", &body["value"]),
+        ("cas", Some(value)) if *value != body["from"] => {
+            error(22, &format!("expected {}, but had {value}", body["from"]))
         }
-        "cas" => {
-            let creates = body["create_if_not_exists"] == true;
-            match store.get(&key) {
-                None if !creates => return absent(),
-                Some(value) if *value != body["from"] => {
-                    let text = format!("expected {}, but had {value}", body["from"]);
-                    return json!({"type": "error", "code": 22, "text": text});
-                }
-                _ => {}
-            }
-            store.insert(key, body["to"].clone());
-            json!({"type": "cas_ok"})
-        }
-        other => {
-            let text = format!("this service has no request of the type {other:?}");
-            json!({"type": "error", "code": 10, "text": text})
-        }
+        ("cas", _) if value.is_some() || body["create_if_not_exists"] == true => write("cas_ok", &body["to"]),
+        ("read" | "cas", _) => error(20, "key does not exist"),
+        (other, _) => error(10, &format!("this service has no request of the type {other:?}")),
     }
 }
 
@@ -163,7 +162,7 @@ mod tests {
 
     #[test]
     fn a_linearizable_store_answers_with_the_last_write() {
-        let mut services = Services::new();
+        let mut services = Services::default();
         let cas = |from: i64, to: i64| json!({"type": "cas", "key": "x", "from": from, "to": to, "create_if_not_exists": true});
         assert_eq!(handle(&mut services, "lin-kv", "n1", &cas(0, 1))["type"], "cas_ok");
         assert_eq!(handle(&mut services, "lin-kv", "n2", &cas(0, 2))["code"], 22);
@@ -174,7 +173,7 @@ mod tests {
 
     #[test]
     fn a_sequential_store_answers_with_old_values_but_never_goes_back() {
-        let mut services = Services::new();
+        let mut services = Services::default();
         for value in 1..=20 {
             handle(&mut services, "seq-kv", "n1", &json!({"type": "write", "key": "x", "value": value}));
             assert_eq!(read(&mut services, "seq-kv", "n1"), value, "a node sees its own writes");
@@ -194,7 +193,7 @@ mod tests {
 
     #[test]
     fn the_last_write_reaches_all_replicas() {
-        let mut services = Services::new();
+        let mut services = Services::default();
         handle(&mut services, "lww-kv", "n1", &json!({"type": "write", "key": "x", "value": 1}));
         handle(&mut services, "lww-kv", "n1", &json!({"type": "write", "key": "x", "value": 2}));
         let seen: Vec<Json> = (0..200).map(|_| read(&mut services, "lww-kv", "n2")).collect();

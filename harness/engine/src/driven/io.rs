@@ -76,6 +76,19 @@ impl<N: DrivenNode> Io<N> {
         }
     }
 
+    /// Returns the result of a request that another node has received. `clients` is the number of clients in the run.
+    #[doc(hidden)]
+    pub fn reply_for_other(
+        &mut self,
+        request: RequestId,
+        clients: u32,
+        result: Result<ResultOf<N>, OpError>,
+    ) {
+        let index = u32::try_from((request.0 >> 32) % u64::from(clients)).expect("few clients");
+        self.state.requests.insert(request, NodeId(NodeId::FIRST_CLIENT + index));
+        self.reply(request, result);
+    }
+
     /// Rejects a request, because another node leads. The client continues on the leader, or on the next node if the leader is
     /// unknown.
     pub fn redirect(&mut self, request: RequestId, leader: Option<u64>) {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use squall_cluster::node::{Micros, NodeId};
-use squall_workloads::{Decide, Workload};
+use squall_workloads::{Decide, Workload, maelstrom};
 
 use crate::node::RunningCluster;
 use crate::sim::{Latency, World, WorldConfig};
@@ -25,6 +25,7 @@ pub struct Driven<N: DrivenNode> {
     nodes: u32,
     tick: Micros,
     has_ordered_links: bool,
+    server_latency: Option<maelstrom::Latency>,
     start: StartNode<N>,
 }
 
@@ -46,7 +47,7 @@ pub fn driven<N: DrivenNode>(
     start: impl Fn(Boot<N::Record>) -> N + Send + Sync + 'static,
 ) -> Driven<N> {
     assert!(nodes > 0, "a system has nodes");
-    Driven { nodes, tick: TICK, has_ordered_links: false, start: Arc::new(start) }
+    Driven { nodes, tick: TICK, has_ordered_links: false, server_latency: None, start: Arc::new(start) }
 }
 
 impl<N: DrivenNode> Driven<N> {
@@ -65,6 +66,13 @@ impl<N: DrivenNode> Driven<N> {
     pub fn ordered_links(mut self) -> Self {
         self.has_ordered_links = true;
         self
+    }
+
+    /// Sets the latency between two nodes. `None` leaves that of the plan, which clients keep in any case.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn server_latency(self, server_latency: Option<maelstrom::Latency>) -> Self {
+        Self { server_latency, ..self }
     }
 
     fn world(&self, plan: &Plan<()>, clients: u64, options: RunOptions) -> World<Host<N>> {
@@ -90,7 +98,9 @@ impl<N: DrivenNode> Driven<N> {
             let index = u32::try_from(index).expect("few clients");
             (NodeId(NodeId::FIRST_CLIENT + index), squall_checker::ProcessId(index.into()))
         };
-        World::new(config, servers, (0..clients).map(client).collect(), None, FailureMonitor)
+        let mut world = World::new(config, servers, (0..clients).map(client).collect(), None, FailureMonitor);
+        world.network.server_latency = self.server_latency;
+        world
     }
 }
 

@@ -57,6 +57,8 @@ pub struct Nemesis {
     holders: VecMap<usize, VecSet<FaultId>>,
     /// Servers whose disk has lost synced records at any time in the run.
     damaged: VecSet<usize>,
+    /// The last server, if no fault may reach it or the clients, which all connect to it.
+    spared: Option<usize>,
     outside_model: bool,
     healed: bool,
     last_tick_ms: u64,
@@ -120,11 +122,17 @@ impl Nemesis {
             limits,
             holders: VecMap::new(),
             damaged: VecSet::new(),
+            spared: None,
             outside_model: false,
             healed: false,
             last_tick_ms: 0,
             events: Vec::new(),
         }
+    }
+
+    /// Keeps all faults away from the last server, which has this index, and from the clients.
+    pub(crate) fn sparing(self, spared: Option<usize>) -> Self {
+        Self { spared, ..self }
     }
 
     /// Ends the faults whose time is over, and begins those that are due. `now_ms` is the time since the start of the chaos
@@ -316,8 +324,17 @@ impl Nemesis {
         leader: Option<usize>,
         surface: &mut dyn Surface,
     ) {
-        let endpoints = Endpoints { servers: surface.servers(), clients: surface.clients() };
-        let steps = steps(&planned.fault, planned.for_ms, &endpoints);
+        let endpoints =
+            Endpoints { servers: self.spared.unwrap_or(surface.servers()), clients: surface.clients() };
+        let mut steps = steps(&planned.fault, planned.for_ms, &endpoints);
+        if let Some(spared) = self.spared.map(Endpoint::Server) {
+            steps.retain(|(_, call)| match call {
+                SurfaceCall::Cut { from, to } | SurfaceCall::Link { from, to, .. } => {
+                    ![*from, *to].contains(&spared)
+                }
+                call => !matches!(call, SurfaceCall::CrashClient { .. }),
+            });
+        }
         let mut description = planned.fault.to_string();
         if let Some(server) = leader {
             description = format!("{description} ({} leads)", Endpoint::Server(server));

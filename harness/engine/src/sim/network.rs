@@ -5,6 +5,7 @@
 //! number within that millisecond): without one message, the others arrive as before.
 
 use squall_workloads::decide::{Decide, Draw};
+use squall_workloads::maelstrom;
 
 use crate::nemesis::{Endpoint, FaultId, LinkEffect};
 
@@ -106,6 +107,8 @@ pub(crate) struct Network {
     endpoints: usize,
     links: Vec<Link>,
     latency: Latency,
+    /// The latency between two servers, if it is another one than that of clients.
+    pub(crate) server_latency: Option<maelstrom::Latency>,
 }
 
 impl Network {
@@ -122,7 +125,7 @@ impl Network {
             Link { is_ordered: if is_between_servers { ordered.0 } else { ordered.1 }, ..Link::default() }
         };
         let links = (0..endpoints * endpoints).map(link).collect();
-        Self { servers, endpoints, links, latency }
+        Self { servers, endpoints, links, latency, server_latency: None }
     }
 
     fn position(&self, endpoint: Endpoint) -> usize {
@@ -200,7 +203,10 @@ impl Network {
             return delivery;
         }
         let mut draw = decide.at("message", &[line, kind.hash, now_ms, nth]);
-        let base = draw.range(latency.min_ms..=latency.max_ms);
+        let base = match (self.server_latency, from, to) {
+            (Some(latency), Endpoint::Server(_), Endpoint::Server(_)) => latency.draw_ms(&mut draw),
+            _ => draw.range(latency.min_ms..=latency.max_ms),
+        };
         let mut first = Arrival { after_ms: base, corrupt: None };
         for (fault, effect) in link.effects.iter().filter(|_| faulty) {
             if !effect.kinds.is_empty() && !effect.kinds.iter().any(|name| name == kind.name) {

@@ -6,6 +6,7 @@
 
 use std::cell::RefCell;
 use std::ops::Range;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use super::client_clock::ClientClock;
 use super::hosted_system::ConnectClient;
 use super::operations::WorkloadOperations;
 use super::phase::{PhaseSignal, RunPhase};
-use super::recorder::{EventOrigin, OpOf};
+use super::recorder::{EventOrigin, OpOf, RetOf};
 
 /// The pause after a failed attempt, to connect or to have an operation succeed.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -129,7 +130,8 @@ where
 
     /// Returns the server that a client tries after an error of this one.
     fn server_after(&self, server: usize) -> usize {
-        if C::CHANGES_SERVER { (server + 1) % self.servers.len() } else { server }
+        let changes = C::CHANGES_SERVER && !self.workload.run_rules().keeps_server;
+        if changes { (server + 1) % self.servers.len() } else { server }
     }
 
     /// Returns the server to which the client must connect after an error; `None` if it can keep its connection.
@@ -156,17 +158,28 @@ where
         ProcessId(process.0 + u64::from(self.clients))
     }
 
+    /// Sends a request and waits for its result: until the timeout, and again while the system is known to work on it.
+    async fn invoke(&self, op: OpOf<W>, session: &mut Session<C::Client>) -> Result<RetOf<W>, OpError> {
+        let mut request = pin!(session.connection.invoke(op));
+        loop {
+            if let Some(result) = self.shared.clock.timeout(self.timeout, request.as_mut()).await {
+                return result;
+            }
+            if !self.workload.is_in_progress(Some(session.process)) {
+                return Err(OpError::Indeterminate("timed out".into()));
+            }
+        }
+    }
+
     /// Sends requests until the system answers. They change nothing and are not part of the history.
     async fn ping(&self, session: &mut Session<C::Client>) {
         while self.shared.phase.current() == RunPhase::Start {
-            let request = session.connection.invoke(self.workload.ping());
-            let error = match self.shared.clock.timeout(self.timeout, request).await {
-                Some(Ok(_) | Err(OpError::Refused(_))) => {
+            let error = match self.invoke(self.workload.ping(), session).await {
+                Ok(_) | Err(OpError::Refused(_)) => {
                     self.shared.progress.borrow_mut().has_answered = true;
                     return;
                 }
-                Some(Err(error)) => error,
-                None => OpError::Indeterminate("timed out".into()),
+                Err(error) => error,
             };
             let next = self.next_server(&error, session.server);
             if let Some(server) = next {
@@ -261,9 +274,7 @@ where
         let result = tokio::select! {
             biased;
             () = self.crash.notified() => Err(OpError::Indeterminate("client crashed".into())),
-            result = self.shared.clock.timeout(self.timeout, session.connection.invoke(op.clone())) => {
-                result.unwrap_or_else(|| Err(OpError::Indeterminate("timed out".into())))
-            }
+            result = self.invoke(op.clone(), session) => result,
         };
         let next = result.as_ref().err().and_then(|error| self.next_server(error, session.server));
         let (completion, error, attempt) = match result {
@@ -278,6 +289,12 @@ where
         if let Some(memory) = memory {
             let ret = if let Completion::Ok(ret) = &completion { Some(ret) } else { None };
             self.workload.remember(memory, &op, ret);
+        }
+        if let Completion::Ok(ret) = &completion
+            && self.shared.phase.current() == RunPhase::Quiet
+            && let Some(next) = self.workload.next_final_read(&op, ret)
+        {
+            self.operations.borrow_mut().final_reads[self.client as usize].push_front(next);
         }
         let ended = {
             let mut progress = self.shared.progress.borrow_mut();

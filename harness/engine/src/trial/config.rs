@@ -17,6 +17,10 @@ pub mod limits {
     pub const NODES_MAX: u32 = 16;
     /// The maximum number of clients in a run.
     pub const CLIENTS_MAX: u32 = 200;
+    /// The maximum number of programs that speak Maelstrom's protocol in a run.
+    pub const PROGRAMS_MAX: u32 = 200;
+    /// The maximum number of clients of such programs.
+    pub const PROGRAM_CLIENTS_MAX: u32 = 500;
     /// The maximum number of keys that the operations of a run use at a time.
     pub const KEYS_MAX: u32 = 10_000;
     /// The maximum duration of the chaos phase, in simulated milliseconds.
@@ -39,7 +43,7 @@ pub mod limits {
 pub struct RunConfig {
     /// The mode of the built-in cluster, or the way in which a user's system runs, such as [`HOSTED_MODE`].
     pub mode: String,
-    /// The name of the workload.
+    /// The name of the workload. In mode `maelstrom`, its settings may follow a colon.
     pub workload: String,
     /// The selected faults, as the user wrote them: `all`, `none`, or names such as `partition,crash`.
     pub nemesis: String,
@@ -180,16 +184,26 @@ pub(super) fn check_bounds(numbers: &[(&'static str, u64, u64, u64)]) -> Result<
 }
 
 impl RunConfig {
+    /// Returns the name of the workload without its settings, which follow a colon in mode `maelstrom`.
+    pub fn workload_name(&self) -> &str {
+        let with_settings = self.workload.split_once(':').filter(|_| self.mode == MAELSTROM_MODE);
+        with_settings.map_or(&self.workload, |(name, _)| name)
+    }
+
     /// Checks that every size and time is within its bounds, and that the values fit the mode.
     ///
     /// # Errors
     ///
     /// The first value that is out of its bounds or contradicts the mode.
     pub fn check(&self) -> Result<(), InvalidPlan> {
+        // A single client shows no concurrency, but it is Maelstrom's default for a single node.
+        let (nodes_max, clients_min, clients_max) = match self.mode.as_str() {
+            MAELSTROM_MODE => (limits::PROGRAMS_MAX, 1, limits::PROGRAM_CLIENTS_MAX),
+            _ => (limits::NODES_MAX, 2, limits::CLIENTS_MAX),
+        };
         let bounds = [
-            ("nodes", u64::from(self.nodes), 1, u64::from(limits::NODES_MAX)),
-            // A single client shows no concurrency.
-            ("clients", u64::from(self.clients), 2, u64::from(limits::CLIENTS_MAX)),
+            ("nodes", u64::from(self.nodes), 1, u64::from(nodes_max)),
+            ("clients", u64::from(self.clients), clients_min, u64::from(clients_max)),
             ("keys", u64::from(self.keys), 1, u64::from(limits::KEYS_MAX)),
             ("duration_ms", self.duration_ms, 1, limits::DURATION_MS_MAX),
             ("timeout_ms", self.timeout_ms, 1, limits::WAIT_MS_MAX),

@@ -88,7 +88,7 @@ impl RunLine {
             seed,
             digest: outcome.digest.clone(),
             mode: config.mode.clone(),
-            workload: config.workload.clone(),
+            workload: config.workload_name().into(),
             operations: outcome.operations,
             faults: FaultCounts {
                 injected: outcome.faults_injected() as u64,

@@ -97,7 +97,7 @@ impl RunSummary<'_> {
         let shrunk = self.shrunk.map_or(String::new(), |sizes| format!("; shrunk to {sizes}"));
         let outside = if outcome.outside_model { "; outside the model" } else { "" };
         let unsure = if outcome.is_repeatable { "" } else { "; not repeatable" };
-        let (verdict, workload) = (outcome.verdict, &config.workload);
+        let (verdict, workload) = (outcome.verdict, config.workload_name());
         format!(
             "{verdict}: {workload}{check}, seed {seed:#x} ({}{outside}{unsure}{shrunk})",
             sizes.join(", ")

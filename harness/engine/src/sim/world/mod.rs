@@ -75,7 +75,7 @@ type AnswerSender<N> = oneshot::Sender<<<N as Server>::Client as Node>::Answer>;
 pub(crate) struct World<N: Server> {
     now: Micros,
     config: WorldConfig,
-    network: Network,
+    pub(crate) network: Network,
     schedule: Schedule<N::Message>,
     servers: Vec<HostedNode<N>>,
     clients: Vec<HostedNode<N::Client>>,

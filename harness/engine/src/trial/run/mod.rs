@@ -16,6 +16,7 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 use squall_checker::{Verdict, Violation};
 use squall_cluster::encoding::encode_onto;
 use squall_cluster::node::Micros;
+use squall_workloads::workload::RunRules;
 use squall_workloads::{Client, Workload};
 use tokio::sync::Notify;
 
@@ -30,7 +31,7 @@ use super::operations::{Operations, WorkloadOperations};
 use super::options::{RunOptions, Simulator};
 use super::outcome::{FaultRecord, OperationCounts, Outcome};
 use super::phase::RunPhase;
-use super::plan::Plan;
+use super::plan::{Minima, Plan};
 
 /// The time in which a system must answer for the first time.
 const START_MAX: Micros = Micros::from_millis(10_000);
@@ -56,7 +57,7 @@ where
     let operations = Rc::new(RefCell::new(WorkloadOperations::new(Rc::clone(&workload), plan)));
     let shared = SharedState::default();
     let crash_signals: Vec<Rc<Notify>> = plan.script.iter().map(|_| Rc::default()).collect();
-    let nodes = system.nodes();
+    let (nodes, rules) = (system.nodes(), workload.run_rules());
     // A schedule decides by itself when a client gives up.
     let timeout_ms = if plan.schedule.is_some() { limits::DURATION_MS_MAX } else { plan.config.timeout_ms };
     let clients = (0..).zip(&plan.script).map(|(client, script)| -> ClientFuture {
@@ -68,14 +69,16 @@ where
             crash: Rc::clone(&crash_signals[client as usize]),
             client,
             clients: u32::try_from(plan.script.len()).expect("bounded"),
-            home: client as usize % nodes.len(),
+            home: if rules.spares_last_server { nodes.len() - 1 } else { client as usize % nodes.len() },
             servers: nodes.clone(),
             timeout: Duration::from_millis(timeout_ms) + TIMEOUT_MARGIN,
             scheduled_ms: plan.scheduled_ms(),
         };
         Box::pin(task.run(script.clone()))
     });
-    let clients = RunClients { futures: clients.collect(), operations, shared, crash_signals };
+    let futures = clients.collect();
+    let is_in_progress = Box::new(move || workload.is_in_progress(None));
+    let clients = RunClients { futures, operations, shared, crash_signals, rules, is_in_progress };
     Run::new(system, clients, plan.without_script(), options).finish()
 }
 
@@ -86,6 +89,9 @@ struct RunClients {
     shared: SharedState,
     /// A notification for each client, which crashes it.
     crash_signals: Vec<Rc<Notify>>,
+    rules: RunRules,
+    /// Returns true while the system is known to work on an operation. That time counts for no limit.
+    is_in_progress: Box<dyn Fn() -> bool>,
 }
 
 /// A run in progress.
@@ -143,6 +149,7 @@ impl Run {
                 (hosts::start_simulation(&system, &plan, executor, simulator), world)
             }
         };
+        let spared = clients.rules.spares_last_server.then(|| system.nodes().len() - 1);
         Self {
             options,
             world,
@@ -152,7 +159,7 @@ impl Run {
             clients,
             step_waker,
             phases: vec![(RunPhase::Start, 0)],
-            nemesis: Nemesis::new(plan.faults.clone(), plan.limits),
+            nemesis: Nemesis::new(plan.faults.clone(), plan.limits).sparing(spared),
             nemesis_idle_until_ms: 0,
             faults: Vec::new(),
             violations: Vec::new(),
@@ -193,8 +200,9 @@ impl Run {
     }
 
     fn run_phases(&mut self) -> Result<(), Vec<Violation>> {
+        let RunRules { start_extra_ms, final_reads_extra_ms, .. } = self.clients.rules;
         self.step_until(
-            START_MAX,
+            Micros(START_MAX.0 + Micros::from_millis(start_extra_ms).0),
             |run| run.clients.shared.progress.borrow().has_answered,
             "start",
             "the system did not answer",
@@ -233,7 +241,7 @@ impl Run {
         self.clients.operations.borrow_mut().require_final_reads(self.names.len());
         self.enter(RunPhase::Quiet);
         self.step_until(
-            QUIET_MAX,
+            Micros(QUIET_MAX.0 + Micros::from_millis(final_reads_extra_ms).0),
             |run| {
                 let has_final_reads = run.clients.operations.borrow().has_final_reads();
                 !has_final_reads && run.clients.shared.progress.borrow().repeated == 0
@@ -296,7 +304,7 @@ impl Run {
             let progress = self.clients.shared.progress.borrow();
             (progress.in_flight == 0, progress.last_success)
         };
-        if is_idle || self.nemesis.active().next().is_some() {
+        if is_idle || self.nemesis.active().next().is_some() || (self.clients.is_in_progress)() {
             self.service_due_since = now;
         }
         let since = self.service_due_since.max(last);
@@ -356,8 +364,11 @@ impl Run {
         check: &str,
         complaint: &str,
     ) -> Result<(), Vec<Violation>> {
-        let began = self.now();
+        let mut began = self.now();
         while !is_done(self) {
+            if (self.clients.is_in_progress)() {
+                began = self.now();
+            }
             if self.now().0 - began.0 > bound.0 {
                 return Err(vec![self.hang(check, complaint, bound)]);
             }
@@ -414,7 +425,11 @@ impl Run {
         };
         drop(self.simulation);
         let operations = &self.clients.operations;
-        operations.borrow_mut().judge(self.plan.minima, self.chaos_operations, &mut outcome);
+        let minima = self.plan.minima.map(|minima| match self.clients.rules.is_one_operation_enough {
+            true => Minima { ok: 1, ok_percent: 0, concurrent_percent: 0, ..minima },
+            false => minima,
+        });
+        operations.borrow_mut().judge(minima, self.chaos_operations, &mut outcome);
         let mut digest = SipHasher13::new_with_keys(self.plan.key, 1);
         let mut bytes = Vec::new();
         for line in &outcome.lines {

@@ -1,0 +1,106 @@
+//! The file to which a program and its child processes write their assertions.
+//!
+//! The libraries for Go and Rust truncate it when a process starts, so each writer gets a file of its own behind the same path.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
+use std::path::{Path, PathBuf};
+
+use squall_conductor::{Command, WriterFiles};
+
+/// The longest line that is read as an assertion, in bytes.
+const LINE_BYTES_MAX: u64 = 64 << 20;
+/// The number of files from which even those that have not grown are examined, to find the complete ones.
+const IDLE_FILES_MAX: usize = 16;
+
+/// The file of a program's assertions.
+#[derive(Debug)]
+pub(crate) struct AssertionFile {
+    path: PathBuf,
+    files: WriterFiles,
+    /// The number of files that are known.
+    known: u64,
+    /// The files that may still grow, each with the number of bytes that were read.
+    open: Vec<(u64, Option<u64>)>,
+}
+
+impl AssertionFile {
+    /// Creates a directory with the file.
+    pub(crate) fn create(folder: &Path) -> Result<Self, String> {
+        let path = folder.join("sdk.jsonl");
+        let files = fs::create_dir_all(folder).and_then(|()| WriterFiles::create(&path));
+        let files = files.map_err(|error| format!("has no file for its assertions: {error}"))?;
+        Ok(Self { path, files, known: 0, open: Vec::new() })
+    }
+
+    /// Names the file in the environment of a command, as the libraries and scripts for Antithesis expect it.
+    pub(crate) fn offer_to(&self, command: Command) -> Command {
+        let folder = self.path.parent().expect("it is in a directory");
+        command.env("ANTITHESIS_OUTPUT_DIR", folder).env("ANTITHESIS_SDK_LOCAL_OUTPUT", &self.path)
+    }
+
+    /// Returns the lines for Antithesis that were completed since the last call. The end of a writer completes its last line.
+    pub(crate) fn take_lines(&mut self) -> Vec<String> {
+        let count = self.files.count();
+        self.open.extend((self.known..count).map(|number| (number, None)));
+        self.known = count;
+        let (files, has_many, mut lines) = (&self.files, self.open.len() > IDLE_FILES_MAX, Vec::new());
+        self.open.retain_mut(|(number, position)| {
+            let Ok(length) = fs::metadata(files.file(*number)).map(|file| file.len()) else { return false };
+            if *position == Some(length) && !has_many {
+                return true;
+            }
+            // A writer may truncate its own file.
+            let position = position.insert(position.filter(|position| *position <= length).unwrap_or(0));
+            !read(files, *number, position, &mut lines).unwrap_or(false)
+        });
+        lines
+    }
+}
+
+/// Reads the lines of a file from a position, which it moves. Returns true if the file is complete, and removes it.
+fn read(files: &WriterFiles, number: u64, position: &mut u64, lines: &mut Vec<String>) -> io::Result<bool> {
+    let mut file = File::open(files.file(number))?;
+    let is_complete = files.is_complete(number, &file);
+    file.seek(SeekFrom::Start(*position))?;
+    let (mut reader, mut line) = (BufReader::new(file), Vec::new());
+    loop {
+        line.clear();
+        let length = reader.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line)? as u64;
+        if length == 0 || !(is_complete || line.ends_with(b"\n") || length == LINE_BYTES_MAX) {
+            break;
+        }
+        *position += length;
+        let text = String::from_utf8_lossy(&line);
+        lines.extend(text.contains("\"antithesis_").then(|| text.trim_end().to_owned()));
+    }
+    if is_complete {
+        fs::remove_file(files.file(number))?;
+    }
+    Ok(is_complete)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    #[test]
+    fn lines_are_read_once_and_whole_whatever_other_writers_do() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut file = AssertionFile::create(folder.path()).expect("a file");
+        assert!(file.take_lines().is_empty());
+        let mut first = File::create(&file.path).expect("a file");
+        first.write_all(b"\"antithesis_1\nan event\n\"antithesis_").expect("space");
+        fs::write(&file.path, "\"antithesis_2\n").expect("space");
+        fs::write(&file.path, "\"antithesis_3 without a line break").expect("space");
+        assert_eq!(
+            file.take_lines(),
+            ["\"antithesis_1", "\"antithesis_2", "\"antithesis_3 without a line break"]
+        );
+        assert!(file.take_lines().is_empty());
+        first.write_all(b"4\n").expect("space");
+        assert_eq!(file.take_lines(), ["\"antithesis_4"]);
+    }
+}

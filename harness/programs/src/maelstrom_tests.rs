@@ -1,0 +1,87 @@
+//! Runs a test of Maelstrom on a cluster of programs.
+
+use std::sync::{Arc, Mutex};
+
+use squall_checker::Verdict;
+use squall_engine::driven::driven;
+use squall_engine::sim::MessageCounts;
+use squall_engine::trial::{Outcome, Plan, RunOptions, Simulator, SystemUnderTest};
+use squall_workloads::maelstrom::MaelstromStep;
+use squall_workloads::{Decide, MaelstromTest};
+
+use super::{MaelstromSystem, program_options};
+use crate::node::{FLOOD, Names, NodeRun, ProgramNode};
+use crate::program_run::ProgramRun;
+
+/// A cluster of programs under a [`MaelstromTest`]. [`MaelstromSystem::for_tests`] creates it.
+#[derive(Clone, Debug)]
+pub struct MaelstromTestSystem(MaelstromSystem);
+
+impl MaelstromSystem {
+    /// Returns this cluster as the system of a [`MaelstromTest`].
+    pub fn for_tests(self) -> MaelstromTestSystem {
+        MaelstromTestSystem(self)
+    }
+
+    pub(crate) fn run_test(
+        &self,
+        test: &MaelstromTest,
+        plan: &Plan<MaelstromStep>,
+        options: RunOptions,
+    ) -> Outcome {
+        let folder = tempfile::Builder::new().prefix("squall-nodes-").tempdir();
+        let folder = folder
+            .unwrap_or_else(|error| panic!("the nodes have no directory for their assertions: {error}"));
+        let pace = test.pace();
+        let names = Names { first: pace.map_or(1, |pace| pace.first_node), nodes: plan.config.nodes.into() };
+        let run = Arc::new(NodeRun {
+            test: test.clone(),
+            command: (*self.command).clone(),
+            programs: ProgramRun::new(self.is_in_real_time),
+            names,
+            clients: plan.config.clients,
+            decide: Decide::new(plan.key),
+            folder: folder.path().to_owned(),
+            shared: Mutex::default(),
+        });
+        let of_nodes = Arc::clone(&run);
+        let system = driven(plan.config.nodes, move |boot| ProgramNode::new(&boot, &of_nodes));
+        let system = system.server_latency(pace.map(|pace| pace.latency));
+        let mut outcome =
+            system.run(test, &names.to_world(plan), program_options(options, self.is_in_real_time));
+        names.rename(&mut outcome);
+        let transits = std::mem::take(&mut run.shared().transits).into_iter();
+        outcome
+            .messages
+            .extend(transits.map(|(kind, sent)| (kind, MessageCounts { sent, ..Default::default() })));
+        // The user has chosen the rate and the topology, so many messages are no mistake of the program.
+        if pace.is_some() && matches!(&outcome.violations[..], [only] if only.kind == FLOOD) {
+            let text = outcome.violations.remove(0).message;
+            outcome.remarks.insert(0, format!("{text}; lower --rate or --time-limit"));
+            outcome.verdict = Verdict::Unknown;
+        }
+        run.programs.complete(outcome)
+    }
+}
+
+impl SystemUnderTest<MaelstromTest> for MaelstromTestSystem {
+    fn mode(&self) -> String {
+        self.0.mode()
+    }
+
+    fn nodes(&self) -> u32 {
+        self.0.nodes
+    }
+
+    fn can_have(&self, nodes: u32) -> bool {
+        self.0.can_have(nodes)
+    }
+
+    fn run(&self, test: &MaelstromTest, plan: &Plan<MaelstromStep>, options: RunOptions) -> Outcome {
+        self.0.run_test(test, plan, options)
+    }
+
+    fn default_simulator(&self) -> Simulator {
+        self.0.default_simulator()
+    }
+}

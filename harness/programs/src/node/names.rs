@@ -1,0 +1,113 @@
+//! The names of the nodes: from `n1`, as in the simulated world, or from `n0`, as with Maelstrom's `--node-count`.
+//!
+//! With names from `n0`, the last node of the world is `n0`, and all others keep their names. So only one name differs, and
+//! programs never use the world's name for it: replacing it in an outcome cannot change what a program has written.
+
+use squall_engine::trial::{Outcome, Plan};
+
+/// The names of the nodes of a run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Names {
+    /// The number in the first name: 0 or 1.
+    pub(crate) first: u64,
+    pub(crate) nodes: u64,
+}
+
+impl Names {
+    pub(super) fn count(self) -> usize {
+        usize::try_from(self.nodes).expect("few nodes")
+    }
+
+    /// Returns the name of the node that has this number in the world.
+    pub(super) fn of(self, node: u64) -> String {
+        format!("n{}", if self.first == 0 { node % self.nodes } else { node })
+    }
+
+    /// Returns all names, in the order of their numbers.
+    pub(super) fn all(self) -> Vec<String> {
+        (self.first..self.first + self.nodes).map(|number| format!("n{number}")).collect()
+    }
+
+    /// Returns the number that the node with this name has in the world.
+    pub(super) fn number(self, name: &str) -> Option<u64> {
+        let number: u64 = name.strip_prefix('n')?.parse().ok()?;
+        let exists = (self.first..self.first + self.nodes).contains(&number);
+        exists.then_some(if number == 0 { self.nodes } else { number })
+    }
+
+    /// Returns the words that follow the sentence about a name that does not exist.
+    pub(super) fn advice(self, name: &str) -> String {
+        if name != "n0" {
+            return String::new();
+        }
+        format!(
+            "; the nodes are named from n1, and with --node-count {} from n0, as in Maelstrom",
+            self.nodes
+        )
+    }
+
+    /// Gives the nodes of single lost messages their names in the world.
+    pub(crate) fn to_world<T: Clone>(self, plan: &Plan<T>) -> Plan<T> {
+        let mut plan = plan.clone();
+        let ends = plan.lost_messages.iter_mut().flat_map(|message| [&mut message.from, &mut message.to]);
+        ends.filter(|name| self.first == 0 && *name == "n0")
+            .for_each(|name| *name = format!("n{}", self.nodes));
+        plan
+    }
+
+    /// Gives the nodes in an outcome the names that the programs know.
+    pub(crate) fn rename(self, outcome: &mut Outcome) {
+        if self.first != 0 {
+            return;
+        }
+        let last = format!("n{}", self.nodes);
+        let rename = |text: &mut String| replace_name(text, &last);
+        let Outcome { violations, remarks, faults, lines, node_events, nodes, node_states, trace, .. } =
+            outcome;
+        nodes.iter_mut().chain(node_states).chain(remarks).for_each(rename);
+        node_events
+            .iter_mut()
+            .filter(|event| event.kind != "log")
+            .for_each(|event| rename(&mut event.detail));
+        for violation in violations {
+            violation.steps.iter_mut().chain([&mut violation.message]).for_each(rename);
+        }
+        for fault in faults {
+            fault.targets.iter_mut().chain([&mut fault.description]).for_each(rename);
+        }
+        for line in lines {
+            line.node.iter_mut().for_each(rename);
+            if let (serde_json::Value::String(text), "info") = (&mut line.value, line.kind) {
+                rename(text);
+            }
+        }
+        for entry in trace {
+            let breach = Some(&mut entry.detail).filter(|_| entry.what == "breach");
+            entry.peer.iter_mut().chain([&mut entry.node]).chain(breach).for_each(rename);
+        }
+    }
+}
+
+/// Replaces a name by `n0` where it is a word. A name in quotes is a program's, and stays.
+fn replace_name(text: &mut String, name: &str) {
+    let is_part = |letter: char| letter.is_alphanumeric() || letter == '"';
+    let is_word =
+        |at: &usize| !text[..*at].ends_with(is_part) && !text[at + name.len()..].starts_with(is_part);
+    let places: Vec<usize> = text.rmatch_indices(name).map(|(at, _)| at).filter(is_word).collect();
+    places.into_iter().for_each(|at| text.replace_range(at..at + name.len(), "n0"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_node_of_the_world_has_another_name() {
+        let names = Names { first: 0, nodes: 3 };
+        assert_eq!([1, 2, 3].map(|node| names.of(node)), ["n1", "n2", "n0"]);
+        assert_eq!(["n0", "n2", "n3"].map(|name| names.number(name)), [Some(3), Some(2), None]);
+        let mut text = String::from("n3 sent a message to \"n3\"; split n1,n3 | n30 in3");
+        replace_name(&mut text, "n3");
+        assert_eq!(text, "n0 sent a message to \"n3\"; split n1,n0 | n30 in3");
+    }
+}

@@ -1,0 +1,240 @@
+//! A workload of Maelstrom with its settings, which are part of its name: `broadcast:revision=2,rate=100,topology=tree4`.
+//!
+//! A plan stores that name, so a run replays and shrinks without its flags. A name alone is revision 1 of the requests. Any
+//! setting beside the revision selects Maelstrom's own pace, waiting times and strictness.
+
+use std::str::FromStr;
+use std::sync::Arc;
+
+use serde_json::{Value as Json, json};
+use squall_checker::Check;
+
+use super::pace::{PARTS_MAX, Pace};
+use super::{
+    MaelstromOp, MaelstromSpec, MaelstromStep, MaelstromWorkload, Observations, PARTS, checks, kafka,
+};
+use crate::decide::Decide;
+use crate::script::drawn_scripts;
+use crate::workload::{ClientScript, Encoded, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload};
+
+/// The setting that selects the current requests.
+const REVISION: &str = "revision=2";
+/// The time that updates have to reach all nodes before the final reads, in simulated milliseconds.
+const CONVERGENCE_MS: u64 = 10_000;
+/// The extra time for `init` and `topology`, and for final polls, which may return one record each, in simulated milliseconds.
+const START_EXTRA_MS: u64 = 15_000;
+const FINAL_POLLS_EXTRA_MS: u64 = 280_000;
+/// The function of the operation that succeeds when all nodes are prepared. No program sees it.
+pub const READY: &str = "ready";
+/// The argument that marks a final read.
+pub(super) const FINAL: &str = "final";
+
+/// One of Maelstrom's workloads, with the requests that Maelstrom sends.
+#[derive(Clone, Debug)]
+pub struct MaelstromTest {
+    name: Arc<str>,
+    workload: MaelstromWorkload,
+    is_first_revision: bool,
+    pace: Option<Arc<Pace>>,
+}
+
+impl MaelstromTest {
+    /// Creates a test of a workload.
+    pub fn new(workload: MaelstromWorkload) -> Self {
+        let name = format!("{}:{REVISION}", workload.name()).into();
+        Self { name, workload, is_first_revision: false, pace: None }
+    }
+
+    /// Creates a test with the requests that a [`MaelstromWorkload`] issues by itself.
+    #[doc(hidden)]
+    pub fn first_revision(workload: MaelstromWorkload) -> Self {
+        Self { name: workload.name().into(), workload, is_first_revision: true, pace: None }
+    }
+
+    /// Returns this test at Maelstrom's pace, with one setting changed.
+    ///
+    /// # Errors
+    ///
+    /// What is expected instead of the value.
+    #[doc(hidden)]
+    pub fn with(self, setting: &str, value: &str) -> Result<Self, String> {
+        let mut pace = self.pace().cloned().unwrap_or_default();
+        pace.set(setting, value)?;
+        let name = format!("{},{setting}={value}", self.name).into();
+        Ok(Self { name, pace: Some(pace.into()), ..self })
+    }
+
+    /// Returns the workload without its settings.
+    pub fn workload(&self) -> MaelstromWorkload {
+        self.workload
+    }
+
+    /// Returns true if the test issues the requests of revision 1.
+    #[doc(hidden)]
+    pub fn is_first_revision(&self) -> bool {
+        self.is_first_revision
+    }
+
+    /// Returns the settings of a test at Maelstrom's pace.
+    #[doc(hidden)]
+    pub fn pace(&self) -> Option<&Pace> {
+        self.pace.as_deref()
+    }
+
+    /// Returns true if consumers of logs name several keys in a request.
+    pub(super) fn has_consumers(&self) -> bool {
+        self.workload == MaelstromWorkload::Kafka && !self.is_first_revision
+    }
+}
+
+impl FromStr for MaelstromTest {
+    type Err = String;
+
+    /// Parses the name of a test, as a plan has it.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (name, settings) = text.split_once(':').map_or((text, None), |(name, rest)| (name, Some(rest)));
+        let workload =
+            MaelstromWorkload::parse(name).ok_or_else(|| format!("Maelstrom has no workload {name:?}"))?;
+        let Some(mut settings) = settings.map(|settings| settings.split(',')) else {
+            return Ok(Self::first_revision(workload));
+        };
+        if settings.next() != Some(REVISION) {
+            return Err(format!("the settings of the workload {text:?} do not begin with {REVISION}"));
+        }
+        settings.try_fold(Self::new(workload), |test, setting| {
+            let (name, value) = setting.split_once('=').unwrap_or((setting, ""));
+            test.with(name, value)
+                .map_err(|error| format!("the workload has the setting {setting:?}: {error}"))
+        })
+    }
+}
+
+impl Workload for MaelstromTest {
+    type Spec = MaelstromSpec;
+    type Step = MaelstromStep;
+    type Memory = Observations;
+
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn keys(&self) -> u32 {
+        self.workload.keys()
+    }
+
+    fn spec(&self) -> MaelstromSpec {
+        MaelstromSpec
+    }
+
+    fn script(&self, shape: &ScriptSize, decide: &Decide) -> Vec<ClientScript<MaelstromStep>> {
+        match self.pace() {
+            Some(pace) => {
+                let steps = shape.clients * shape.steps_per_client;
+                pace.scripts(self.workload, (shape.clients, u64::MAX), steps, decide)
+            }
+            None if self.has_consumers() => drawn_scripts(shape, decide, kafka::draw),
+            None => self.workload.script(shape, decide),
+        }
+    }
+
+    fn check_step(&self, step: &MaelstromStep) -> Result<(), String> {
+        if self.pace.is_some() { Ok(()) } else { self.workload.check_step(step) }
+    }
+
+    fn operation(
+        &self,
+        step: &ScriptedStep<MaelstromStep>,
+        issuer: &IssueContext<'_, Observations>,
+    ) -> MaelstromOp {
+        let key = |slot: &u32| match self.pace {
+            Some(_) => u64::from(*slot),
+            None => self.workload.key_table().number(*slot, issuer.now_ms),
+        };
+        if let MaelstromStep::Poll { slot } | MaelstromStep::Commit { slot } | MaelstromStep::Assign { slot } =
+            &step.step
+            && self.has_consumers()
+        {
+            return kafka::operation(&step.step, key(slot), issuer.seen);
+        }
+        let parts = if self.pace.is_some() { PARTS_MAX.into() } else { PARTS };
+        let mut op = self.workload.operation_on(step, issuer.seen, &key, parts);
+        if op.function == "cas" && op.value[0].is_null() && !self.is_first_revision {
+            // Maelstrom sends only numbers. No step writes this one.
+            op.value[0] = json!(0);
+        }
+        op
+    }
+
+    fn remember(&self, seen: &mut Observations, op: &MaelstromOp, ret: Option<&Json>) {
+        match ret {
+            Some(ret) if self.has_consumers() => kafka::remember(seen, op, ret),
+            _ => self.workload.remember(seen, op, ret),
+        }
+    }
+
+    fn ping(&self) -> MaelstromOp {
+        if self.pace.is_some() { MaelstromOp::new(READY, None, Json::Null) } else { self.workload.ping() }
+    }
+
+    fn recovery(&self, now_ms: u64, next_id: &mut dyn FnMut() -> u32) -> Vec<MaelstromOp> {
+        match self.pace {
+            Some(_) => Vec::new(),
+            None if self.has_consumers() => vec![kafka::assign(self.workload.key_table().numbers(now_ms))],
+            None => self.workload.recovery(now_ms, next_id),
+        }
+    }
+
+    fn convergence_ms(&self) -> u64 {
+        match self.workload.convergence_ms() {
+            time_ms if self.is_first_revision => time_ms,
+            0 if !self.has_consumers() => 0,
+            _ => CONVERGENCE_MS,
+        }
+    }
+
+    fn needs_messages(&self) -> bool {
+        self.workload.needs_messages()
+    }
+
+    fn final_reads(&self, issued: &[MaelstromOp]) -> Vec<MaelstromOp> {
+        match self.pace {
+            _ if self.has_consumers() => kafka::final_reads(issued),
+            None => self.workload.final_reads(issued),
+            Some(_) if self.workload.model().is_none() => vec![MaelstromOp::new("read", None, json!(FINAL))],
+            Some(_) => Vec::new(),
+        }
+    }
+
+    fn next_final_read(&self, op: &MaelstromOp, ret: &Json) -> Option<MaelstromOp> {
+        kafka::next_poll(op, ret).filter(|_| self.has_consumers())
+    }
+
+    fn checks(&self) -> Vec<Box<dyn Check<MaelstromSpec>>> {
+        checks::all(self)
+    }
+
+    fn encode(&self, op: &MaelstromOp, ret: Option<&Json>) -> Encoded {
+        let encoded = self.workload.encode(op, ret);
+        match ret {
+            Some(offsets) if op.function == "assign" && self.has_consumers() => {
+                Encoded { value: offsets.clone(), ..encoded }
+            }
+            _ => encoded,
+        }
+    }
+
+    fn is_mismatch(&self, ret: &Json) -> bool {
+        self.workload.is_mismatch(ret)
+    }
+
+    fn run_rules(&self) -> RunRules {
+        let is_paced = self.pace.is_some();
+        RunRules {
+            keeps_server: is_paced,
+            is_one_operation_enough: is_paced,
+            start_extra_ms: if is_paced { START_EXTRA_MS } else { 0 },
+            final_reads_extra_ms: if self.has_consumers() { FINAL_POLLS_EXTRA_MS } else { 0 },
+            ..RunRules::default()
+        }
+    }
+}
