@@ -2,19 +2,24 @@
 //!
 //! A stored run does not say which program to start, so that a foreign file cannot start one: `replay` gets the program again.
 
+pub(crate) mod maelstrom;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use squall_conductor::{Command, LaunchError, gain_network_rights, isolate_network, self_check};
-pub use squall_programs::{ClusterFile, ClusterFileError, MaelstromSystem, ServerSystem};
-use squall_workloads::{MaelstromWorkload, Workload, register};
+pub(crate) use squall_programs::Figures;
+pub use squall_programs::{
+    ClusterFile, ClusterFileError, MaelstromSystem, MaelstromTestSystem, ServerSystem,
+};
+use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload, register};
 
 use crate::experiment::{Experiment, TrialSubject, UnknownName};
 use crate::nemesis::Selection;
 use crate::store::identify_program;
 use crate::trial::run_summary::{OwnSystem, offer_commands_by, shell_quote};
 use crate::trial::{
-    MAELSTROM_MODE, PlanSettings, RunConfig, RunOptions, SERVERS_MODE, Simulator, SystemUnderTest,
+    MAELSTROM_MODE, Outcome, PlanSettings, RunConfig, RunOptions, SERVERS_MODE, Simulator, SystemUnderTest,
 };
 
 /// The time in which programs must serve again after all faults have ended. Elections in real time take a while.
@@ -23,12 +28,27 @@ const RECOVERY_MS: u64 = 10_000;
 /// The number of registers that clients of servers use at a time.
 const REGISTERS: u32 = 3;
 
-/// The time that a test command may take, and those at the end of a run.
+/// The time for which a client waits for a test command that a fault has lost. A command that runs has the limit of its cluster.
 const COMMAND_MS: u64 = 60_000;
 
 /// The number of clients that run test commands at the same time, and of commands that each one runs. Each is a new process.
 const COMMAND_CLIENTS: u32 = 4;
 const COMMANDS_PER_CLIENT: u32 = 8;
+
+/// The variables of the environment that a program gets, and those that it also gets under Maelstrom's command line. Others differ
+/// from shell to shell, and a run could depend on them.
+const VARIABLES: [&str; 2] = ["PATH", "HOME"];
+const VARIABLES_OF_RUNTIMES: [&str; 9] = [
+    "CLASSPATH",
+    "GEM_HOME",
+    "GEM_PATH",
+    "JAVA_HOME",
+    "LD_LIBRARY_PATH",
+    "NODE_PATH",
+    "PYTHONPATH",
+    "RUST_BACKTRACE",
+    "RUST_LOG",
+];
 
 /// The reason why programs cannot be tested.
 #[derive(Debug, thiserror::Error)]
@@ -110,7 +130,12 @@ impl TestedPrograms {
 
     /// Creates a cluster of programs that speak Maelstrom's protocol.
     fn maelstrom(program: &[String], workload: &str, is_in_real_time: bool) -> Result<Self, ProgramError> {
-        let workload = parse_workload(workload)?;
+        let test = match workload.contains(':') {
+            true => {
+                workload.parse().map_err(|_| UnknownName::new("workload with settings", workload, &[]))?
+            }
+            false => MaelstromTest::new(parse_workload(workload)?),
+        };
         let (name, arguments) = program.split_first().expect("a program has a name");
         if file(name).is_none() {
             return Err(ProgramError::Missing(name.clone()));
@@ -119,17 +144,19 @@ impl TestedPrograms {
         for argument in arguments {
             command = command.arg(argument);
         }
-        for variable in ["PATH", "HOME"] {
+        for variable in VARIABLES.iter().chain(VARIABLES_OF_RUNTIMES.iter().filter(|_| test.pace().is_some()))
+        {
             if let Some(value) = std::env::var_os(variable) {
                 command = command.env(variable, value);
             }
         }
         let words: Vec<_> = program.iter().map(|word| shell_quote(word)).collect();
-        let nodes = if workload == MaelstromWorkload::Echo { 1 } else { 5 };
-        let system = MaelstromSystem::new(command, nodes);
-        let system = if is_in_real_time { system.in_real_time() } else { system };
+        let system = |nodes| {
+            let system = MaelstromSystem::new(command, nodes);
+            if is_in_real_time { system.in_real_time() } else { system }
+        };
         Ok(Self {
-            experiment: experiment(config(MAELSTROM_MODE, nodes, &workload), None, system, workload),
+            experiment: maelstrom::experiment(test, system),
             files: program.iter().filter_map(|word| file(word)).collect(),
             options: format!("-- {}", words.join(" ")),
         })
@@ -239,8 +266,13 @@ where
     )
 }
 
+/// Returns the figures by which Maelstrom's exercises are graded; `None` for a run of another kind, or without operations.
+pub(crate) fn figures(config: &RunConfig, outcome: &Outcome) -> Option<Figures> {
+    (config.mode == MAELSTROM_MODE).then(|| Figures::from_outcome(outcome))?
+}
+
 /// Returns the workload with this name.
-fn parse_workload(name: &str) -> Result<MaelstromWorkload, UnknownName> {
+pub(crate) fn parse_workload(name: &str) -> Result<MaelstromWorkload, UnknownName> {
     let names = MaelstromWorkload::ALL.map(MaelstromWorkload::name);
     MaelstromWorkload::parse(name).ok_or_else(|| UnknownName::new("workload", name, &names))
 }

@@ -1,7 +1,7 @@
 //! Prints the output of the command: data to stdout, text for people to stderr.
 //!
 //! Data is written unchanged. Text may quote foreign files, so its control characters are escaped: a terminal would execute
-//! them. Colours appear only on terminals that support them, and never if `NO_COLOR` is set. If the reader of stdout goes
+//! them. So are the marks by which the runner of a CI system recognizes its commands. Colours appear only on terminals that support them, and never if `NO_COLOR` is set. If the reader of stdout goes
 //! away, as with `| head`, the output ends silently and the work continues, because its results are also files and an exit
 //! code.
 
@@ -103,7 +103,7 @@ impl Console {
     ///
     /// Returns an error if stdout exists but cannot be written to.
     pub(crate) fn text(&self, text: &str) -> anyhow::Result<()> {
-        self.data(&escape_controls(text))
+        self.data(&plain_text(text))
     }
 
     /// Writes a value to stdout as one line of JSON.
@@ -112,7 +112,16 @@ impl Console {
     ///
     /// Returns an error if stdout exists but cannot be written to.
     pub(crate) fn json(&self, value: &impl serde::Serialize) -> anyhow::Result<()> {
-        self.data(&(serde_json::to_string(value).context("cannot write JSON")? + "\n"))
+        self.json_line(&serde_json::to_string(value).context("cannot write JSON")?)
+    }
+
+    /// Writes a text of JSON to stdout as a line. A mark of a CI command in a string gets an escape, which leaves its value as it is.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if stdout exists but cannot be written to.
+    pub(crate) fn json_line(&self, json: &str) -> anyhow::Result<()> {
+        self.data(&(with_marks_replaced(json, "\\u005b").into_owned() + "\n"))
     }
 }
 
@@ -124,9 +133,34 @@ pub(crate) fn print_line(text: &str) {
 /// Prints a line to stderr that begins with a coloured text.
 fn print_coloured(colour: &str, coloured: &str, rest: &str) {
     let reset = if colour.is_empty() { "" } else { RESET };
-    let (coloured, rest) = (escape_controls(coloured), escape_controls(rest));
+    let (coloured, rest) = (plain_text(coloured), plain_text(rest));
     // There is no other place to report that stderr is closed.
     let _ = writeln!(anstream::stderr().lock(), "{colour}{coloured}{reset}{rest}");
+}
+
+/// Prints a command for the runner of GitHub Actions, whose message the caller has escaped.
+pub(crate) fn print_workflow_command(line: &str) {
+    let _ = writeln!(anstream::stderr().lock(), "{}", escape_controls(line));
+}
+
+/// Escapes everything in a text that a terminal or the runner of a CI system would execute.
+fn plain_text(text: &str) -> String {
+    let text = escape_controls(text);
+    let text = with_marks_replaced(&text, "\\[");
+    // GitHub's runner skips white space before the two colons.
+    let escaped = |line: &str| match line.trim_start() {
+        rest if rest.starts_with("::") => format!("{}\\{rest}", &line[..line.len() - rest.len()]),
+        _ => line.to_owned(),
+    };
+    text.split_inclusive('\n').map(escaped).collect()
+}
+
+/// Replaces the bracket of the marks that the runners of GitHub and Azure recognize anywhere in a line.
+fn with_marks_replaced<'a>(text: &'a str, bracket: &str) -> Cow<'a, str> {
+    if !text.contains("##") {
+        return Cow::Borrowed(text);
+    }
+    text.replace("##[", &format!("##{bracket}")).replace("##vso[", &format!("##vso{bracket}")).into()
 }
 
 /// Escapes control characters other than line breaks.
@@ -170,4 +204,19 @@ pub(crate) fn table(header: &[&str], rows: &mut dyn Iterator<Item = Vec<String>>
         cells.join("  ").trim_end().to_owned() + "\n"
     };
     rows.iter().map(line).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_text_is_a_command_for_a_runner() {
+        let text = "a::b\n  ::warning::x\n\u{a0}::stop-commands::y\r::error::z ##[error] ##vso[task]";
+        let expected =
+            "a::b\n  \\::warning::x\n\u{a0}\\::stop-commands::y\\r::error::z ##\\[error] ##vso\\[task]";
+        assert_eq!(plain_text(text), expected);
+        let json = with_marks_replaced("\"##[error]\"", "\\u005b");
+        assert!(!json.contains("##[") && serde_json::from_str::<String>(&json).expect("JSON") == "##[error]");
+    }
 }

@@ -74,6 +74,7 @@ fn soak(store: &Store) -> anyhow::Result<SoakSummary> {
         budget: None,
         check_determinism: false,
         vacuous_max: VACUOUS_PERCENT_MAX,
+        requires_assertions: false,
         json: false,
         shrink: Duration::ZERO,
     };

@@ -23,10 +23,10 @@ pub(crate) struct ExperimentFlags {
     mode: Option<String>,
     /// The operations that clients issue; `squall list workloads` shows all workloads [default: append]
     #[arg(long, value_name = "NAME")]
-    workload: Option<String>,
+    pub(super) workload: Option<String>,
     /// The faults to inject: all, none, or names separated by commas; `squall list nemeses` shows all names [default: all]
     #[arg(long, value_name = "FAULTS")]
-    nemesis: Option<String>,
+    pub(super) nemesis: Option<String>,
     /// A prepared sequence of faults, instead of --nemesis; `squall list scenarios` shows all scenarios
     #[arg(long, value_name = "NAME", conflicts_with = "nemesis")]
     scenario: Option<String>,
@@ -36,10 +36,10 @@ pub(crate) struct ExperimentFlags {
     plan: Option<PlanText>,
     /// The number of servers [default: 5; 1 in mode single, 7 in mode sharded]
     #[arg(long, value_name = "N")]
-    nodes: Option<u32>,
+    pub(super) nodes: Option<u32>,
     /// The number of concurrent clients [default: 10]
     #[arg(long, value_name = "N")]
-    clients: Option<u32>,
+    pub(super) clients: Option<u32>,
     /// The number of keys in use at the same time [default: 5]
     #[arg(long, value_name = "N")]
     keys: Option<u32>,
@@ -48,7 +48,7 @@ pub(crate) struct ExperimentFlags {
     ops: Option<u64>,
     /// The time during which clients and faults are active, in simulated time [default: 10s]
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
-    duration: Option<u64>,
+    pub(super) duration: Option<u64>,
     /// The protocol for reads: log, read-index or lease [default: log]
     #[arg(long, value_name = "NAME")]
     reads: Option<String>,
@@ -126,6 +126,11 @@ pub(crate) struct SeedsFlags {
 }
 
 impl SeedsFlags {
+    /// Requests these seeds instead.
+    pub(super) fn select(&mut self, seeds: Range<u64>) {
+        (self.seeds, self.seed) = (Some(seeds), None);
+    }
+
     /// Returns the requested seeds, or the default.
     pub(crate) fn seeds(&self, default: Range<u64>) -> Range<u64> {
         let one = self.seed.map(|seed| seed..seed + 1);

@@ -11,7 +11,7 @@ use super::console::{error_text, print_error};
 use super::exit::Exit;
 
 /// Show the report of a run or a soak in the browser
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 #[command(
     after_help = "If the run was shrunk, the report of the shrunk run opens. The variable BROWSER chooses the browser."
 )]

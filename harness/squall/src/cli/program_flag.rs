@@ -29,6 +29,11 @@ impl ProgramFlag {
         !self.program.is_empty()
     }
 
+    /// Puts words before those of the program.
+    pub(super) fn prepend(&mut self, words: impl Iterator<Item = String>) {
+        self.program.splice(..0, words);
+    }
+
     /// Lets this process test the program under a workload, if a program was given.
     pub(super) fn test(&self, workload: Option<&str>) -> anyhow::Result<()> {
         if let Some(servers) = &self.programs {

@@ -19,6 +19,7 @@ use crate::trial::run_summary::replay_command;
 use super::console::{Console, print_error};
 use super::exit::Exit;
 use super::flags::{OutputFlags, ResultsFlag, SimulatorFlag};
+use super::maelstrom::GradedLine;
 use super::program_flag::ProgramFlag;
 use super::run::run_recorded;
 use super::run_output::print_run;
@@ -61,7 +62,7 @@ impl ReplayCommand {
         let line = self.line(&stored, &outcome, stopwatch.wall_ms(), &began)?;
         print_run(&console, &stored.plan, &outcome, line.results.as_deref(), None);
         if self.output.json {
-            console.json(&line)?;
+            console.json(&GradedLine::new(&line, &stored.plan, &outcome))?;
         }
         if let Some(folder) = &self.save {
             save(&console, folder, &stored, &outcome)?;
@@ -138,7 +139,7 @@ fn save(console: &Console, folder: &Path, stored: &StoredPlan, outcome: &Outcome
     let mut plan = stored.plan.clone();
     plan.minima = None;
     let check = outcome.violations.first().map_or(String::new(), |first| format!("-{}", first.check));
-    let name = format!("{}{check}-{}-{:#x}", plan.config.workload, plan.config.mode, plan.seed);
+    let name = format!("{}{check}-{}-{:#x}", plan.config.workload_name(), plan.config.mode, plan.seed);
     let path = Store::save_plan(folder, &name, &plan_text(&plan)).context("cannot save the plan")?;
     console.say(format!("  saved as   {}", path.display()));
     Ok(())

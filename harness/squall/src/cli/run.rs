@@ -15,6 +15,7 @@ use crate::trial::Outcome;
 use super::console::print_error;
 use super::exit::Exit;
 use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag, processors};
+use super::maelstrom::GradedLine;
 use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
 use super::run_output::print_run;
@@ -108,7 +109,7 @@ impl RunCommand {
         let exit = match stored {
             Ok((_, record)) => {
                 if self.output.json {
-                    console.json(&record.run)?;
+                    console.json(&GradedLine::new(&record.run, &plan, &outcome))?;
                 }
                 Exit::from(outcome.verdict)
             }

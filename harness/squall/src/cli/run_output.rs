@@ -10,6 +10,7 @@ use crate::trial::Outcome;
 use crate::trial::run_summary::RunSummary;
 
 use super::console::Console;
+use super::maelstrom::{print_figures, print_log};
 
 /// Prints the result of a run, and the shrunk run if there is one. `results` is the folder of the run.
 pub(super) fn print_run(
@@ -27,7 +28,9 @@ pub(super) fn print_run(
     let shown = shrunk.and_then(|run| run.record.run.results.as_deref()).or(results);
     let account =
         RunSummary { config, seed, outcome, results: shown, shrunk: shrunk_to, story: story.as_ref() };
+    print_log(console, plan, outcome);
     console.verdict(outcome.verdict, &account.to_string());
+    print_figures(console, plan, outcome);
     if outcome.verdict == Verdict::Valid {
         if let Some(results) = results {
             console.say(format!("  report:    {results}/report.html"));

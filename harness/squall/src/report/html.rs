@@ -56,6 +56,7 @@ struct ReportPage<'a> {
     /// True if the page says how the failure came about.
     has_story: bool,
     has_picture: bool,
+    figures: Option<String>,
 }
 
 /// The JSON data that the page embeds: a [`ReportData`] with its large parts packed.
@@ -123,6 +124,11 @@ fn packed(data: &ReportData) -> String {
 /// Panics if the data is inconsistent: the schema is not [`SCHEMA`], the id of an operation is not its position, an operation
 /// completes before its invocation, or a violation names a missing operation.
 pub fn render(data: &ReportData) -> String {
+    render_with_figures(data, None)
+}
+
+/// Does the same as [`render`], with the markup of the section of graded figures.
+pub(super) fn render_with_figures(data: &ReportData, figures: Option<String>) -> String {
     assert_eq!(data.meta.schema, SCHEMA, "this build renders schema {SCHEMA}");
     for violation in &data.violations {
         let ends = violation.edges.iter().flat_map(|edge| [edge.from, edge.to]);
@@ -149,6 +155,7 @@ pub fn render(data: &ReportData) -> String {
         has_operations: !data.operations.is_empty(),
         has_story: data.story.is_some(),
         has_picture: data.picture.is_some(),
+        figures,
     };
     page.render().expect("a template writes to memory")
 }

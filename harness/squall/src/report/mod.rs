@@ -6,6 +6,7 @@
 mod bugs;
 mod columns;
 pub mod data;
+mod figures;
 mod history_data;
 mod html;
 mod mutants;

@@ -9,6 +9,7 @@ use squall_checker::{OpId, ProcessId, Violation};
 use squall_cluster::invariants::breach_name;
 
 use crate::nemesis::PlannedFault;
+use crate::programs::figures;
 use crate::shrink::PlanSize;
 use crate::story::{attempts, fault_in_words, with_clients};
 use crate::trial::run_summary::pluralize;
@@ -18,7 +19,8 @@ use super::data::{
     CheckSummary, FaultSpan, MessageCount, Meta, NodeMark, OperationOutcome, PhaseSpan, ReportData,
     ReportOperation, ReportTime, SCHEMA, Statistics,
 };
-use super::html::render;
+use super::figures::section;
+use super::html::render_with_figures;
 use super::picture::picture;
 
 /// The relation of a run to the shrinking of its failure.
@@ -48,7 +50,8 @@ pub fn report_page<T>(
         Shrinking::Original => data.meta.has_shrunk_run = true,
         Shrinking::Result(size) => data.meta.shrunk_from = Some(size),
     }
-    render(&data)
+    let figures = figures(&plan.config, outcome).map(|figures| section(&figures, outcome));
+    render_with_figures(&data, figures)
 }
 
 /// Converts a run to the data of its report. `replay` is the command that runs the plan again.
@@ -70,7 +73,7 @@ pub fn report_data<T>(plan: &Plan<T>, outcome: &Outcome, replay: &str) -> Report
             trace_digest: Some(outcome.digest.clone()),
             replay: Some(replay.into()),
             mode: Some(format!("{}, {}", config.mode, pluralize(u64::from(config.nodes), "node"))),
-            workload: config.workload.clone(),
+            workload: config.workload_name().into(),
             nemesis: Some(config.nemesis.clone()),
             bugs: config.bugs.clone(),
             checks: outcome.checks.iter().map(CheckSummary::from).collect(),

@@ -5,6 +5,7 @@
 //! only the order of the results and which of many equal failures are recorded in full. Files, output and exit codes are
 //! the caller's concern.
 
+mod assertions;
 mod campaign;
 mod config;
 mod coverage;

@@ -12,6 +12,7 @@ use crate::shrink::Cause;
 use crate::trial::record::{FaultCounts, RunLine};
 use crate::trial::{Outcome, Recovery, recoveries};
 
+use super::assertions;
 use super::reached_events::ReachedEvents;
 
 /// The largest number of violations that a line keeps.
@@ -61,7 +62,12 @@ impl SeedLine {
             violation.operations.truncate(OPERATIONS_MAX);
             violation.message = sentence(&violation.message);
         }
-        let remarks = outcome.remarks.iter().take(REMARKS_MAX).map(|remark| sentence(remark)).collect();
+        let remarks = outcome.remarks.iter().filter(|remark| !assertions::is_about_assertions(remark));
+        let remarks = remarks
+            .take(REMARKS_MAX)
+            .map(|remark| sentence(remark))
+            .chain(assertions::remarks(outcome))
+            .collect();
         Self {
             run,
             cpu_us,

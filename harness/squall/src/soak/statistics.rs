@@ -15,6 +15,7 @@ use crate::experiment::{ExperimentConfig, parse_mode};
 use crate::trial::record::{FaultCounts, SCHEMA};
 use crate::trial::{OperationCounts, RunConfig};
 
+use super::assertions::{AssertionTally, is_about_assertions};
 use super::campaign::ALL;
 use super::config::SoakConfig;
 use super::coverage::CoverageTable;
@@ -138,6 +139,7 @@ pub struct SoakTally {
     recovery: RecoveryTally,
     coverage: BTreeMap<Mode, CoverageTable>,
     failures: FailureTally,
+    assertions: AssertionTally,
     not_deterministic: Vec<u64>,
     outside_model: u64,
     elapsed_ms: u64,
@@ -278,9 +280,13 @@ impl SoakTally {
             self.add_not_deterministic(run.seed);
         }
         self.failures.add(line);
+        self.assertions.add(&line.remarks);
         match &mut self.common_remarks {
             Some(common) => common.retain(|remark| line.remarks.contains(remark)),
-            first => *first = Some(line.remarks.iter().cloned().collect()),
+            first => {
+                *first =
+                    Some(line.remarks.iter().filter(|remark| !is_about_assertions(remark)).cloned().collect())
+            }
         }
     }
 
@@ -353,7 +359,13 @@ impl SoakTally {
             configurations: self.configurations.iter().map(configuration_line).collect(),
             groups: self.failures.groups(stored),
             coverage: self.coverage.values().cloned().collect(),
-            common_remarks: self.common_remarks.iter().flatten().cloned().collect(),
+            common_remarks: self
+                .common_remarks
+                .iter()
+                .flatten()
+                .chain(self.assertions.unmet())
+                .cloned()
+                .collect(),
         }
     }
 }

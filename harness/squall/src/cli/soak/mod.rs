@@ -18,13 +18,13 @@ use squall_checker::Verdict;
 
 use crate::clocks::{Stopwatch, Timestamp};
 use crate::experiment::ExperimentConfig;
-use crate::report::soak::duration;
+use crate::report::soak::{duration, junit_with_error};
 use crate::results::{ShrunkRun, with_stored_run};
 use crate::soak::{
     Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedLine, SeedReport, Seeds, Shard, SoakConfig,
     SoakSettings, SoakSummary, SoakTally, StoredFailure, run_seeds, stored_failures,
 };
-use crate::store::{RemoteStore, SoakFolder, SoakPages, Store, StoreError, StoredRun, build_id};
+use crate::store::{SoakFolder, SoakPages, Store, StoreError, StoredRun, build_id, write_file};
 use crate::trial::record::SCHEMA;
 
 use super::console::{Console, print_line};
@@ -36,8 +36,8 @@ use super::progress::ProgressMeter;
 use super::run::RunCommand;
 use super::shrunk_run::ShrinkFlag;
 use super::signals;
-use output::{pages, print_seed, print_summary, publish};
-use upload::PeriodicUpload;
+use output::{JUNIT, pages, print_seed, print_summary, publish};
+use upload::{PeriodicUpload, answering_store};
 
 /// The seeds of a soak without a time budget, if the command line names none.
 const SEEDS: Range<u64> = 0..100;
@@ -79,6 +79,9 @@ pub(super) struct SoakCommand {
     /// The tolerated share of seeds in which too little happened to judge, in percent
     #[arg(long, value_name = "PERCENT", default_value = "5", value_parser = percent)]
     vacuous_max: f64,
+    /// Fail if an assertion in the programs that must hold sometimes, or must be reached, is met in no seed
+    #[arg(long, conflicts_with = "guided")]
+    require_assertions: bool,
     #[command(flatten)]
     shrink: ShrinkFlag,
     #[command(flatten)]
@@ -143,6 +146,11 @@ impl SoakCommand {
         self.experiment.workload()
     }
 
+    /// Returns the flags to which those of Maelstrom are translated.
+    pub(super) fn flags_mut(&mut self) -> (&mut ExperimentFlags, &mut SeedsFlags, &mut ProgramFlag) {
+        (&mut self.experiment, &mut self.seeds, &mut self.program)
+    }
+
     /// Returns true if a program under test was given.
     pub(super) fn has_program(&self) -> bool {
         self.program.is_given()
@@ -150,7 +158,11 @@ impl SoakCommand {
 
     /// Returns the command that runs one seed, unless many were requested.
     pub(super) fn into_run(self) -> Result<RunCommand, Box<Self>> {
-        if self.seeds.seeds.is_some() || self.budget.is_some() || self.known.is_some() {
+        if self.seeds.seeds.is_some()
+            || self.budget.is_some()
+            || self.known.is_some()
+            || self.require_assertions
+        {
             return Err(Box::new(self));
         }
         Ok(RunCommand::of_program(
@@ -178,6 +190,7 @@ impl SoakCommand {
             budget: self.budget,
             check_determinism: self.check_determinism,
             vacuous_max: self.vacuous_max,
+            requires_assertions: self.require_assertions,
             json: self.output.json,
             shrink: self.shrink.shrink,
         };
@@ -201,7 +214,7 @@ impl SoakCommand {
 pub(super) fn exit_code(summary: &SoakSummary) -> Exit {
     let are_all_known = !summary.groups.is_empty() && summary.groups.iter().all(|group| group.is_known);
     match summary.verdict {
-        Verdict::Invalid if !are_all_known => Exit::Invalid,
+        Verdict::Invalid if !are_all_known || summary.fails_for_assertions() => Exit::Invalid,
         _ if !summary.not_deterministic.is_empty() => Exit::NotDeterministic,
         Verdict::Invalid if summary.verdicts.unknown > 0 => Verdict::Unknown.into(),
         Verdict::Invalid => Exit::Valid,
@@ -225,6 +238,8 @@ pub(super) struct SoakJob<'a> {
     pub(super) check_determinism: bool,
     /// The tolerated share of vacuous seeds, in percent.
     pub(super) vacuous_max: f64,
+    /// True if the soak fails for assertions that no seed has met.
+    pub(super) requires_assertions: bool,
     pub(super) json: bool,
     /// The time limit for shrinking all failures.
     pub(super) shrink: Duration,
@@ -271,7 +286,7 @@ impl SoakJob<'_> {
             upload.update(stopwatch.wall());
             progress.suspend(|| print_seed(self.console, &report));
             if self.json {
-                self.console.data(&(text + "\n"))?;
+                self.console.json_line(&text)?;
             }
             tally.add(&report.line);
             progress.step(|| {
@@ -286,6 +301,9 @@ impl SoakJob<'_> {
         let stored = stored_failures(folder.path())?;
         let mut summary = tally.summary(&config, earlier + stopwatch.wall(), &stored, folder.path());
         self.known.mark(&mut summary.groups);
+        if self.requires_assertions {
+            summary.require_assertions();
+        }
         print_summary(self.console, &summary);
         let caught = self.finish(folder, upload, pages(&summary)?)?;
         Ok((summary, caught))
@@ -301,8 +319,20 @@ impl SoakJob<'_> {
     ) -> anyhow::Result<Option<Exit>> {
         let caught = signals::caught();
         let summary = pages.summary.filter(|_| caught.is_none());
-        folder.finish(&SoakPages { summary, ..pages })?;
-        upload.finish()?;
+        let (mut others, junit_path) = (pages.others, folder.path().join(JUNIT));
+        let junit = others.iter_mut().find(|(name, _)| *name == JUNIT).map(|(_, xml)| {
+            if caught.is_some() {
+                *xml = junit_with_error(xml, "a signal ended the soak early");
+            }
+            xml.clone()
+        });
+        folder.finish(&SoakPages { summary, others })?;
+        if let Err(error) = upload.finish() {
+            junit
+                .map(|xml| write_file(&junit_path, junit_with_error(&xml, &error.to_string()).as_bytes()))
+                .transpose()?;
+            return Err(error.into());
+        }
         if caught.is_some() {
             let anew = if self.anew { " without --anew" } else { "" };
             print_line(&format!("interrupted: the same command{anew} resumes this soak"));
@@ -338,8 +368,10 @@ impl SoakJob<'_> {
         let config = config.text();
         let _lock = store.lock_choice()?;
         let mut unfinished = if self.anew { None } else { store.resume_soak(&config)? };
-        if let (None, false, Some(address)) = (&unfinished, self.anew, self.upload) {
-            store.download_soak(&RemoteStore::open(address)?, &config)?;
+        if let (None, false, Some(address)) = (&unfinished, self.anew, self.upload)
+            && let Some(remote) = answering_store(self.console, address)?
+        {
+            store.download_soak(&remote, &config)?;
             unfinished = store.resume_soak(&config)?;
         }
         let Some(mut folder) = unfinished else { return Ok(store.begin_soak(&began.stamp, &config)?) };

@@ -4,13 +4,15 @@ use std::path::Path;
 
 use squall_checker::Verdict;
 
-use crate::cli::console::{Console, print_error, print_line};
+use crate::cli::console::{Console, print_error, print_line, print_workflow_command};
 use crate::cli::run_output::print_run;
 use crate::report::soak::{annotations, duration, index, junit, step_summary, two_digits};
 use crate::soak::{CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedReport, SoakSummary};
 use crate::store::{SoakPages, append_file};
 use crate::trial::run_summary::pluralize;
 
+/// The name of the file for test reporters.
+pub(super) const JUNIT: &str = "junit.xml";
 /// The largest number of causes of failure that are printed. The HTML page shows all.
 const GROUPS_MAX: usize = 10;
 /// The largest number of coverage holes that are printed per mode. The HTML page shows all.
@@ -42,14 +44,14 @@ pub(super) fn print_seed(console: &Console, report: &SeedReport) {
 pub(in crate::cli) fn pages(summary: &SoakSummary) -> anyhow::Result<SoakPages> {
     Ok(SoakPages {
         summary: Some(serde_json::to_string_pretty(summary)? + "\n"),
-        others: vec![("junit.xml", junit(summary)), ("index.html", index(summary))],
+        others: vec![(JUNIT, junit(summary)), ("index.html", index(summary))],
     })
 }
 
 /// Prints annotations and writes the step summary if the command runs in GitHub Actions.
 pub(in crate::cli) fn publish(summary: &SoakSummary) -> anyhow::Result<()> {
     if std::env::var("GITHUB_ACTIONS").is_ok_and(|value| value == "true") {
-        annotations(summary).lines().for_each(print_line);
+        annotations(summary).lines().for_each(print_workflow_command);
     }
     if let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY").filter(|path| !path.is_empty()) {
         append_file(Path::new(&path), &step_summary(summary))?;

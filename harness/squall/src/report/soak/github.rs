@@ -84,27 +84,65 @@ pub fn step_summary(summary: &SoakSummary) -> String {
         let again = command(group, |seed| format!("squall run --seed {seed}"));
         let _ = writeln!(
             text,
-            "| {} | {} | {} | {example} | `{}` |",
+            "| {} | {} | {} | {example} | {} |",
             escape_cell(&group.title()),
             escape_cell(&fault_words(group)),
             group.seeds,
-            escape_cell(&again)
+            code_cell(&again)
+        );
+    }
+    for (nth, (name, missing)) in summary.unmet_assertions().into_iter().enumerate() {
+        let _ = writeln!(
+            text,
+            "{}- {} {missing}",
+            if nth == 0 { "\n" } else { "" },
+            escape_cell(name),
+            missing = escape_cell(missing)
         );
     }
     text
 }
 
-/// Escapes a text for a cell of a Markdown table.
+/// Replaces the characters that would end a row of a table, or that a terminal would execute.
+fn on_one_line(text: &str) -> String {
+    let plain = |letter: char| match letter {
+        '\n' | '\r' | '\t' => ' ',
+        control if control.is_control() => '\u{fffd}',
+        plain => plain,
+    };
+    text.chars().map(plain).collect()
+}
+
+/// Escapes a text for a cell of a Markdown table, so that it has no markup, no image and no link.
 fn escape_cell(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
-    for character in text.chars() {
+    for character in on_one_line(text).chars() {
         match character {
-            '|' => escaped.push_str("\\|"),
             '<' => escaped.push_str("&lt;"),
-            '\n' | '\r' => escaped.push(' '),
-            '`' => escaped.push('\''),
+            '&' => escaped.push_str("&amp;"),
+            '\\' | '|' | '`' | '*' | '_' | '~' | '[' | ']' | '$' | '@' => escaped.extend(['\\', character]),
             plain => escaped.push(plain),
         }
     }
-    escaped
+    escaped.replace("://", "\\://").replace("www.", "www\\.")
+}
+
+/// Formats a command as code in a cell of a Markdown table. Code is shown as it is; only the table has an escape.
+fn code_cell(command: &str) -> String {
+    let longest = command.split(|letter| letter != '`').map(str::len).max().unwrap_or(0);
+    let (fence, space) = ("`".repeat(longest + 1), if longest > 0 { " " } else { "" });
+    format!("{fence}{space}{}{space}{fence}", on_one_line(command).replace('|', "\\|"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cells_have_no_markup_and_commands_stay_as_they_are() {
+        let text = escape_cell("![i](p.png) a\\|b &lt; http://x \x1b[2J");
+        assert_eq!(text, "!\\[i\\](p.png) a\\\\\\|b &amp;lt; http\\://x \u{fffd}\\[2J");
+        assert_eq!(code_cell("run 'a<b'"), "`run 'a<b'`");
+        assert_eq!(code_cell("run '`a`|'"), "`` run '`a`\\|' ``");
+    }
 }

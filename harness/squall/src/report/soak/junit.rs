@@ -1,13 +1,35 @@
-//! Formats a soak as JUnit XML: a suite per mode, with a case per workload without failures and one per cause of failure.
+//! Formats a soak as JUnit XML: a suite per mode, with a case per workload and one per cause of failure, and a suite for the soak.
 //!
+//! A case fails or has an error whenever the exit code is not 0. Names hold no numbers, because reporters track cases by name.
 //! Seeds are counted, not listed, because test reporters cannot show a million cases.
 
 use std::fmt::Write as _;
+
+use squall_checker::Verdict;
 
 use crate::soak::{ConfigurationLine, FailureGroup, SoakSummary};
 use crate::trial::run_summary::pluralize;
 
 use super::{command, seed_list};
+
+const END: &str = "</testsuites>\n";
+
+/// A case with its name and its result.
+struct Case(String, CaseResult);
+
+/// The result of a case, with its message.
+enum CaseResult {
+    Passed,
+    Skipped(String),
+    Error(String),
+    Failure { kind: String, message: String, text: String },
+}
+
+impl CaseResult {
+    fn failure(kind: &str, message: String) -> Self {
+        Self::Failure { kind: kind.into(), text: message.clone(), message }
+    }
+}
 
 /// Returns the text of `junit.xml`, which test reporters read.
 pub fn junit(summary: &SoakSummary) -> String {
@@ -15,73 +37,107 @@ pub fn junit(summary: &SoakSummary) -> String {
     modes.dedup();
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
     let _ = writeln!(xml, "<testsuites name=\"squall soak\" time=\"{}\">", seconds(summary.elapsed_ms));
+    let results = format!("results: {}", summary.results);
     for mode in modes {
-        let groups: Vec<_> = summary.groups.iter().filter(|group| group.mode == mode).collect();
-        let lines: Vec<_> = summary.configurations.iter().filter(|line| line.mode == mode).collect();
-        suite(&mut xml, summary, mode, &lines, &groups);
+        let workloads = summary.configurations.iter().filter(|line| line.mode == mode).map(workload_case);
+        let causes = summary.groups.iter().filter(|group| group.mode == mode).map(cause_case);
+        xml += &suite(mode, &workloads.chain(causes).collect::<Vec<_>>(), &results);
     }
-    xml.push_str("</testsuites>\n");
-    xml
+    xml + &suite("soak", &soak_cases(summary), &results) + END
 }
 
-fn suite(
-    xml: &mut String,
-    summary: &SoakSummary,
-    mode: &str,
-    lines: &[&ConfigurationLine],
-    groups: &[&FailureGroup],
-) {
-    let clean: Vec<_> = lines.iter().filter(|line| line.verdicts.invalid == 0).collect();
-    let undecided = clean.iter().filter(|line| line.verdicts.unknown > 0).count();
-    let vacuous = |line: &ConfigurationLine| line.verdicts.valid + line.verdicts.unknown == 0;
-    let known = groups.iter().filter(|group| group.is_known).count();
-    let skipped = known + clean.iter().filter(|line| vacuous(line)).count();
-    let _ = writeln!(
-        xml,
-        "  <testsuite name=\"squall.{}\" tests=\"{}\" failures=\"{}\" errors=\"{undecided}\" skipped=\"{skipped}\">",
-        escaped(mode),
-        clean.len() + groups.len(),
-        groups.len() - known
-    );
-    for line in clean {
-        let name = format!("{} of {}", pluralize(line.verdicts.all(), "seed"), line.workload);
-        let inside = if line.verdicts.unknown > 0 {
-            let text =
-                format!("{}: the checker reached a limit", pluralize(line.verdicts.unknown, "unknown seed"));
-            format!("<error message=\"{}\"/>", escaped(&text))
-        } else if vacuous(line) {
-            "<skipped message=\"too little happened to judge\"/>".into()
-        } else {
-            String::new()
-        };
-        case(xml, mode, &name, &inside);
-    }
-    for group in groups {
-        if group.is_known {
-            case(xml, mode, &group.title(), "<skipped message=\"a known cause\"/>");
-            continue;
-        }
-        let again = command(group, |seed| format!("squall run --seed {seed} (with the flags of the soak)"));
-        let (count, first) = (pluralize(group.seeds, "seed"), seed_list(&group.first_seeds));
-        let text = format!("{}\n{count}, first {first}\n{again}", group.story());
-        let inside = format!(
-            "<failure type=\"{}\" message=\"{}\">{}</failure>",
-            escaped(&group.check),
-            escaped(group.sentence()),
-            escaped(&text)
-        );
-        case(xml, mode, &group.title(), &inside);
-    }
-    let _ =
-        writeln!(xml, "    <system-out>results: {}</system-out>\n  </testsuite>", escaped(&summary.results));
+/// Adds the error by which a soak has ended to its `junit.xml`.
+pub(crate) fn junit_with_error(xml: &str, message: &str) -> String {
+    let case = Case("runs to its end".into(), CaseResult::Error(message.into()));
+    xml.trim_end_matches(END).to_owned() + &suite("command", &[case], message) + END
 }
 
-fn case(xml: &mut String, mode: &str, name: &str, inside: &str) {
-    let (mode, name) = (escaped(mode), escaped(name));
-    let _ = match inside {
-        "" => writeln!(xml, "    <testcase classname=\"squall.{mode}\" name=\"{name}\"/>"),
-        _ => writeln!(xml, "    <testcase classname=\"squall.{mode}\" name=\"{name}\">{inside}</testcase>"),
+fn workload_case(line: &ConfigurationLine) -> Case {
+    let verdicts = line.verdicts;
+    let result = if verdicts.unknown > 0 {
+        CaseResult::Error(format!("{}: a limit was reached", pluralize(verdicts.unknown, "unknown seed")))
+    } else if verdicts.invalid > 0 {
+        CaseResult::Skipped(format!("{verdicts}; each cause has a case of its own"))
+    } else if verdicts.valid == 0 {
+        CaseResult::Skipped("too little happened to judge".into())
+    } else {
+        CaseResult::Passed
     };
+    Case(line.workload.clone(), result)
+}
+
+fn cause_case(group: &FailureGroup) -> Case {
+    if group.is_known {
+        return Case(group.title(), CaseResult::Skipped("a known cause".into()));
+    }
+    let again = command(group, |seed| format!("squall run --seed {seed} (with the flags of the soak)"));
+    let (count, first) = (pluralize(group.seeds, "seed"), seed_list(&group.first_seeds));
+    let text = format!("{}\n{count}, first {first}\n{again}", group.story());
+    Case(
+        group.title(),
+        CaseResult::Failure { kind: group.check.clone(), message: group.sentence().into(), text },
+    )
+}
+
+/// Returns the cases that concern all seeds together.
+fn soak_cases(summary: &SoakSummary) -> Vec<Case> {
+    let determinism = match &summary.not_deterministic[..] {
+        [] => CaseResult::Passed,
+        seeds => CaseResult::failure(
+            "determinism",
+            format!("the same plan gave different runs for these seeds: {}", seed_list(seeds)),
+        ),
+    };
+    let activity = match summary.verdict {
+        Verdict::Vacuous => CaseResult::Error(format!("too little happened to judge: {}", summary.verdicts)),
+        _ => CaseResult::Passed,
+    };
+    let assertion = |(name, missing): (&str, &str)| {
+        let message = format!("{name} {missing}");
+        let is_required = summary.fails_for_assertions();
+        Case(
+            name.into(),
+            if is_required {
+                CaseResult::failure("assertion", message)
+            } else {
+                CaseResult::Skipped(message)
+            },
+        )
+    };
+    let cases = [
+        Case("no two runs of a plan differ".into(), determinism),
+        Case("enough happens to judge".into(), activity),
+    ];
+    cases.into_iter().chain(summary.unmet_assertions().into_iter().map(assertion)).collect()
+}
+
+fn suite(name: &str, cases: &[Case], output: &str) -> String {
+    let (name, mut body) = (escaped(name), String::new());
+    let (mut failures, mut errors, mut skipped) = (0, 0, 0);
+    for Case(case, result) in cases {
+        let end = match result {
+            CaseResult::Passed => "/>".into(),
+            CaseResult::Skipped(message) => {
+                skipped += 1;
+                format!("><skipped message=\"{}\"/></testcase>", escaped(message))
+            }
+            CaseResult::Error(message) => {
+                errors += 1;
+                format!("><error message=\"{}\"/></testcase>", escaped(message))
+            }
+            CaseResult::Failure { kind, message, text } => {
+                failures += 1;
+                let [kind, message, text] = [kind, message, text].map(|text| escaped(text));
+                format!("><failure type=\"{kind}\" message=\"{message}\">{text}</failure></testcase>")
+            }
+        };
+        let _ = writeln!(body, "    <testcase classname=\"squall.{name}\" name=\"{}\"{end}", escaped(case));
+    }
+    let (tests, output) = (cases.len(), escaped(output));
+    format!(
+        "  <testsuite name=\"squall.{name}\" tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" \
+         skipped=\"{skipped}\">\n{body}    <system-out>{output}</system-out>\n  </testsuite>\n"
+    )
 }
 
 fn seconds(ms: u64) -> String {

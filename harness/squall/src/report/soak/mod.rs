@@ -9,6 +9,7 @@ mod page;
 
 pub use github::{annotations, step_summary};
 pub use junit::junit;
+pub(crate) use junit::junit_with_error;
 pub(super) use page::SOAK_STYLE;
 pub(crate) use page::duration;
 pub use page::index;

@@ -34,6 +34,8 @@ struct SoakPage<'a> {
     families: Vec<(&'a str, FaultCounts, u64)>,
     coverage: Vec<CoverageSection>,
     not_deterministic: Vec<String>,
+    /// The assertions that no seed has met, each with what is missing.
+    unmet: Vec<(&'a str, &'a str)>,
 }
 
 /// A group of failures, with the texts that the page shows for it.
@@ -71,6 +73,7 @@ pub fn index(summary: &SoakSummary) -> String {
         families: summary.faults.iter().map(family).collect(),
         coverage: summary.coverage.iter().map(coverage).collect(),
         not_deterministic: summary.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect(),
+        unmet: summary.unmet_assertions(),
     };
     page.render().expect("a template writes to memory")
 }
@@ -79,6 +82,9 @@ fn headline(summary: &SoakSummary) -> String {
     let verdicts = summary.verdicts;
     match summary.verdict {
         Verdict::Valid => format!("{} ran without a violation", pluralize(summary.seeds, "seed")),
+        Verdict::Invalid if verdicts.invalid == 0 => {
+            format!("No seed met {}", pluralize(summary.unmet_assertions().len() as u64, "assertion"))
+        }
         Verdict::Invalid => {
             let causes = pluralize(summary.groups.len() as u64, "cause");
             format!("{} of {} seeds failed, with {causes}", verdicts.invalid, summary.seeds)

@@ -109,9 +109,9 @@ fn occurrences(text: &str, of: &str) -> usize {
 fn junit_has_a_case_per_cause() {
     let xml = junit(&summary(5));
     assert!(xml.starts_with("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites "), "{xml}");
-    assert_eq!((occurrences(&xml, "<testsuite "), occurrences(&xml, "</testsuite>")), (2, 2), "{xml}");
+    assert_eq!((occurrences(&xml, "<testsuite "), occurrences(&xml, "</testsuite>")), (3, 3), "{xml}");
     assert!(
-        xml.contains(r#"<testsuite name="squall.paxos" tests="2" failures="2" errors="0" skipped="0">"#),
+        xml.contains(r#"<testsuite name="squall.paxos" tests="3" failures="2" errors="0" skipped="1">"#),
         "{xml}"
     );
     assert!(
@@ -122,6 +122,32 @@ fn junit_has_a_case_per_cause() {
     assert!(xml.contains("&lt;script&gt;") && !xml.contains("<script"), "hostile text stays text: {xml}");
     assert!(xml.contains("&#10;squall replay results/soak-1/failures/paxos-0x7/shrunk</failure>"), "{xml}");
     assert_eq!(occurrences(&junit(&summary(0)), "<failure"), 0);
+}
+
+#[test]
+fn junit_is_red_whenever_the_soak_fails_and_keeps_its_names() {
+    let is_red = |xml: String| xml.contains("<failure") || xml.contains("<error");
+    let mut unmet =
+        SoakSummary { common_remarks: vec!["the assertion \"x\" never held".into()], ..summary(0) };
+    assert!(
+        !is_red(junit(&unmet))
+            && junit(&unmet).contains("never held")
+            && index(&unmet).contains("never held")
+    );
+    unmet.require_assertions();
+    assert!(is_red(junit(&unmet)));
+    assert!(is_red(junit(&SoakSummary { not_deterministic: vec![1], ..summary(0) })));
+    assert!(is_red(junit(&SoakSummary { verdict: Verdict::Vacuous, ..summary(0) })));
+    assert!(is_red(junit_with_error(&junit(&summary(0)), "interrupted")));
+    let mut undecided = summary(5);
+    undecided.groups.iter_mut().for_each(|group| group.is_known = true);
+    undecided.not_deterministic.clear();
+    assert!(!is_red(junit(&undecided)));
+    undecided.configurations[0].verdicts.unknown = 1;
+    assert!(is_red(junit(&undecided)));
+    for failures in [0, 5] {
+        assert!(junit(&summary(failures)).contains(r#"<testcase classname="squall.paxos" name="append""#));
+    }
 }
 
 #[test]
@@ -138,7 +164,7 @@ fn github_gets_an_annotation_per_cause_and_a_table() {
     let table = step_summary(&failed);
     assert!(table.starts_with("### squall soak: invalid (305 seeds, 1 simulated hours)\n"), "{table}");
     assert!(table.contains("| single | append | 290 | 0 | 0 | 10 | under 1.0 % |\n"), "{table}");
-    assert!(table.contains("&lt;/script> \\| 'rm'"), "{table}");
+    assert!(table.contains("&lt;/script> \\| \\`rm\\`"), "{table}");
     assert!(!step_summary(&summary(0)).contains("smallest failure"));
 }
 
