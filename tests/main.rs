@@ -24,6 +24,7 @@ mod guide;
 #[cfg(feature = "io-faults")]
 mod io_faults;
 mod layers;
+mod maelstrom;
 mod numbers;
 mod own_systems;
 mod panics;
@@ -41,6 +42,9 @@ mod sharded;
 mod simulators;
 mod soak;
 mod stories;
+#[cfg(unix)]
+mod test_commands;
+mod texts_in_ci;
 mod tidy;
 mod vacuity;
 mod workloads;

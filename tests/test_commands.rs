@@ -1,0 +1,229 @@
+//! Test commands and assertions by the conventions of Antithesis, and the output of a client's program.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use squall::programs::examine_machine;
+use tempfile::TempDir;
+
+use crate::common::command::{self, stderr};
+use crate::common::needs::{has_program, skip};
+
+const RUN: &str = "run --nemesis none --duration 300ms";
+const IDLE: (&str, &str) = ("parallel_driver_idle", "sleep 1");
+const OUTPUT: &str = "$ANTITHESIS_SDK_LOCAL_OUTPUT";
+
+fn can_run() -> bool {
+    let missing = examine_machine().into_iter().find_map(|(_, result)| result.err());
+    missing.inspect(|error| skip(&error.to_string())).is_none()
+}
+
+/// A project with a cluster of the example server, and shell scripts as its test commands.
+struct Project(TempDir);
+
+impl Project {
+    /// Creates a project. `keys` are further lines of its file.
+    fn new(keys: &str, scripts: &[(&str, &str)]) -> Self {
+        let folder = command::folder();
+        fs::create_dir(folder.path().join("tests")).expect("a directory");
+        for (name, script) in scripts {
+            let path = folder.path().join("tests").join(name);
+            fs::create_dir_all(path.parent().expect("a directory")).expect("a directory");
+            fs::write(&path, format!("#!/bin/sh\n{script}\n")).expect("a script");
+            fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).expect("a permission");
+        }
+        let program = std::env::current_exe().expect("a test program");
+        let server =
+            program.ancestors().nth(2).expect("a directory of the build").join("examples/register_server");
+        let tests = if scripts.is_empty() { "" } else { "tests = 'tests'" };
+        let text = format!(
+            "nodes = 1\ncommand = '{} {{name}} {{client}} {{n1.client}}'\n{tests}\n{keys}",
+            server.display()
+        );
+        fs::write(folder.path().join("cluster.toml"), text).expect("a file");
+        Self(folder)
+    }
+
+    /// Runs a command of squall, and checks its exit code and a part of its text.
+    #[track_caller]
+    fn expect(&self, options: &str, code: i32, expected: &str) {
+        let output = command::done(self.0.path(), &format!("{options} --shrink 0s --programs cluster.toml"));
+        assert!(
+            output.status.code() == Some(code) && stderr(&output).contains(expected),
+            "{}",
+            stderr(&output)
+        );
+    }
+
+    fn result(&self, name: &str) -> String {
+        fs::read_to_string(self.0.path().join("results/latest").join(name)).expect("a result")
+    }
+}
+
+/// Returns the shell command that prints the line of an assertion.
+fn assertion(kind: &str, message: &str, condition: bool) -> String {
+    let fields = format!(r#""hit":true,"must_hit":true,"assert_type":"{kind}","message":"{message}""#);
+    format!(r#"echo '{{"antithesis_assert":{{{fields},"condition":{condition}}}}}'"#)
+}
+
+#[test]
+fn one_of_the_first_commands_runs_and_its_failure_counts() {
+    if can_run() {
+        let scripts =
+            [("main/first_a", "true"), ("main/first_b", "exit 3"), ("main/singleton_driver_c", "true")];
+        let project = Project::new("setup_complete = false", &scripts);
+        project.expect(
+            "soak --nemesis none --duration 100ms --seeds 0..4",
+            1,
+            "main/first_b exited with code 3",
+        );
+        assert!(project.result("seeds.jsonl").contains(r#""verdict":"valid""#));
+    }
+}
+
+#[test]
+fn commands_take_as_long_as_the_project_allows() {
+    if can_run() {
+        let scripts = [
+            ("first_a", "sleep 15"),
+            ("singleton_driver_b", "sleep 70; touch done"),
+            ("finally_c", "sleep 25; test -f done"),
+        ];
+        Project::new("setup_complete = false", &scripts).expect(RUN, 0, "valid: commands");
+        let limited = Project::new("setup_complete = false\ncommand_timeout_s = 2", &scripts);
+        limited.expect(RUN, 1, "first_a did not end within 2s; `command_timeout_s`");
+    }
+}
+
+#[test]
+fn each_last_command_has_a_branch_of_its_own() {
+    if can_run() {
+        let driver = ("singleton_driver_a", "touch data");
+        let project = |last| {
+            Project::new(
+                "setup_complete = false",
+                &[driver, ("eventually_b", "rm data"), ("finally_c", last)],
+            )
+        };
+        project("rm data").expect(RUN, 0, "valid: commands");
+        project("exit 4").expect(RUN, 1, "finally_c exited with code 4");
+    }
+}
+
+#[test]
+fn no_assertion_is_lost_to_a_large_file_or_a_second_process() {
+    if can_run() {
+        let broken = assertion("always", "all is well", false);
+        let events = "printf '{\"event\":\"%01200000d\"}\\n' 1";
+        let script = format!("({events}; {broken}) >{OUTPUT}; echo '{{}}' >{OUTPUT}");
+        Project::new("setup_complete = false", &[("singleton_driver_a", &script)]).expect(
+            RUN,
+            1,
+            "all is well",
+        );
+    }
+}
+
+#[test]
+fn assertions_that_no_seed_meets_are_listed_and_fail_under_a_flag() {
+    if !can_run() {
+        return;
+    }
+    let sometimes = |held: &str| {
+        ["a", "b", "never"]
+            .map(|name| format!("{} >>{OUTPUT}\n", assertion("sometimes", name, name == held)))
+            .concat()
+    };
+    let (a, b) = (sometimes("a"), sometimes("b"));
+    let project =
+        Project::new("setup_complete = false", &[("singleton_driver_a", &a), ("singleton_driver_b", &b)]);
+    let soak = "soak --nemesis none --duration 100ms --seeds 0..4";
+    project.expect(soak, 0, "the assertion \"never\" never held");
+    for name in ["index.html", "junit.xml"] {
+        assert_eq!(project.result(name).matches("never held").count(), 1, "{name}");
+    }
+    project.expect(&format!("{soak} --require-assertions"), 1, "no seed met 1 assertion");
+    assert!(project.result("junit.xml").contains("<failure type=\"assertion\""));
+}
+
+#[test]
+fn commands_wait_for_setup_complete() {
+    if can_run() {
+        let signal = format!(r#"echo '{{"antithesis_setup":{{"status":"complete"}}}}' >{OUTPUT}"#);
+        let setup = format!(
+            "sleep 2; touch ../clients/ready 2>&- || (mkdir ../clients; touch ../clients/ready); {signal}; sleep 999"
+        );
+        let scripts = [("helper_setup", &*setup), ("first_a", "test -f ready"), IDLE];
+        Project::new("test_machine = 'tests/helper_setup'", &scripts).expect(RUN, 0, "valid: commands");
+    }
+}
+
+#[test]
+fn faults_kill_no_command_on_a_test_machine() {
+    if !can_run() {
+        return;
+    }
+    let scripts = [IDLE, ("finally_a", "exit 5")];
+    let crash = "run --duration 500ms --plan faults.txt";
+    for (keys, code, expected) in [("", 4, "vacuous"), ("test_machine = 'sleep 999'", 1, "finally_a exited")]
+    {
+        let project = Project::new(&format!("setup_complete = false\n{keys}"), &scripts);
+        fs::write(project.0.path().join("faults.txt"), "at 400ms: crash-all for 50ms\n").expect("a file");
+        project.expect(crash, code, expected);
+    }
+}
+
+#[test]
+fn a_client_that_prints_something_else_shifts_no_answers() {
+    if !can_run() {
+        return;
+    }
+    let answer = r#"echo '{"type":"fail"}'"#;
+    for (before, each, expected) in [
+        ("echo hello", "true", "wrote a line that is no answer"),
+        ("echo 'Assertion output will be sent to: x'; echo", answer, "wrote a second answer"),
+    ] {
+        let project = Project::new("[client]\nkind = 'command'\ncommand = 'sh client.sh'", &[]);
+        let client = format!("{before}\nwhile read -r line; do {each}; {answer}; done");
+        fs::write(project.0.path().join("client.sh"), client).expect("a file");
+        project.expect(RUN, 3, expected);
+    }
+}
+
+fn succeed(command: &mut Command, folder: &Path) {
+    let output = command.current_dir(folder).output().expect("it runs");
+    assert!(output.status.success(), "{}", stderr(&output));
+}
+
+#[test]
+#[ignore = "slow: .ci/long antithesis"]
+fn the_libraries_for_python_and_rust_are_understood() {
+    if !can_run() || !has_program("python3") {
+        return;
+    }
+    let libraries = command::folder();
+    let at = libraries.path();
+    succeed(Command::new("python3").args("-m pip install --target . antithesis==0.4.0".split(' ')), at);
+    let manifest = "[package]\nname = 'asserts'\nedition = '2021'\n[[bin]]\nname = 'asserts'\npath = 'main.rs'\n\
+                    [dependencies]\nantithesis_sdk = '0.2'\n[workspace]";
+    let rust = "use antithesis_sdk::prelude::*;\nfn main() { antithesis_init(); let word = std::env::args().nth(1).unwrap();\n\
+                assert_always!(word != \"wrong\", \"in Rust\"); if word == \"never\" { assert_reachable!(\"far\"); } }";
+    fs::write(at.join("Cargo.toml"), manifest)
+        .and_then(|()| fs::write(at.join("main.rs"), rust))
+        .expect("files");
+    succeed(Command::new(env!("CARGO")).args(["build", "--target-dir", "."]), at);
+    let rust = at.join("debug/asserts").display().to_string();
+    let python = |code| {
+        format!("PYTHONPATH={} python3 -c 'from antithesis.assertions import *; {code}'", at.display())
+    };
+    for (script, code, expected) in [
+        (format!("{rust} wrong; {rust} right"), 1, "broke its assertion \"in Rust\""),
+        (format!("{rust} right"), 0, "the assertion \"far\" was never reached"),
+        (format!("{}; {rust} right", python("always(False, \"in Python\", {})")), 1, "\"in Python\""),
+        (python("sometimes(False, \"rare\", {})"), 0, "the assertion \"rare\" never held"),
+    ] {
+        Project::new("", &[("singleton_driver_a", &script)]).expect(RUN, code, expected);
+    }
+}
