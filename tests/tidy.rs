@@ -126,7 +126,12 @@ fn only_the_command_prints() {
 #[test]
 fn only_the_store_writes_files() {
     // Servers under test have folders for their data.
-    let data = ["examples/systems/", "harness/conductor/", "harness/programs/src/machine.rs"];
+    let data = [
+        "examples/systems/",
+        "harness/conductor/",
+        "harness/programs/src/machine.rs",
+        "harness/programs/src/assertion_file.rs",
+    ];
     let stores = ["harness/squall/src/store", "harness/host/src/fs", "tests/", "checker/tests/"];
     for needle in ["fs::write", "File::create", "fs::rename", "create_dir", "OpenOptions"] {
         only_in(needle, &[stores.as_slice(), &data].concat());

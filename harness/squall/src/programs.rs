@@ -130,11 +130,10 @@ impl TestedPrograms {
 
     /// Creates a cluster of programs that speak Maelstrom's protocol.
     fn maelstrom(program: &[String], workload: &str, is_in_real_time: bool) -> Result<Self, ProgramError> {
-        let test = match workload.contains(':') {
-            true => {
-                workload.parse().map_err(|_| UnknownName::new("workload with settings", workload, &[]))?
-            }
-            false => MaelstromTest::new(parse_workload(workload)?),
+        // A name with settings is that of a plan. If they are wrong, no workload has that name.
+        let test = match workload.parse() {
+            Ok(test) if workload.contains(':') => test,
+            _ => MaelstromTest::new(parse_workload(workload)?),
         };
         let (name, arguments) = program.split_first().expect("a program has a name");
         if file(name).is_none() {

@@ -26,6 +26,9 @@ pub(super) struct MergeCommand {
     /// Fail only for causes that this file does not name, as `squall soak --known` does
     #[arg(long, value_name = "FILE", value_parser = known_causes)]
     known: Option<KnownCauses>,
+    /// Fail if an assertion in the programs that must hold sometimes, or must be reached, is met in no seed
+    #[arg(long)]
+    require_assertions: bool,
     #[command(flatten)]
     results: ResultsFlag,
     #[command(flatten)]
@@ -63,6 +66,9 @@ impl MergeCommand {
         }
         let mut summary = merged.tally.summary(&config, merged.tally.elapsed(), &merged.stored, &into);
         self.known.unwrap_or_default().mark(&mut summary.groups);
+        if self.require_assertions {
+            summary.require_assertions();
+        }
         folder.finish(&pages(&summary)?)?;
         print_summary(&console, &summary);
         if merged.repeated > 0 {
