@@ -26,7 +26,7 @@ pub(crate) struct AssertionFile {
 
 impl AssertionFile {
     /// Creates a directory with the file.
-    pub(crate) fn create(folder: &Path) -> Result<Self, String> {
+    pub(crate) fn new(folder: &Path) -> Result<Self, String> {
         let path = folder.join("sdk.jsonl");
         let files = fs::create_dir_all(folder).and_then(|()| WriterFiles::create(&path));
         let files = files.map_err(|error| format!("has no file for its assertions: {error}"))?;
@@ -89,7 +89,7 @@ mod tests {
     #[test]
     fn lines_are_read_once_and_whole_whatever_other_writers_do() {
         let folder = tempfile::tempdir().expect("a folder");
-        let mut file = AssertionFile::create(folder.path()).expect("a file");
+        let mut file = AssertionFile::new(folder.path()).expect("a file");
         assert!(file.take_lines().is_empty());
         let mut first = File::create(&file.path).expect("a file");
         first.write_all(b"\"antithesis_1\nan event\n\"antithesis_").expect("space");

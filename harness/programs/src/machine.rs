@@ -138,7 +138,7 @@ impl Machine {
     pub(crate) fn start(&mut self, command: Command) -> Result<MachineProgram, String> {
         self.started += 1;
         let name = format!("assertions/n{}-{}-{}", self.number, self.restarts, self.started);
-        let assertions = AssertionFile::create(&self.run.folder.join(name))?;
+        let assertions = AssertionFile::new(&self.run.folder.join(name))?;
         let command = assertions.offer_to(command);
         let key = [self.number.into(), self.restarts, self.started];
         let seed = self.run.decide.at("server.program", &key).u64();

@@ -128,7 +128,7 @@ impl ProgramNode {
     /// Starts the program and sends it `init`.
     fn start(&mut self) -> Result<(), String> {
         let folder = self.run.folder.join(format!("{}-{}", self.number, self.restarts));
-        let assertions = AssertionFile::create(&folder)?;
+        let assertions = AssertionFile::new(&folder)?;
         let command = assertions.offer_to(self.run.command.clone());
         let seed = self.run.decide.at("maelstrom.program", &[self.number, self.restarts]).u64();
         self.program.start(&command, seed, self.number, self.now)?;
