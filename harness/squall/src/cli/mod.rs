@@ -80,7 +80,7 @@ enum Command {
     Run(run::RunCommand),
     Soak(soak::SoakCommand),
     Test(test::TestCommand),
-    Maelstrom(maelstrom::MaelstromCommand),
+    Maelstrom(Box<maelstrom::MaelstromCommand>),
     Explore(explore::ExploreCommand),
     Merge(merge::MergeCommand),
     Check(check::CheckCommand),

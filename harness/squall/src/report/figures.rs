@@ -89,7 +89,7 @@ fn stable_latencies(figures: &Figures, outcome: &Outcome) -> Option<Plot> {
 }
 
 fn availability(figures: &Figures, outcome: &Outcome) -> Plot {
-    let mut ended = [(0, 0); TIMES_MAX as usize];
+    let mut ended = vec![(0, 0); usize::try_from(TIMES_MAX).expect("few bars")];
     let completions = outcome
         .lines
         .iter()
