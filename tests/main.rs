@@ -24,6 +24,7 @@ mod guide;
 #[cfg(feature = "io-faults")]
 mod io_faults;
 mod layers;
+mod maelstrom;
 mod manual;
 mod model_programs;
 mod numbers;
@@ -45,6 +46,9 @@ mod sharded;
 mod simulators;
 mod soak;
 mod stories;
+#[cfg(unix)]
+mod test_commands;
+mod texts_in_ci;
 mod tidy;
 mod typed;
 mod vacuity;

@@ -126,7 +126,12 @@ fn only_the_command_prints() {
 #[test]
 fn only_the_store_writes_files() {
     // Servers under test have folders for their data.
-    let data = ["examples/systems/", "harness/conductor/", "harness/programs/src/machine.rs"];
+    let data = [
+        "examples/systems/",
+        "harness/conductor/",
+        "harness/programs/src/machine.rs",
+        "harness/programs/src/assertion_file.rs",
+    ];
     let stores = ["harness/squall/src/store", "harness/host/src/fs", "tests/", "checker/tests/"];
     for needle in ["fs::write", "File::create", "fs::rename", "create_dir", "OpenOptions"] {
         only_in(needle, &[stores.as_slice(), &data].concat());
@@ -194,7 +199,9 @@ fn every_ignored_test_runs_in_a_long_step() {
     let has_step = |line: &str| {
         let step =
             line.strip_prefix("#[ignore = \"slow: .ci/long ").and_then(|rest| rest.strip_suffix("\"]"));
-        step.is_some_and(|step| script.contains(&format!("\n    slow_tests {step}\n")))
+        step.is_some_and(|step| {
+            script.lines().any(|line| line.split_whitespace().take(2).eq(["slow_tests", step]))
+        })
     };
     let mut left_out = Vec::new();
     for (name, text) in sources() {

@@ -45,7 +45,10 @@ impl LevelStatuses {
     /// Marks a level that holds, and every level that it implies.
     pub(crate) fn mark_held(&mut self, strong: ConsistencyLevel) {
         for level in ConsistencyLevel::all().filter(|level| strong.implies(*level)) {
-            assert!(self.status_of(level) != LevelStatus::Violated, "{level} is violated, so {strong} cannot hold");
+            assert!(
+                self.status_of(level) != LevelStatus::Violated,
+                "{level} is violated, so {strong} cannot hold"
+            );
             self.statuses[level.index()] = LevelStatus::Holds;
         }
     }
@@ -64,8 +67,10 @@ impl LevelStatuses {
     fn extremes(&self, status: LevelStatus, also: Option<ConsistencyLevel>) -> Vec<ConsistencyLevel> {
         let is_candidate =
             |level: &ConsistencyLevel| ConsistencyLevel::from(level.base()) == *level || also == Some(*level);
-        let all: Vec<ConsistencyLevel> =
-            ConsistencyLevel::all().filter(is_candidate).filter(|level| self.status_of(*level) == status).collect();
+        let all: Vec<ConsistencyLevel> = ConsistencyLevel::all()
+            .filter(is_candidate)
+            .filter(|level| self.status_of(*level) == status)
+            .collect();
         let exceeds = |other: ConsistencyLevel, level: ConsistencyLevel| match status {
             LevelStatus::Holds => other.implies(level),
             LevelStatus::Violated | LevelStatus::Unknown => level.implies(other),

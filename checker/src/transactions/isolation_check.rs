@@ -177,7 +177,9 @@ impl IsolationCheck<'_> {
         let level = ConsistencyLevel::snapshot(scope);
         let helps = self.is_unfinished() && level.implies(self.level);
         let is_wanted = match self.levels.status_of(level) {
-            LevelStatus::Unknown if self.levels.status_of(self.level) == LevelStatus::Unknown && helps => true,
+            LevelStatus::Unknown if self.levels.status_of(self.level) == LevelStatus::Unknown && helps => {
+                true
+            }
             LevelStatus::Unknown => scope == CycleScope::Dependencies,
             LevelStatus::Holds => helps,
             LevelStatus::Violated => false,
@@ -294,7 +296,8 @@ impl IsolationCheck<'_> {
         if violations.is_empty() {
             let family =
                 if self.needs_serial_order() { ConsistencyLevel::serial } else { ConsistencyLevel::snapshot };
-            let is_violated = |level: &ConsistencyLevel| self.levels.status_of(*level) == LevelStatus::Violated;
+            let is_violated =
+                |level: &ConsistencyLevel| self.levels.status_of(*level) == LevelStatus::Violated;
             let weakest = cycles::SCOPES.into_iter().map(family).find(is_violated);
             violations.push(match weakest.filter(|_| !self.stop.is_set()) {
                 Some(weakest) => explain::no_order(

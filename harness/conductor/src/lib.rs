@@ -33,6 +33,7 @@
 //! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
 mod command;
+mod writers;
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #[path = "linux/mod.rs"]
@@ -44,6 +45,8 @@ mod platform;
 
 pub use command::{Command, EPOCH_S, End, LaunchError};
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_processor_time, widen};
+#[doc(hidden)]
+pub use writers::WriterFiles;
 
 /// Checks that this machine can run programs in simulated time.
 ///

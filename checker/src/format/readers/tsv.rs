@@ -14,7 +14,7 @@ use crate::format::compact::table::{Cells, Table};
 use crate::format::error::{FormatError, quote};
 use crate::format::recording::Recording;
 use crate::format::source::{Source, SourceLine};
-use crate::format::syntax::cell::formula_error;
+use crate::format::syntax::cell::{formula_error, unmarked};
 use crate::parallel;
 
 const COLUMNS: usize = 6;
@@ -116,7 +116,7 @@ fn parse_row(line: &str) -> Option<Cells<'_>> {
     let is_valid = invoked <= returned
         && memchr(b'\t', value.as_bytes()).is_none()
         && (kind != RowKind::Cas || value.contains(':'));
-    is_valid.then_some(Cells { process, invoked, returned, kind, key, value })
+    is_valid.then_some(Cells { process, invoked, returned, kind, key: unmarked(key), value: unmarked(value) })
 }
 
 /// Parses a number and the tab after it, and returns the rest of the text.

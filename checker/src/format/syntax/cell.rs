@@ -56,6 +56,19 @@ fn number(text: &str) -> Option<Value> {
     }
 }
 
+/// Returns true if a spreadsheet could take a cell for a formula, with or without the quotes at its beginning. Such a cell is
+/// written behind an apostrophe.
+pub(crate) fn is_formula(cell: &str) -> bool {
+    cell.trim_start_matches(['\'', '"', ' ']).starts_with(['=', '+', '-', '@'])
+        && cell.parse::<i64>().is_err()
+}
+
+/// Returns a key or a value without the apostrophe that keeps it from being a formula.
+#[inline]
+pub(crate) fn unmarked(cell: &str) -> &str {
+    cell.strip_prefix('\'').filter(|rest| is_formula(rest)).unwrap_or(cell)
+}
+
 /// Returns the error of a formula with which a text begins, such as `#REF!`.
 pub(crate) fn formula_error(text: &str) -> Option<String> {
     let error = FORMULA_ERRORS.into_iter().find(|error| text.starts_with(error))?;

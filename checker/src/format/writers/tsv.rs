@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use crate::format::compact::rows::scalar;
+use crate::format::syntax::cell::is_formula;
 use crate::hash::HashMap;
 use crate::history::{Completion, History, Operation};
 use crate::kv::{KvOp, KvRet};
@@ -84,7 +85,9 @@ fn write_row(
     if key.contains(['\t', '\n', '\r']) {
         return Err("its key contains a tab or a line break");
     }
-    write!(out, "\t{kind}\t{key}\t").expect("writing to a string does not fail");
+    let mark = if is_formula(key) { "'" } else { "" };
+    write!(out, "\t{kind}\t{mark}{key}\t").expect("writing to a string does not fail");
+    let cell = out.len();
     match (op, operation.ret()) {
         (_, Some(KvRet::Mismatch(_))) => return Err("it is a cas that failed because it saw another value"),
         (KvOp::Get { .. }, Some(KvRet::Value(value))) => match value {
@@ -104,6 +107,9 @@ fn write_row(
             write_scalar(out, new)?;
         }
         _ => {}
+    }
+    if is_formula(&out[cell..]) {
+        out.insert(cell, '\'');
     }
     out.push('\n');
     Ok(())

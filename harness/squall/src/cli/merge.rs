@@ -27,6 +27,9 @@ pub(super) struct MergeCommand {
     /// Fail only for causes that this file does not name, as `squall soak --known` does
     #[arg(long, value_name = "FILE", value_parser = known_causes)]
     known: Option<KnownCauses>,
+    /// Fail if an assertion in the programs that must hold sometimes, or must be reached, is met in no seed
+    #[arg(long)]
+    require_assertions: bool,
     #[command(flatten)]
     results: ResultsFlag,
     #[command(flatten)]
@@ -65,7 +68,10 @@ impl MergeCommand {
         let mut summary = merged.tally.summary(&config, merged.tally.elapsed(), &merged.stored, &into);
         let known = self.known.unwrap_or_default();
         known.mark(&mut summary.groups);
-        folder.finish(&pages(&summary)?)?;
+        if self.require_assertions {
+            summary.require_assertions();
+        }
+        folder.finish(&pages(system.invocation(), &summary)?)?;
         print_summary(&console, &summary);
         known.warnings(&summary.groups).iter().for_each(|warning| console.say(warning));
         if merged.repeated > 0 {
@@ -78,7 +84,7 @@ impl MergeCommand {
         if missing > 0 && !config.seeds.is_endless() {
             console.say(format!("  {} of the range missing in all folders", pluralize(missing, "seed")));
         }
-        publish(&summary)?;
+        publish(system.invocation(), &summary)?;
         if self.output.json {
             console.json(&summary)?;
         }

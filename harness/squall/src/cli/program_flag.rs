@@ -34,6 +34,11 @@ impl ProgramFlag {
         !self.program.is_empty()
     }
 
+    /// Puts words before those of the program.
+    pub(super) fn prepend(&mut self, words: impl Iterator<Item = String>) {
+        self.program.splice(..0, words);
+    }
+
     /// Returns the given programs under a workload, or else the `default` system.
     pub(super) fn system(
         &self,

@@ -18,6 +18,7 @@ use crate::trial::record::RunLine;
 use super::console::{Console, print_error};
 use super::exit::Exit;
 use super::flags::{OutputFlags, ResultsFlag, SimulatorFlag};
+use super::maelstrom::GradedLine;
 use super::program_flag::ProgramFlag;
 use super::run::print_not_deterministic;
 use super::run_output::print_run;
@@ -60,7 +61,7 @@ impl ReplayCommand {
         let line = self.line(&stored, &run)?;
         print_run(&console, &run, line.results.as_deref(), None);
         if self.output.json {
-            console.json(&line)?;
+            console.json(&GradedLine::new(&line, &run.plan, &run.outcome))?;
         }
         if let Some(folder) = &self.save {
             save(&console, folder, &stored, &run.outcome)?;
@@ -128,7 +129,7 @@ fn save(console: &Console, folder: &Path, stored: &StoredPlan, outcome: &Outcome
     let mut plan = stored.plan.clone();
     plan.minima = None;
     let check = outcome.violations.first().map_or(String::new(), |first| format!("-{}", first.check));
-    let name = format!("{}{check}-{}-{:#x}", plan.config.workload, plan.config.mode, plan.seed);
+    let name = format!("{}{check}-{}-{:#x}", plan.config.workload_name(), plan.config.mode, plan.seed);
     let path = Store::save_plan(folder, &name, &plan_text(&plan)).context("cannot save the plan")?;
     console.say(format!("  saved as   {}", path.display()));
     Ok(())

@@ -13,6 +13,7 @@ use crate::soak::processors;
 use super::console::print_error;
 use super::exit::Exit;
 use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag};
+use super::maelstrom::GradedLine;
 use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
 use super::run_output::{print_kept_run, print_run};
@@ -101,7 +102,7 @@ impl RunCommand {
                 print_kept_run(&console, &run, &kept);
                 kept.record.run.results.iter().for_each(|folder| self.open.show(folder));
                 if self.output.json {
-                    console.json(&kept.record.run)?;
+                    console.json(&GradedLine::new(&kept.record.run, &run.plan, &run.outcome))?;
                 }
             }
             Err(error) => {

@@ -9,6 +9,7 @@ use crate::trial::Outcome;
 use crate::trial::run_summary::shell_quote;
 
 use super::console::Console;
+use super::maelstrom::{print_figures, print_log};
 use super::shrunk_run::print_not_stored;
 
 /// Prints the result of a run that is stored in the results.
@@ -31,7 +32,9 @@ pub(super) fn print_run(
             system.invocation().command(&format!("replay {} --save tests/regressions", shell_quote(folder)));
         text += &format!("{}\n  keep it:   {keep}", system.invocation().links(folder));
     }
+    print_log(console, plan, outcome);
     console.verdict(outcome.verdict, &text);
+    print_figures(console, plan, outcome);
     if outcome.verdict == Verdict::Valid {
         if let Some(results) = results {
             console.say(format!("  report:    {results}/report.html"));

@@ -8,13 +8,15 @@ mod junit;
 mod page;
 
 pub use github::{annotations, step_summary};
+pub(crate) use github::{annotations_for, step_summary_for};
 pub use junit::junit;
+pub(crate) use junit::{junit_for, junit_with_error};
 pub(super) use page::SOAK_STYLE;
-pub(crate) use page::duration;
 pub use page::index;
+pub(crate) use page::{duration, index_for};
 
+use crate::invocation::Invocation;
 use crate::soak::FailureGroup;
-use crate::trial::run_summary::replay_command;
 
 /// Returns the kinds of fault that remain in the smallest plan of a group, joined by "and".
 fn fault_words(group: &FailureGroup) -> String {
@@ -44,14 +46,15 @@ pub(crate) fn two_digits(number: f64) -> String {
     format!("{number:.digits$}")
 }
 
-/// Returns the command that replays the smallest failure of a group, or that runs its first seed if none is stored.
-fn command(group: &FailureGroup, seed_command: impl Fn(u64) -> String) -> String {
+/// Returns the command that replays the smallest failure of a group, or that runs its first seed if none is stored. The dots stand for
+/// the flags of the soak.
+fn command(invocation: &Invocation, group: &FailureGroup) -> String {
     match (&group.example, group.first_seeds.first()) {
         (Some(example), _) => {
             let shrunk = if example.shrunk.is_some() { "/shrunk" } else { "" };
-            replay_command(&format!("{}{shrunk}", example.results))
+            invocation.replay(&format!("{}{shrunk}", example.results))
         }
-        (None, Some(seed)) => seed_command(*seed),
+        (None, Some(seed)) => invocation.command(&format!("run … --seed {seed}")),
         (None, None) => String::new(),
     }
 }

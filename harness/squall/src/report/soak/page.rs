@@ -6,6 +6,7 @@
 use askama::Template;
 use squall_checker::Verdict;
 
+use crate::invocation::Invocation;
 use crate::nemesis::Family;
 use crate::report::html::{STYLE, hash};
 use crate::shrink::PlanSize;
@@ -34,6 +35,8 @@ struct SoakPage<'a> {
     families: Vec<(&'a str, FaultCounts, u64)>,
     coverage: Vec<CoverageSection>,
     not_deterministic: Vec<String>,
+    /// The assertions that no seed has met, each with what is missing.
+    unmet: Vec<(&'a str, &'a str)>,
 }
 
 /// A group of failures, with the texts that the page shows for it.
@@ -58,6 +61,11 @@ struct CoverageSection {
 
 /// Returns the HTML page of a soak, `index.html`.
 pub fn index(summary: &SoakSummary) -> String {
+    index_for(&Invocation::default(), summary)
+}
+
+/// Does the same as [`index`], with the commands of this invocation.
+pub(crate) fn index_for(invocation: &Invocation, summary: &SoakSummary) -> String {
     let style = [STYLE, SOAK_STYLE].concat();
     let page = SoakPage {
         style: &style,
@@ -67,10 +75,11 @@ pub fn index(summary: &SoakSummary) -> String {
         confidence: summary.failure_probability_max.map(|bound| two_digits(100.0 * bound)),
         facts: facts(summary),
         configurations: summary.configurations.iter().map(configuration).collect(),
-        groups: summary.groups.iter().map(failure).collect(),
+        groups: summary.groups.iter().map(|group| failure(invocation, group)).collect(),
         families: summary.faults.iter().map(family).collect(),
         coverage: summary.coverage.iter().map(coverage).collect(),
         not_deterministic: summary.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect(),
+        unmet: summary.unmet_assertions(),
     };
     page.render().expect("a template writes to memory")
 }
@@ -79,6 +88,9 @@ fn headline(summary: &SoakSummary) -> String {
     let verdicts = summary.verdicts;
     match summary.verdict {
         Verdict::Valid => format!("{} ran without a violation", pluralize(summary.seeds, "seed")),
+        Verdict::Invalid if verdicts.invalid == 0 => {
+            format!("No seed met {}", pluralize(summary.unmet_assertions().len() as u64, "assertion"))
+        }
         Verdict::Invalid => {
             let causes = pluralize(summary.groups.len() as u64, "cause");
             format!("{} of {} seeds failed, with {causes}", verdicts.invalid, summary.seeds)
@@ -149,7 +161,7 @@ fn configuration(line: &ConfigurationLine) -> Vec<String> {
     ]
 }
 
-fn failure(group: &FailureGroup) -> FailureRow<'_> {
+fn failure<'a>(invocation: &Invocation, group: &'a FailureGroup) -> FailureRow<'a> {
     let size = group.example.as_ref().and_then(|example| example.shrunk);
     let folder = group.example.as_ref().and_then(|example| example.results.rsplit(['/', '\\']).next());
     let below = if size.is_some() { "/shrunk" } else { "" };
@@ -159,7 +171,7 @@ fn failure(group: &FailureGroup) -> FailureRow<'_> {
         first_seeds: seed_list(&group.first_seeds),
         shrunk: size,
         report: folder.map(|folder| format!("failures/{folder}{below}/report.html")),
-        command: command(group, |seed| format!("squall run … --seed {seed}")),
+        command: command(invocation, group),
     }
 }
 
