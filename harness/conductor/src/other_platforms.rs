@@ -100,6 +100,11 @@ impl Program {
         match self.0 {}
     }
 
+    /// Returns what the program has used that the conductor cannot simulate.
+    pub fn unsupported(&self) -> Option<&str> {
+        match self.0 {}
+    }
+
     /// Returns a digest of the program's system calls.
     pub fn digest(&self) -> u64 {
         match self.0 {}

@@ -11,6 +11,7 @@ mod clients;
 mod cluster_file;
 mod command_clients;
 mod connection;
+mod gaps;
 mod machine;
 mod messages;
 mod node;

@@ -37,6 +37,7 @@ impl NodeTime {
 #[derive(Debug)]
 pub(crate) struct NodeProgram {
     run: Arc<ProgramRun>,
+    node: u64,
     running: Option<Running>,
     /// The end of what the program has written to its standard error.
     errors: String,
@@ -50,7 +51,7 @@ enum Running {
 
 impl NodeProgram {
     pub(crate) fn new(run: &Arc<ProgramRun>) -> Self {
-        Self { run: Arc::clone(run), running: None, errors: String::new() }
+        Self { run: Arc::clone(run), node: 0, running: None, errors: String::new() }
     }
 
     /// Starts the program of this node. `seed` decides its random numbers.
@@ -65,6 +66,7 @@ impl NodeProgram {
         node: u64,
         now: NodeTime,
     ) -> Result<(), String> {
+        self.node = node;
         let running = match &self.run.real_time {
             None => Program::launch(command, seed, now.steady_ns())
                 .map(|program| Running::Simulated(program.into())),
@@ -102,6 +104,9 @@ impl NodeProgram {
             Some(Running::Simulated(program)) => {
                 program.set_wall_offset_ns(now.wall_ahead_ns);
                 program.run(now.steady_ns());
+                if let Some(what) = program.unsupported() {
+                    self.run.gaps.note_unsupported(self.node, what);
+                }
                 [program.take_output(), program.take_errors()]
             }
             Some(Running::Real(program)) => program.take_output(),

@@ -8,6 +8,7 @@ use squall_conductor::take_processor_time;
 use squall_engine::trial::Outcome;
 
 use crate::assertions::Assertions;
+use crate::gaps::Gaps;
 use crate::real_time::RealTime;
 
 /// The state that all programs of a run share.
@@ -15,6 +16,7 @@ use crate::real_time::RealTime;
 pub(crate) struct ProgramRun {
     /// The time of the world; `None` if the programs have simulated time.
     pub(crate) real_time: Option<RealTime>,
+    pub(crate) gaps: Gaps,
     was_interrupted: AtomicBool,
     processor_us: AtomicU64,
     calls_digest: AtomicU64,
@@ -25,6 +27,7 @@ impl ProgramRun {
     pub(crate) fn new(is_in_real_time: bool) -> Arc<Self> {
         Arc::new(Self {
             real_time: is_in_real_time.then(RealTime::new),
+            gaps: Gaps::default(),
             was_interrupted: AtomicBool::new(false),
             processor_us: AtomicU64::new(0),
             calls_digest: AtomicU64::new(0),
@@ -63,6 +66,7 @@ impl ProgramRun {
             outcome.remarks.push(text.into());
         }
         outcome.remarks.extend(self.assertions.lock().expect("no panic while they are in use").unmet());
+        self.gaps.complete(&mut outcome);
         outcome
     }
 }

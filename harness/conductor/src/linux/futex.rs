@@ -4,18 +4,34 @@
 
 use libc::{c_int, pid_t};
 
+use super::mappings::{SharedPlace, shared_place};
 use super::thread::{Event, Handled, State, Thread, Wait};
+use super::transfers::FUTEX_LOCK_PI2;
 use super::{Program, ptrace};
 
 const AGAIN: i64 = -(libc::EAGAIN as i64);
 
+/// The identity of a futex.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FutexKey {
+    /// An address in the memory of one process.
+    Private(pid_t, u64),
+    /// A place in memory that processes share, each at an address of its own.
+    Shared(SharedPlace),
+}
+
 impl Program {
     /// Handles a call of `futex`.
-    pub(super) fn handle_futex(&mut self, thread: &mut Thread) -> Handled {
+    pub(super) fn handle_futex(&mut self, thread: &Thread) -> Handled {
         let registers = thread.registers;
         let (address, operation) = (registers.rdi, registers.rsi as c_int);
         let (count, expected) = (registers.rdx, registers.rdx as u32);
-        let process = thread.process;
+        let process = thread.id;
+        let key = |address| {
+            let may_be_shared = operation & libc::FUTEX_PRIVATE_FLAG == 0;
+            let shared = may_be_shared.then(|| shared_place(thread.id, address)).flatten();
+            shared.map_or(FutexKey::Private(thread.process, address), FutexKey::Shared)
+        };
         let command = operation & !(libc::FUTEX_PRIVATE_FLAG | libc::FUTEX_CLOCK_REALTIME);
         let result = match command {
             libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET => {
@@ -30,45 +46,45 @@ impl Program {
                 };
                 let deadline_ns = match registers.r10 {
                     0 => u64::MAX,
-                    time if has_bits => self.time.since_start_ns(clock, ptrace::read_time(process, time)),
-                    time => self.time.now_ns().saturating_add(ptrace::read_time(process, time)),
+                    time if has_bits => self.time.since_start_ns(clock, ptrace::read_time(process, time, 1)),
+                    time => self.time.now_ns().saturating_add(ptrace::read_time(process, time, 1)),
                 };
                 let bits = if has_bits { registers.r9 as u32 } else { u32::MAX };
-                let event = Event::Wake { address, expected, bits };
-                return Handled::Stops(State::Waiting(Wait { event, deadline_ns }));
+                return Event::Wake { key: key(address), address, expected, bits }.until(deadline_ns);
             }
-            libc::FUTEX_WAKE => self.wake(process, address, count, u32::MAX),
-            libc::FUTEX_WAKE_BITSET => self.wake(process, address, count, registers.r9 as u32),
+            libc::FUTEX_WAKE => self.wake(key(address), count, u32::MAX),
+            libc::FUTEX_WAKE_BITSET => self.wake(key(address), count, registers.r9 as u32),
             libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
                 let is_compared = command == libc::FUTEX_CMP_REQUEUE;
                 if is_compared && ptrace::read_u32(process, address) != registers.r9 as u32 {
                     return thread.skip(AGAIN);
                 }
-                let woken = self.wake(process, address, count, u32::MAX);
-                woken + self.requeue(process, address, registers.r8, registers.r10)
+                let woken = self.wake(key(address), count, u32::MAX);
+                woken + self.requeue(key(address), key(registers.r8), registers.r10)
             }
             libc::FUTEX_WAKE_OP => {
                 let (second, encoded) = (registers.r8, registers.r9 as u32);
                 let old = ptrace::read_u32(process, second);
                 ptrace::write(process, second, &operate(encoded, old).to_ne_bytes());
-                let woken = self.wake(process, address, count, u32::MAX);
+                let woken = self.wake(key(address), count, u32::MAX);
                 let is_true = compare(encoded, old);
-                woken + if is_true { self.wake(process, second, registers.r10, u32::MAX) } else { 0 }
+                woken + if is_true { self.wake(key(second), registers.r10, u32::MAX) } else { 0 }
             }
             // Locks that inherit priorities. The kernel handles them.
+            libc::FUTEX_LOCK_PI | FUTEX_LOCK_PI2 => return self.wait_in_call(thread),
+            libc::FUTEX_WAIT_REQUEUE_PI => return self.end_unsupported(thread, "the futex operation FUTEX_WAIT_REQUEUE_PI"),
             _ => return Handled::Continues,
         };
         thread.skip(result)
     }
 
     /// Wakes up to `count` threads that wait at an address, in the order of waiting. Returns their number.
-    fn wake(&mut self, process: pid_t, address: u64, count: u64, bits: u32) -> i64 {
+    fn wake(&mut self, key: FutexKey, count: u64, bits: u32) -> i64 {
         // The kernel takes the count for a number of 32 bits.
         let count = count as u32 as usize;
         let is_waiting = |thread: &&mut Thread| {
-            thread.process == process
-                && matches!(&thread.state, State::Waiting(Wait { event: Event::Wake { address: at, bits: own, .. }, .. })
-                    if *at == address && own & bits != 0)
+            matches!(&thread.state, State::Waiting(Wait { event: Event::Wake { key: at, bits: own, .. }, .. })
+                    if *at == key && own & bits != 0)
         };
         let mut woken = 0;
         for thread in self.threads.iter_mut().filter(is_waiting).take(count) {
@@ -79,14 +95,14 @@ impl Program {
     }
 
     /// Lets up to `count` threads that wait at one address wait at another. Returns their number.
-    fn requeue(&mut self, process: pid_t, from: u64, to: u64, count: u64) -> i64 {
+    fn requeue(&mut self, from: FutexKey, to: FutexKey, count: u64) -> i64 {
         let mut moved = 0;
-        for thread in self.threads.iter_mut().filter(|thread| thread.process == process) {
-            if let State::Waiting(Wait { event: Event::Wake { address, .. }, .. }) = &mut thread.state
-                && *address == from
+        for thread in &mut self.threads {
+            if let State::Waiting(Wait { event: Event::Wake { key, .. }, .. }) = &mut thread.state
+                && *key == from
                 && moved < count as u32
             {
-                *address = to;
+                *key = to;
                 moved += 1;
             }
         }
@@ -97,7 +113,7 @@ impl Program {
     pub(super) fn wake_joining(&mut self) {
         for thread in &mut self.threads {
             if let State::Waiting(Wait { event: Event::Wake { address, expected, .. }, .. }) = thread.state
-                && ptrace::read_u32(thread.process, address) != expected
+                && ptrace::read_u32(thread.id, address) != expected
             {
                 thread.state = State::Returning(0);
             }

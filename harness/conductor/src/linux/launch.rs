@@ -180,7 +180,8 @@ fn stream(pipe: OwnedFd) -> File {
 /// Creates a process as `fork` does, in a namespace of its own. Returns 0 in the new process.
 fn clone_process() -> io::Result<pid_t> {
     // Only root may create a namespace of processes; others also need one of users. Without both, numbers of processes differ.
-    let namespaces = [libc::CLONE_NEWPID, libc::CLONE_NEWUSER | libc::CLONE_NEWPID, 0];
+    let own = libc::CLONE_NEWPID | libc::CLONE_NEWIPC;
+    let namespaces = [own, libc::CLONE_NEWUSER | own, 0];
     for flags in namespaces {
         let flags = libc::c_long::from(flags | libc::SIGCHLD);
         // SAFETY: without a new stack, the call is `fork`. The new process only executes `Child::execute`.
@@ -237,6 +238,7 @@ impl Child<'_> {
             libc::signal(libc::SIGPIPE, libc::SIG_DFL);
             libc::setpgid(0, 0);
             libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
+            libc::setrlimit(libc::RLIMIT_CORE, &libc::rlimit { rlim_cur: 0, rlim_max: 0 });
             if libc::chdir(self.command.folder.as_ptr()) != 0 {
                 self.fail(FOLDER);
             }

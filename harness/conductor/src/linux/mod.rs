@@ -10,7 +10,17 @@
     reason = "arguments and results of system calls have the width of a register"
 )]
 
+mod blocking;
 mod calls;
+mod classes;
+mod lifetime;
+mod mappings;
+mod paths;
+mod signals;
+mod status;
+mod table;
+mod ticker;
+mod transfers;
 mod descriptors;
 mod filter;
 mod futex;
@@ -25,14 +35,11 @@ mod thread;
 mod time_page;
 mod timers;
 mod turn;
-mod watchdog;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::marker::PhantomData;
-use std::os::fd::OwnedFd;
-use std::sync::Arc;
 
 use libc::pid_t;
 
@@ -47,7 +54,7 @@ use random::{Random, mix};
 use thread::{State, Thread};
 use time_page::TimePage;
 use timers::Timers;
-use watchdog::Watch;
+use ticker::Ticking;
 
 /// The time that a program may be ahead of its conductor, because it reads clocks or does not wait.
 const AHEAD_NS_MAX: u64 = 1_000_000;
@@ -55,19 +62,24 @@ const AHEAD_NS_MAX: u64 = 1_000_000;
 /// The number of turns between two looks at the memory of the program.
 const TURNS_PER_LOOK: u64 = 1_000;
 
+/// The number of turns without rest after which each further one takes time, and that time. So time passes for threads that keep
+/// each other busy.
+const FREE_TURNS_MAX: u64 = 256;
+const TURN_NS: u64 = 50_000;
+
+/// The number of turns after which the waiting threads are looked at although others can run.
+const TURNS_PER_ROUND: u64 = 32;
+
 /// The number of bytes that are read from a pipe at once.
 const PIECE_BYTES: usize = 1 << 14;
 
 /// A process that a program has created, or the program's first one.
 #[derive(Debug)]
 struct Process {
-    /// The number of the process that created it.
-    parent: pid_t,
     /// Its number, as the program sees it.
     own_id: pid_t,
-    has_ended: bool,
     /// The means to copy its descriptors.
-    handle: Option<OwnedFd>,
+    handle: Option<File>,
 }
 
 /// A program in simulated time, with its threads and children. It ends when this value is dropped.
@@ -85,7 +97,14 @@ pub struct Program {
     random: Random,
     redirection: Redirection,
     files: Option<SyncedFiles>,
-    watch: Arc<Watch>,
+    /// The number of events after which a blocked call may succeed.
+    progress: u64,
+    /// True if the program reads signals from a descriptor.
+    has_signal_descriptor: bool,
+    /// True if the program may have written to its streams since they were emptied.
+    has_written: bool,
+    /// The thing that the program has used and the conductor cannot simulate.
+    unsupported: Option<String>,
     /// The time of the conductor, since the start of the run.
     now_ns: u64,
     /// The program's own time when it last came to a stop.
@@ -94,6 +113,8 @@ pub struct Program {
     turns: u64,
     /// The number of turns in a row that ended without waiting.
     busy_turns: u32,
+    /// The number of turns since all threads have waited.
+    restless_turns: u64,
     input: File,
     /// The bytes of the standard input that its pipe has no room for.
     pending_input: VecDeque<u8>,
@@ -157,7 +178,7 @@ impl Program {
             random: Random::new(seed),
             redirection: Redirection::default(),
             files: None,
-            watch: Watch::begin(),
+progress: 0, has_signal_descriptor: false, has_written: false, unsupported: None, restless_turns: 0,
             now_ns,
             own_ns: now_ns,
             turns: 0,
@@ -173,7 +194,7 @@ impl Program {
             stops: 0,
             thread: PhantomData,
         };
-        program.add_process(process, 0);
+        program.add_thread(process);
         loaded::prepare(process, &program.time, &mut program.random).map_err(untraceable)?;
         Ok(program)
     }
@@ -186,48 +207,79 @@ impl Program {
         self.own_ns = self.own_ns.max(self.now_ns);
         self.time.set_ns(self.own_ns);
         let _descriptors = launch::keep_descriptors();
+        let _ticking = Ticking::begin();
         // A thread that goes on may ask for what has arrived without waiting.
         self.settle_network();
-        let turns = self.turns;
+        self.progress += 1;
         while self.end.is_none() {
             self.feed_input();
-            let Some(index) = self.next_thread() else { break };
-            if self.time.now_ns() > self.now_ns + AHEAD_NS_MAX {
+            let Some(index) = self.next_thread() else {
+                self.restless_turns = 0;
                 break;
-            }
-            self.turns += 1;
-            if self.turns.is_multiple_of(TURNS_PER_LOOK)
-                && let Some(reason) = self.excess()
-            {
-                self.finish(End::Stuck(reason));
-                break;
-            }
+            };
             let thread = self.threads.remove(index).expect("the index of a thread");
-            if let Some(thread) = self.take_turn(thread) {
-                if !matches!(thread.state, State::AtCall) {
-                    self.busy_turns = 0;
-                }
-                self.threads.push_back(thread);
+            if self.time.now_ns() > self.now_ns + AHEAD_NS_MAX {
+                self.threads.push_front(thread);
+                break;
             }
+            self.give_turn(thread);
         }
         self.own_ns = self.time.now_ns();
-        if self.turns != turns {
-            self.output.collect();
-            self.errors.collect();
+        self.collect_streams();
+    }
+
+    fn give_turn(&mut self, thread: Thread) {
+        self.turns += 1;
+        self.restless_turns += 1;
+        if self.restless_turns > FREE_TURNS_MAX {
+            self.time.pass(TURN_NS);
+        }
+        if self.turns.is_multiple_of(TURNS_PER_LOOK)
+            && let Some(reason) = self.excess()
+        {
+            return self.give_up(&thread, reason);
+        }
+        if let Some(thread) = self.take_turn(thread) {
+            if !matches!(thread.state, State::AtCall) {
+                self.busy_turns = 0;
+            }
+            self.threads.push_back(thread);
+        }
+        self.progress += 1;
+    }
+
+    /// Returns the index of the thread whose turn it is: one that a signal wakes, the first that can go on, or the first whose
+    /// wait is over.
+    fn next_thread(&mut self) -> Option<usize> {
+        if let Some(index) = self.signalled_thread() {
+            return Some(index);
+        }
+        let ready = self.threads.iter().position(Thread::can_run);
+        // Threads that never wait must not keep the others from running.
+        let is_round_over = self.busy_turns > 0 || (self.restless_turns + 1).is_multiple_of(TURNS_PER_ROUND);
+        if ready.is_some() && !is_round_over {
+            return ready;
+        }
+        self.fire_timers();
+        loop {
+            // A thread may wait for room in the pipe of a stream.
+            self.collect_streams();
+            self.settle_network();
+            let progress = self.progress;
+            let woken = self.signalled_thread().or_else(|| (0..self.threads.len()).find(|index| self.end_wait(*index)));
+            if woken.is_some() || progress == self.progress {
+                return woken.or(ready);
+            }
         }
     }
 
-    /// Returns the index of the thread whose turn it is: the first that can go on, or else the first whose wait is over.
-    fn next_thread(&mut self) -> Option<usize> {
-        if let Some(index) = self.threads.iter().position(Thread::can_run) {
-            return Some(index);
+    /// Takes what the program has written out of the pipes of its streams.
+    fn collect_streams(&mut self) {
+        if std::mem::take(&mut self.has_written) {
+            self.output.collect();
+            self.errors.collect();
+            self.progress += 1;
         }
-        let is_interrupted = self.fire_timers();
-        if is_interrupted && let Some(index) = self.threads.iter().position(Thread::can_run) {
-            return Some(index);
-        }
-        self.settle_network();
-        (0..self.threads.len()).find(|index| self.end_wait(*index))
     }
 
     /// Returns the simulated time at which the program continues without new input, in nanoseconds since the start of the run.
@@ -261,6 +313,7 @@ impl Program {
             // An error says that the pipe is full for now, or that the program has closed it.
             let Ok(written) = self.input.write(first) else { return };
             self.pending_input.drain(..written);
+            self.progress += 1;
         }
     }
 
@@ -284,6 +337,12 @@ impl Program {
         self.was_interrupted
     }
 
+    /// Returns what the program has used that the conductor cannot simulate, such as `the system call ptrace`. The program was
+    /// ended there, so its [end](Self::end) says nothing about its correctness.
+    pub fn unsupported(&self) -> Option<&str> {
+        self.unsupported.as_deref()
+    }
+
     /// Returns a digest of the system calls at which the program was stopped. Equal runs have equal ones.
     pub fn digest(&self) -> u64 {
         self.digest
@@ -302,46 +361,10 @@ impl Program {
     fn add_to_digest(&mut self, event: u64, argument: u64) {
         self.digest = mix(self.digest ^ mix(event ^ argument.rotate_left(17)));
     }
-
-    fn add_process(&mut self, process: pid_t, parent: pid_t) {
-        let own_id = own_id(process);
-        self.processes.insert(process, Process { parent, own_id, has_ended: false, handle: None });
-        self.add_thread(process, process);
-    }
-
-    fn add_thread(&mut self, id: pid_t, process: pid_t) {
-        let (own_id, registers) = (own_id(id), ptrace::registers(id));
-        self.threads.push_back(Thread { id, own_id, process, registers, state: State::Ready(0) });
-    }
-
-    /// Ends the program, if it still runs, and waits until all of its threads are gone.
-    fn kill(&mut self) {
-        for process in self.processes.iter().filter(|(_, process)| !process.has_ended).map(|(id, _)| *id) {
-            self.keep_written_through(process);
-            // SAFETY: the call has no pointers. The process has not been waited for, so the number is its own.
-            unsafe { libc::kill(process, libc::SIGKILL) };
-        }
-        // The kernel reports the first thread of a process after all others.
-        let mut ending: Vec<_> = self.threads.drain(..).collect();
-        ending.sort_by_key(|thread| thread.id == thread.process);
-        for thread in ending {
-            launch::wait_for_end(thread.id);
-        }
-        if let Some(init) = self.init.take() {
-            launch::end(init);
-        }
-    }
 }
 
 impl Drop for Program {
     fn drop(&mut self) {
         self.kill();
     }
-}
-
-/// Returns the number that a thread has in its own namespace.
-fn own_id(thread: pid_t) -> pid_t {
-    let status = std::fs::read_to_string(format!("/proc/{thread}/status")).unwrap_or_default();
-    let numbers = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
-    numbers.and_then(|numbers| numbers.split_whitespace().last()?.parse().ok()).unwrap_or(thread)
 }

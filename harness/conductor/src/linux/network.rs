@@ -10,12 +10,12 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
 use std::time::Duration;
 
-use libc::{c_int, user_regs_struct};
+use libc::c_int;
 
 use crate::LaunchError;
 
+use super::descriptors::may_wait;
 use super::thread::{Handled, Thread};
-use super::time_page::SCRATCH;
 use super::{Program, ptrace};
 
 /// The bytes that a connection holds for the test, so that programs seldom wait for it.
@@ -53,50 +53,40 @@ impl Program {
         std::mem::take(&mut self.redirection.connected)
     }
 
-    /// Handles a call of `listen`.
-    pub(super) fn listen(&mut self, thread: &Thread) -> Handled {
-        // The connections that are accepted have the options of this socket.
-        self.send_at_once(thread);
-        Handled::Continues
-    }
-
-    /// Lets the socket of a thread's call send everything at once. Otherwise the kernel may hold back what follows a short piece until
-    /// the other end has confirmed it, which it does at a time of its own.
-    fn send_at_once(&mut self, thread: &Thread) {
-        let Some(socket) = self.copy_descriptor(thread.process, thread.registers.rdi as c_int) else {
-            return;
-        };
-        let (enabled, length): (c_int, _) = (1, size_of::<c_int>() as libc::socklen_t);
-        let value = (&raw const enabled).cast();
-        // SAFETY: the value is a number of this length. Other sockets than those of TCP refuse the option.
-        unsafe { libc::setsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, libc::TCP_NODELAY, value, length) };
-    }
-
-    /// Handles a call of `connect`.
-    pub(super) fn connect(&mut self, thread: &mut Thread) -> Handled {
-        self.send_at_once(thread);
-        let before = thread.registers;
-        let length = usize::try_from(before.rdx.min(ADDRESS_BYTES_MAX)).expect("a short address");
-        let mut address = vec![0; length];
-        ptrace::read(thread.process, before.rsi, &mut address);
+    /// Handles a call of `connect` or `listen`.
+    pub(super) fn handle_socket(&mut self, thread: &Thread) -> Handled {
+        let [descriptor, address, length, ..] = thread.arguments();
+        let Some(socket) = self.copy_descriptor(thread.process, descriptor) else { return Handled::Continues };
+        // The connections that are accepted have the options of their listener.
+        send_at_once(&socket);
+        if thread.call() == libc::SYS_listen {
+            return Handled::Continues;
+        }
+        let mut address = ptrace::read_bytes(thread.id, address, length.min(ADDRESS_BYTES_MAX));
         let [family, _, high, low, ..] = address[..] else { return Handled::Continues };
         let port = u16::from_be_bytes([high, low]);
         let is_internet = [libc::AF_INET, libc::AF_INET6].contains(&family.into());
         if !is_internet || !self.redirection.ports.contains(&port) {
-            return Handled::Continues;
+            return if may_wait(&socket, 0) { self.wait_in_call(thread) } else { Handled::Continues };
         }
         address[2..4].copy_from_slice(&self.redirection.to.to_be_bytes());
-        ptrace::write(thread.process, SCRATCH, &address);
-        ptrace::set_registers(thread.id, &user_regs_struct { rsi: SCRATCH, ..before });
-        ptrace::finish_call(thread.id);
-        // Programs expect that a call changes no argument.
-        let after = user_regs_struct { rsi: before.rsi, ..ptrace::registers(thread.id) };
-        ptrace::set_registers(thread.id, &after);
-        if [0, -i64::from(libc::EINPROGRESS)].contains(&after.rax.cast_signed()) {
+        // SAFETY: the address has this length.
+        let result = unsafe { libc::connect(socket.as_raw_fd(), address.as_ptr().cast(), address.len() as u32) };
+        let error = if result == 0 { 0 } else { io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO) };
+        if [0, libc::EINPROGRESS].contains(&error) {
             self.redirection.connected.push(port);
         }
-        Handled::Continues
+        thread.fail(error)
     }
+}
+
+/// Lets a socket send everything at once. Otherwise the kernel may hold back what follows a short piece until the other end has
+/// confirmed it, which it does at a time of its own.
+fn send_at_once(socket: &impl AsRawFd) {
+    let (enabled, length): (c_int, _) = (1, size_of::<c_int>() as libc::socklen_t);
+    let value = (&raw const enabled).cast();
+    // SAFETY: the value is a number of this length. Other sockets than those of TCP refuse the option.
+    unsafe { libc::setsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, libc::TCP_NODELAY, value, length) };
 }
 
 /// Gives the current thread, and the programs that it starts, a network that reaches nothing but itself. Later calls of the thread
@@ -178,7 +168,7 @@ fn settle() {
         if let Ok(probe) = probe
             && probe.send(&[0]).is_ok()
         {
-            let _ = probe.recv(&mut [0]);
+            while probe.recv(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {}
         }
     });
 }

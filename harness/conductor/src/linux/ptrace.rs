@@ -17,6 +17,7 @@ const OPTIONS: c_int = libc::PTRACE_O_TRACESECCOMP
     | libc::PTRACE_O_TRACEVFORKDONE
     | libc::PTRACE_O_TRACEEXEC
     | libc::PTRACE_O_TRACEEXIT
+    | libc::PTRACE_O_TRACESYSGOOD
     | libc::PTRACE_O_EXITKILL;
 
 /// The reason why a thread has stopped, or its end.
@@ -36,6 +37,12 @@ pub(super) enum Stop {
     Signal(c_int),
     /// It ends, with its whole process, because of a signal.
     Dying(c_int),
+    /// It is at the beginning or the end of a system call.
+    Boundary,
+    /// The conductor has interrupted it.
+    Interrupted,
+    /// A signal has stopped its process, until another one continues it.
+    Suspended,
     /// Another stop, after which the thread simply goes on.
     Passing,
     /// It has exited with a code.
@@ -79,16 +86,33 @@ pub(super) fn resume(thread: pid_t, signal: c_int) {
     let _ = request(libc::PTRACE_CONT, thread, 0, signal as usize);
 }
 
-/// Lets a thread execute one instruction.
-pub(super) fn step(thread: pid_t) {
-    let _ = request(libc::PTRACE_SINGLESTEP, thread, 0, 0);
-    wait(thread);
+/// Lets a thread go on to the beginning or the end of a system call, with a signal if it is not 0.
+pub(super) fn resume_to_boundary(thread: pid_t, signal: c_int) {
+    let _ = request(libc::PTRACE_SYSCALL, thread, 0, signal as usize);
 }
 
-/// Lets a thread go on to the beginning or the end of a system call.
-pub(super) fn finish_call(thread: pid_t) {
-    let _ = request(libc::PTRACE_SYSCALL, thread, 0, 0);
-    wait(thread);
+/// Stops a thread. If it is stopped already, its next system call cannot sleep.
+pub(super) fn interrupt(thread: pid_t) {
+    let _ = request(libc::PTRACE_INTERRUPT, thread, 0, 0);
+}
+
+/// Lets a thread execute one instruction.
+pub(super) fn step(thread: pid_t) {
+    while request(libc::PTRACE_SINGLESTEP, thread, 0, 0).is_ok() && wait(thread) == Stop::Call {}
+}
+
+/// Returns true if a thread that was stopped is on its way to its end, or has stopped there.
+pub(super) fn is_dying(thread: pid_t) -> bool {
+    let mut information: [c_int; 32] = [0; 32];
+    let is_stopped = request(libc::PTRACE_GETSIGINFO, thread, 0, information.as_mut_ptr() as usize).is_ok();
+    !is_stopped || information[2] == libc::SIGTRAP | libc::PTRACE_EVENT_EXIT << 8
+}
+
+/// Returns the number that belongs to the event at which a thread has stopped.
+pub(super) fn event_message(thread: pid_t) -> c_int {
+    let mut message: c_ulong = 0;
+    let _ = request(libc::PTRACE_GETEVENTMSG, thread, 0, &raw mut message as usize);
+    c_int::try_from(message).unwrap_or_default()
 }
 
 /// Returns the registers of a stopped thread; zeros if it no longer exists.
@@ -105,36 +129,41 @@ pub(super) fn set_registers(thread: pid_t, registers: &user_regs_struct) {
 }
 
 /// Lets a thread that is stopped before a system call return from it with `result`, without executing it.
-pub(super) fn skip_call(thread: pid_t, registers: &mut user_regs_struct, result: i64) {
-    registers.orig_rax = u64::MAX;
-    registers.rax = result.cast_unsigned();
-    set_registers(thread, registers);
+pub(super) fn skip_call(thread: pid_t, registers: &user_regs_struct, result: i64) {
+    set_registers(thread, &user_regs_struct { orig_rax: u64::MAX, rax: result.cast_unsigned(), ..*registers });
 }
 
 /// Waits until a thread stops or ends.
 pub(super) fn wait(thread: pid_t) -> Stop {
-    let mut status = 0;
     loop {
-        // SAFETY: `status` is a place for the status.
-        if unsafe { libc::waitpid(thread, &raw mut status, libc::__WALL) } == thread {
-            break;
-        }
-        if io::Error::last_os_error().kind() != io::ErrorKind::Interrupted {
-            return Stop::Vanished;
+        if let Some(stop) = wait_until_tick(thread) {
+            return stop;
         }
     }
+}
+
+/// Waits until a thread stops or ends. Returns nothing if a signal to the conductor comes first.
+pub(super) fn wait_until_tick(thread: pid_t) -> Option<Stop> {
+    let mut status = 0;
+    // SAFETY: `status` is a place for the status.
+    if unsafe { libc::waitpid(thread, &raw mut status, libc::__WALL) } == thread {
+        return Some(decode(thread, status));
+    }
+    (io::Error::last_os_error().kind() != io::ErrorKind::Interrupted).then_some(Stop::Vanished)
+}
+
+fn decode(thread: pid_t, status: c_int) -> Stop {
     if libc::WIFEXITED(status) {
         return Stop::Exited(libc::WEXITSTATUS(status));
     }
     if libc::WIFSIGNALED(status) {
         return Stop::Killed(libc::WTERMSIG(status));
     }
-    let message = || {
-        let mut message: c_ulong = 0;
-        let _ = request(libc::PTRACE_GETEVENTMSG, thread, 0, &raw mut message as usize);
-        c_int::try_from(message).unwrap_or_default()
-    };
+    let message = || event_message(thread);
     match status >> 16 {
+        0 if libc::WSTOPSIG(status) == libc::SIGTRAP | 0x80 => Stop::Boundary,
+        libc::PTRACE_EVENT_STOP if libc::WSTOPSIG(status) == libc::SIGTRAP => Stop::Interrupted,
+        libc::PTRACE_EVENT_STOP => Stop::Suspended,
         0 => Stop::Signal(libc::WSTOPSIG(status)),
         libc::PTRACE_EVENT_SECCOMP => Stop::Call,
         libc::PTRACE_EVENT_CLONE => Stop::NewThread(message()),
@@ -163,6 +192,9 @@ pub(super) fn read(process: pid_t, address: u64, buffer: &mut [u8]) -> bool {
 
 /// Writes to the memory of a process, where the program may write, too.
 pub(super) fn write(process: pid_t, address: u64, bytes: &[u8]) {
+    if address == 0 || bytes.is_empty() {
+        return;
+    }
     let local = iovec { iov_base: bytes.as_ptr().cast_mut().cast(), iov_len: bytes.len() };
     let remote = iovec { iov_base: address as *mut c_void, iov_len: bytes.len() };
     // SAFETY: `local` is only read; the kernel checks the other address.
@@ -192,11 +224,37 @@ pub(super) fn read_u32(process: pid_t, address: u64) -> u32 {
     u32::from_ne_bytes(bytes)
 }
 
-/// Reads a `timespec` from the memory of a process, in nanoseconds. A negative time counts as 0.
-pub(super) fn read_time(process: pid_t, address: u64) -> u64 {
-    let [seconds, nanoseconds] = read_words(process, address);
+/// Reads bytes from the memory of a process; zeros where the program may not read them.
+pub(super) fn read_bytes(process: pid_t, address: u64, length: u64) -> Vec<u8> {
+    let mut bytes = vec![0; length as usize];
+    if length > 0 {
+        read(process, address, &mut bytes);
+    }
+    bytes
+}
+
+/// Reads a text that ends with a zero, such as a path, from the memory of a process.
+pub(super) fn read_text(process: pid_t, address: u64) -> Vec<u8> {
+    let mut bytes = read_bytes(process, address, libc::PATH_MAX as u64);
+    bytes.truncate(bytes.iter().position(|byte| *byte == 0).unwrap_or(0));
+    bytes
+}
+
+/// Writes an array of numbers to the memory of a process.
+pub(super) fn write_words(process: pid_t, address: u64, words: &[u64]) {
+    write(process, address, &words.iter().flat_map(|word| word.to_ne_bytes()).collect::<Vec<_>>());
+}
+
+/// Reads seconds and a fraction, in units of `unit_ns`, from the memory of a process, in nanoseconds. A negative time counts as 0.
+pub(super) fn read_time(process: pid_t, address: u64, unit_ns: u64) -> u64 {
+    let [seconds, fraction] = read_words(process, address);
     if seconds.cast_signed() < 0 {
         return 0;
     }
-    seconds.saturating_mul(1_000_000_000).saturating_add(nanoseconds)
+    seconds.saturating_mul(1_000_000_000).saturating_add(fraction.saturating_mul(unit_ns))
+}
+
+/// Writes a time to the memory of a process, as seconds and a fraction in units of `unit_ns`.
+pub(super) fn write_time(process: pid_t, address: u64, time_ns: u64, unit_ns: u64) {
+    write_words(process, address, &[time_ns / 1_000_000_000, time_ns % 1_000_000_000 / unit_ns]);
 }

@@ -1,10 +1,10 @@
 //! The threads of a program, and what each one waits for.
 
-use std::os::fd::OwnedFd;
+use libc::{c_int, c_long, pid_t, user_regs_struct};
 
-use libc::{c_int, c_short, pid_t, user_regs_struct};
-
-use super::ptrace;
+use super::blocking::Blocked;
+use super::futex::FutexKey;
+use super::ptrace::{self, Stop};
 
 /// A thread of a program. It is stopped unless it has its turn.
 #[derive(Debug)]
@@ -18,6 +18,8 @@ pub(super) struct Thread {
     /// The registers at the system call before which the thread is stopped.
     pub(super) registers: user_regs_struct,
     pub(super) state: State,
+    /// True if a signal may have been sent to the thread since the conductor looked.
+    pub(super) may_have_signal: bool,
 }
 
 /// The way in which a stopped thread continues.
@@ -29,8 +31,12 @@ pub(super) enum State {
     Returning(i64),
     /// The conductor has not handled its system call yet.
     AtCall,
-    /// Its system call ends when something has happened, or at a time.
+    /// It has come to this stop, which the conductor has not handled yet.
+    Stopped(Stop),
+    /// It waits for something that the conductor simulates.
     Waiting(Wait),
+    /// Its system call would block in the kernel.
+    Blocked(Box<Blocked>),
     /// It waits in the kernel until this process, which it has created, executes a program or ends.
     InKernel(pid_t),
     /// It has ended, and is gone when all other threads of its process have.
@@ -48,25 +54,24 @@ pub(super) struct Wait {
 /// The event for which a thread waits.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// Nothing but time.
+    /// Nothing but time, in a call that sleeps.
     Time,
-    /// Another thread wakes the waiters at this address, if they have one of the bits in common.
-    Wake { address: u64, expected: u32, bits: u32 },
-    /// One of these descriptors is ready.
-    Descriptors(Vec<Watched>),
-    /// A child of the process ends.
-    Child,
-    /// A signal arrives.
-    Signal,
+    /// Nothing but time, for a thread that was interrupted while it computed.
+    Pause,
+    /// Another thread wakes the waiters of this futex, if they have one of the bits in common.
+    Wake { key: FutexKey, address: u64, expected: u32, bits: u32 },
 }
 
-/// A descriptor for which a thread waits.
-#[derive(Debug)]
-pub(super) struct Watched {
-    /// The conductor's copy.
-    pub(super) descriptor: OwnedFd,
-    /// The events of `poll`.
-    pub(super) events: c_short,
+impl Event {
+    /// Returns true if a signal ends the wait.
+    pub(super) fn is_interruptible(&self) -> bool {
+        matches!(self, Self::Time | Self::Wake { .. })
+    }
+
+    /// Ends the turn of a thread, which waits for this event until a deadline.
+    pub(super) fn until(self, deadline_ns: u64) -> Handled {
+        Handled::Stops(State::Waiting(Wait { event: self, deadline_ns }))
+    }
 }
 
 /// The way in which a thread continues at a system call.
@@ -74,6 +79,8 @@ pub(super) struct Watched {
 pub(super) enum Handled {
     /// It goes on at once.
     Continues,
+    /// It goes on at once, from this state.
+    Becomes(State),
     /// Its turn is over.
     Stops(State),
     /// It has ended.
@@ -81,18 +88,48 @@ pub(super) enum Handled {
 }
 
 impl Thread {
+    /// Returns the number of the system call.
+    pub(super) fn call(&self) -> c_long {
+        self.registers.orig_rax.cast_signed()
+    }
+
+    /// Returns the arguments of the system call.
+    pub(super) fn arguments(&self) -> [u64; 6] {
+        let user_regs_struct { rdi, rsi, rdx, r10, r8, r9, .. } = self.registers;
+        [rdi, rsi, rdx, r10, r8, r9]
+    }
+
+    /// Returns the same thread in another state.
+    pub(super) fn with(&self, state: State) -> Self {
+        Self { state, ..*self }
+    }
+
     /// Lets the thread's system call return a result without being executed.
-    pub(super) fn skip(&mut self, result: i64) -> Handled {
-        ptrace::skip_call(self.id, &mut self.registers, result);
+    pub(super) fn skip(&self, result: i64) -> Handled {
+        ptrace::skip_call(self.id, &self.registers, result);
         Handled::Continues
     }
 
+    /// Lets the thread's system call fail without being executed.
+    pub(super) fn fail(&self, error: c_int) -> Handled {
+        self.skip(-i64::from(error))
+    }
+
     pub(super) fn can_run(&self) -> bool {
-        matches!(self.state, State::Ready(_) | State::Returning(_) | State::AtCall)
+        matches!(self.state, State::Ready(_) | State::Returning(_) | State::AtCall | State::Stopped(_))
+    }
+
+    /// Returns true if the thread was killed while it was stopped.
+    pub(super) fn is_dying(&self) -> bool {
+        !matches!(self.state, State::InKernel(_) | State::Ended) && ptrace::is_dying(self.id)
     }
 
     /// Returns the time at which the thread continues in any case; `u64::MAX` for never.
     pub(super) fn deadline_ns(&self) -> u64 {
-        if let State::Waiting(wait) = &self.state { wait.deadline_ns } else { u64::MAX }
+        match &self.state {
+            State::Waiting(wait) => wait.deadline_ns,
+            State::Blocked(blocked) => blocked.deadline_ns,
+            _ => u64::MAX,
+        }
     }
 }

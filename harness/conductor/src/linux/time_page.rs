@@ -18,10 +18,6 @@ use super::ptrace;
 const ADDRESS: u64 = 0x2000_0000_0000;
 const CODE: u64 = ADDRESS + 4_096;
 const LENGTH: usize = 8_192;
-/// The address of 16 zero bytes, which system calls can take for a timeout of 0.
-pub(super) const ZERO_TIME: u64 = ADDRESS + 64;
-/// The address of 64 bytes for an argument of the current system call.
-pub(super) const SCRATCH: u64 = ADDRESS + 128;
 /// The number under which a program has the descriptor of its page.
 pub(super) const DESCRIPTOR: c_int = 900;
 
@@ -169,6 +165,11 @@ impl TimePage {
         self.words[0].fetch_add(READING_NS, Ordering::Relaxed) + READING_NS
     }
 
+    /// Moves the program's time on.
+    pub(super) fn pass(&self, length_ns: u64) {
+        self.set_ns(self.now_ns() + length_ns);
+    }
+
     /// Sets the program's time.
     pub(super) fn set_ns(&self, now_ns: u64) {
         let clocks = [now_ns, self.wall_start_ns(), MONOTONIC_START_NS, now_ns.saturating_add(LIMIT_NS)];
@@ -208,7 +209,8 @@ impl TimePage {
     /// The step that the operating system refused.
     pub(super) fn install(&self, process: pid_t) -> io::Result<()> {
         // The program is at the end of `execve`. It makes some system calls for the conductor before its own first one.
-        ptrace::finish_call(process);
+        ptrace::resume_to_boundary(process, 0);
+        ptrace::wait(process);
         let before = ptrace::registers(process);
         let [text] = ptrace::read_words(process, before.rip);
         ptrace::write_code(process, before.rip, &[0x0f, 0x05])?; // syscall

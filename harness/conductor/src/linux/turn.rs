@@ -4,11 +4,12 @@ use libc::pid_t;
 
 use crate::End;
 
-use super::calls::is_ignored;
+use super::classes::name_of;
 use super::ptrace::{self, Stop};
 use super::thread::{Event, Handled, State, Thread};
-use super::watchdog::INTERRUPTION;
-use super::{Program, launch, loaded};
+use super::Program;
+use super::status::Status;
+use super::ticker::TICK_NS;
 
 /// The number of stops after which a thread's turn ends although it does not wait.
 const STOPS_MAX: u32 = 512;
@@ -25,193 +26,159 @@ const COMPUTING_NS_MAX: u64 = 2_000_000_000;
 const ENDLESS_NS: u64 = 60_000_000_000;
 /// The size of a page of memory on this platform.
 const PAGE_BYTES: u64 = 4096;
-/// The number of interruptions without any progress after which a thread counts as blocked: ten seconds.
-const BLOCKED_MAX: u32 = 100;
+/// The simulated time for which an interrupted thread pauses, because it may wait for one that sleeps.
+const PAUSE_NS: u64 = 20_000_000;
+/// The number of ticks between two looks at the memory and the processor time of a thread that does not stop.
+const TICKS_PER_LOOK: u64 = 20;
+/// The real time that a thread may sleep in the kernel where nothing can interrupt it.
+const UNINTERRUPTIBLE_NS_MAX: u64 = 60_000_000_000;
 
-/// The interruptions of a thread in its turn, which has lasted very long.
+/// The conductor's wait for the next stop of a thread.
 #[derive(Debug, Default)]
-struct LongTurn {
-    /// The processor time of the thread at the first interruption, and at the last one.
-    used_ns: Option<(u64, u64)>,
-    /// The number of interruptions in a row without progress.
-    blocked: u32,
+struct Watch {
+    ticks: u64,
+    /// The number of ticks in a row at which the thread did not run.
+    idle_ticks: u64,
+    /// The processor time of the thread at the first look.
+    used_ns: Option<u64>,
+    /// True if the conductor has interrupted the thread because it slept in the kernel.
+    has_slept: bool,
+    /// True if the conductor has interrupted the thread because it computed for too long.
+    has_computed: bool,
 }
 
 impl Program {
     /// Lets a thread run until its turn is over. Returns the thread, unless it has ended.
     pub(super) fn take_turn(&mut self, mut thread: Thread) -> Option<Thread> {
-        let mut signal = 0;
-        match std::mem::replace(&mut thread.state, State::Ready(0)) {
-            State::Ready(waiting) => signal = waiting,
-            State::Returning(result) => ptrace::skip_call(thread.id, &mut thread.registers, result),
-            State::AtCall => match self.handle_call(&mut thread) {
-                Handled::Continues => {}
-                Handled::Stops(state) => return Some(Thread { state, ..thread }),
-                Handled::Ends => return None,
-            },
-            State::Waiting(_) | State::InKernel(_) | State::Ended => {
-                unreachable!("only threads that can run have a turn")
-            }
-        }
-        let (mut stops, mut long) = (0, LongTurn::default());
+        let mut stops = 0;
+        let mut handled = Handled::Becomes(std::mem::replace(&mut thread.state, State::Ready(0)));
         loop {
-            self.watch.resume(thread.process, thread.id);
-            ptrace::resume(thread.id, signal);
-            let stop = ptrace::wait(thread.id);
-            self.watch.stop();
-            signal = 0;
-            match stop {
-                Stop::Call => {
+            handled = match handled {
+                Handled::Continues => self.run_to_stop(&mut thread, 0),
+                Handled::Becomes(State::Ready(signal)) => self.run_to_stop(&mut thread, signal),
+                Handled::Becomes(State::Returning(result)) => thread.skip(result),
+                Handled::Becomes(State::AtCall) => self.handle_call(&mut thread),
+                Handled::Becomes(State::Stopped(Stop::Call)) => {
                     stops += 1;
-                    self.stops += 1;
-                    thread.registers = ptrace::registers(thread.id);
-                    if stops % STOPS_PER_MOMENT == 0 {
-                        self.time
-                            .set_ns(self.time.now_ns() + (MOMENT_NS << self.busy_turns.min(DOUBLINGS_MAX)));
-                    }
-                    if stops == STOPS_MAX {
-                        self.busy_turns += 1;
-                        return Some(Thread { state: State::AtCall, ..thread });
-                    }
-                    match self.handle_call(&mut thread) {
-                        Handled::Continues => {}
-                        Handled::Stops(state) => return Some(Thread { state, ..thread }),
-                        Handled::Ends => return None,
-                    }
+                    self.count_call(&mut thread, stops)
                 }
-                Stop::NewThread(id) => self.begin_thread(id, thread.process),
-                Stop::NewProcess(id) => self.begin_process(id, thread.process),
-                Stop::NewProcessAwaited(id) => {
-                    self.begin_process(id, thread.process);
-                    ptrace::resume(thread.id, 0);
-                    return Some(Thread { state: State::InKernel(id), ..thread });
-                }
-                Stop::Executed => self.begin_program(&thread)?,
-                Stop::Signal(INTERRUPTION) => {
-                    if self.is_over(&thread, &mut long)? {
-                        return Some(thread);
-                    }
-                }
-                Stop::Signal(libc::SIGTRAP) | Stop::Passing => {}
-                Stop::Signal(libc::SIGSEGV) if self.read_counter(&thread) => {}
-                Stop::Signal(other) => signal = other,
-                Stop::Dying(signal) => {
-                    self.end_with_process(&thread, End::Killed(signal));
-                    return None;
-                }
-                Stop::Exited(code) => {
-                    self.end_thread(&thread, End::Exited(code));
-                    return None;
-                }
-                Stop::Killed(signal) => {
-                    self.end_process(thread.process, End::Killed(signal));
-                    return None;
-                }
-                Stop::Vanished => thread = self.find_executing(&thread)?,
+                Handled::Becomes(State::Stopped(stop)) => self.handle_stop(&mut thread, stop),
+                Handled::Becomes(state) | Handled::Stops(state) => return Some(Thread { state, ..thread }),
+                Handled::Ends => return None,
+            };
+        }
+    }
+
+    fn run_to_stop(&mut self, thread: &mut Thread, signal: libc::c_int) -> Handled {
+        ptrace::resume(thread.id, signal);
+        self.await_stop(thread)
+    }
+
+    /// Lets the kernel execute the call of a thread, and returns the result. The error is the way in which the thread continues
+    /// if the call blocks or the thread ends.
+    pub(super) fn execute(&mut self, thread: &mut Thread) -> Result<i64, Handled> {
+        ptrace::resume_to_boundary(thread.id, 0);
+        match self.await_stop(thread) {
+            Handled::Becomes(State::Stopped(Stop::Boundary)) => Ok(ptrace::registers(thread.id).rax.cast_signed()),
+            handled => Err(handled),
+        }
+    }
+
+    /// Waits for the next stop of a running thread, and interrupts it if it sleeps in the kernel or computes for too long.
+    fn await_stop(&mut self, thread: &mut Thread) -> Handled {
+        let mut watch = Watch::default();
+        let stop = loop {
+            if let Some(stop) = ptrace::wait_until_tick(thread.id) {
+                break stop;
             }
-        }
-    }
-
-    fn begin_thread(&mut self, id: pid_t, process: pid_t) {
-        ptrace::wait(id);
-        self.add_thread(id, process);
-        self.add_to_digest(1, self.threads.len() as u64);
-    }
-
-    fn begin_process(&mut self, id: pid_t, parent: pid_t) {
-        ptrace::wait(id);
-        self.add_process(id, parent);
-        self.add_to_digest(2, self.processes.len() as u64);
-    }
-
-    /// Prepares a program that a process has just loaded. Returns nothing if that fails, and ends the whole program.
-    fn begin_program(&mut self, thread: &Thread) -> Option<()> {
-        // The other threads of the process are gone.
-        let (gone, others) = std::mem::take(&mut self.threads)
-            .into_iter()
-            .partition::<std::collections::VecDeque<_>, _>(|other| other.process == thread.process);
-        self.threads = others;
-        for thread in gone {
-            ptrace::wait(thread.id);
-        }
-        self.release_parent(thread.process);
-        match loaded::prepare(thread.process, &self.time, &mut self.random) {
-            Ok(()) => Some(()),
-            Err(error) => {
-                self.finish(End::Stuck(format!("a program that it has started cannot be prepared: {error}")));
-                None
+            if let Some(ended) = self.look(thread, &mut watch) {
+                return ended;
             }
-        }
-    }
-
-    /// Lets the thread go on that waited in the kernel for this process, which it had created.
-    fn release_parent(&mut self, child: pid_t) {
-        for thread in &mut self.threads {
-            if matches!(thread.state, State::InKernel(awaited) if awaited == child) {
-                ptrace::wait(thread.id);
-                thread.state = State::Ready(0);
-            }
-        }
-    }
-
-    /// Finds the thread that has executed a program, and so has the number of its process now.
-    fn find_executing(&mut self, thread: &Thread) -> Option<Thread> {
-        let is_known = thread.id != thread.process && self.processes.contains_key(&thread.process);
-        if !is_known || ptrace::wait(thread.process) != Stop::Executed {
-            return None;
-        }
-        self.threads.retain(|other| other.id != thread.process);
-        let thread = Thread {
-            id: thread.process,
-            own_id: self.processes[&thread.process].own_id,
-            process: thread.process,
-            registers: ptrace::registers(thread.process),
-            state: State::Ready(0),
         };
-        self.begin_program(&thread)?;
-        Some(thread)
+        match stop {
+            Stop::Interrupted | Stop::Boundary if watch.has_slept => self.take_out(thread),
+            Stop::Interrupted if watch.has_computed => {
+                self.was_interrupted = true;
+                Event::Pause.until(self.time.now_ns() + PAUSE_NS)
+            }
+            _ => Handled::Becomes(State::Stopped(stop)),
+        }
     }
 
-    /// Handles an interruption by the watchdog. Returns true if the turn of the thread is over, and nothing if the whole program
-    /// was ended.
-    fn is_over(&mut self, thread: &Thread, long: &mut LongTurn) -> Option<bool> {
-        // A thread may wait for room in the pipe of a stream.
-        self.output.collect();
-        self.errors.collect();
-        if let Some(reason) = self.excess() {
-            self.give_up(thread, reason);
+    /// Looks at a thread that has not stopped since the last tick. Returns something only if the program was ended.
+    fn look(&mut self, thread: &Thread, watch: &mut Watch) -> Option<Handled> {
+        let state = Status::read(thread.id).state();
+        watch.ticks += 1;
+        watch.idle_ticks = if state == Some('R') { 0 } else { watch.idle_ticks + 1 };
+        match state {
+            Some('S') => {
+                watch.has_slept = true;
+                ptrace::interrupt(thread.id);
+            }
+            Some('D' | 'Z') => self.release_dying(thread.process),
+            _ => {}
+        }
+        if watch.idle_ticks * TICK_NS > UNINTERRUPTIBLE_NS_MAX {
+            let call = std::fs::read_to_string(format!("/proc/{}/syscall", thread.id)).unwrap_or_default();
+            let name = name_of(call.split(' ').next().and_then(|number| number.parse().ok()).unwrap_or(u64::MAX));
+            return Some(self.end_unsupported(thread, &format!("a system call ({name}) that has blocked for a minute")));
+        }
+        if !watch.ticks.is_multiple_of(TICKS_PER_LOOK) {
             return None;
         }
         let now_ns = ptrace::processor_time_ns(thread.id);
-        let (first_ns, last_ns) = *long.used_ns.get_or_insert((now_ns, 0));
-        long.used_ns = Some((first_ns, now_ns));
-        long.blocked = if now_ns == last_ns { long.blocked + 1 } else { 0 };
-        if long.blocked >= BLOCKED_MAX {
-            let call = ptrace::registers(thread.id).orig_rax.cast_signed();
-            let reason = "which simulated time cannot end";
-            self.give_up(thread, format!("it has been blocked for 10 s in system call {call}, {reason}"));
-            return None;
+        let used_ns = now_ns.saturating_sub(*watch.used_ns.get_or_insert(now_ns));
+        let endless = || (used_ns > ENDLESS_NS).then(|| "it has computed for a minute without waiting".into());
+        if let Some(reason) = self.excess().or_else(endless) {
+            self.give_up(thread, reason);
+            return Some(Handled::Ends);
         }
-        if now_ns - first_ns > ENDLESS_NS {
-            self.give_up(thread, "it has computed for a minute without waiting".into());
-            return None;
+        let has_others = !self.threads.is_empty() || self.timers.next_deadline_ns() != u64::MAX;
+        if used_ns > COMPUTING_NS_MAX && has_others {
+            watch.has_computed = true;
+            ptrace::interrupt(thread.id);
         }
-        let is_over = now_ns - first_ns > COMPUTING_NS_MAX && !self.threads.is_empty();
-        self.was_interrupted |= is_over;
-        Some(is_over)
+        None
     }
 
-    /// Ends the program for this reason while a thread has its turn.
-    fn give_up(&mut self, thread: &Thread, reason: String) {
-        // Like all others, it must be waited for.
-        self.threads.push_back(Thread { state: State::Ended, ..*thread });
-        self.finish(End::Stuck(reason));
+    /// Counts the stop before a system call, which is the given one of its turn. Time passes for a thread that makes many.
+    fn count_call(&mut self, thread: &mut Thread, stops: u32) -> Handled {
+        self.stops += 1;
+        thread.registers = ptrace::registers(thread.id);
+        if stops.is_multiple_of(STOPS_PER_MOMENT) {
+            self.time.pass(MOMENT_NS << self.busy_turns.min(DOUBLINGS_MAX));
+        }
+        if stops == STOPS_MAX {
+            self.busy_turns += 1;
+            return Handled::Stops(State::AtCall);
+        }
+        Handled::Becomes(State::AtCall)
+    }
+
+    fn handle_stop(&mut self, thread: &mut Thread, stop: Stop) -> Handled {
+        match stop {
+            Stop::NewThread(id) | Stop::NewProcess(id) => self.begin_thread(id),
+            Stop::NewProcessAwaited(id) => {
+                self.begin_thread(id);
+                ptrace::resume(thread.id, 0);
+                return Handled::Stops(State::InKernel(id));
+            }
+            Stop::Executed => return self.begin_program(thread),
+            Stop::Vanished => return self.find_executing(thread),
+            Stop::Call | Stop::Boundary | Stop::Interrupted | Stop::Passing => {}
+            Stop::Suspended => return self.end_unsupported(thread, "job control (a signal has stopped a process)"),
+            Stop::Signal(libc::SIGSEGV) if self.read_counter(thread) => {}
+            Stop::Signal(signal) => return Handled::Becomes(State::Ready(signal)),
+            Stop::Dying(signal) => self.end_with_process(thread, End::Killed(signal)),
+            Stop::Exited(code) => self.end_thread(thread, End::Exited(code)),
+            Stop::Killed(signal) => self.end_process(thread.process, End::Killed(signal)),
+        }
+        if matches!(stop, Stop::Dying(_) | Stop::Exited(_) | Stop::Killed(_)) { Handled::Ends } else { Handled::Continues }
     }
 
     /// Returns a sentence if the program uses more memory than it may.
     pub(super) fn excess(&self) -> Option<String> {
-        let running = self.processes.iter().filter(|(_, process)| !process.has_ended);
-        let used: u64 = running.map(|(id, _)| resident_bytes(*id)).sum();
+        let used: u64 = self.processes.keys().map(|id| resident_bytes(*id)).sum();
         let is_too_large = used > self.memory_bytes_max;
         is_too_large.then(|| format!("it uses more than {} MB of memory", self.memory_bytes_max >> 20))
     }
@@ -220,7 +187,7 @@ impl Program {
     fn read_counter(&mut self, thread: &Thread) -> bool {
         let mut registers = ptrace::registers(thread.id);
         let mut code = [0; 3];
-        ptrace::read(thread.process, registers.rip, &mut code);
+        ptrace::read(thread.id, registers.rip, &mut code);
         let length = match code {
             [0x0f, 0x31, _] => 2,    // rdtsc
             [0x0f, 0x01, 0xf9] => 3, // rdtscp
@@ -235,66 +202,6 @@ impl Program {
         }
         ptrace::set_registers(thread.id, &registers);
         true
-    }
-
-    /// Notes the end of a thread, and of its process if it was the last one.
-    fn end_thread(&mut self, thread: &Thread, end: End) {
-        let is_last = |other: &Thread| other.process != thread.process || matches!(other.state, State::Ended);
-        if thread.id == thread.process || self.threads.iter().all(is_last) {
-            return self.end_process(thread.process, end);
-        }
-        // The kernel has cleared a word in memory, for those that wait for the end of the thread.
-        self.wake_joining();
-    }
-
-    /// Ends a process whose thread is about to end it.
-    pub(super) fn end_with_process(&mut self, thread: &Thread, end: End) {
-        ptrace::resume(thread.id, 0);
-        self.threads.push_back(Thread { state: State::Ended, ..*thread });
-        self.end_process(thread.process, end);
-    }
-
-    /// Notes the end of a process, whose threads are all gone or going.
-    fn end_process(&mut self, process: pid_t, end: End) {
-        if process == self.process {
-            return self.finish(end);
-        }
-        let (gone, others): (std::collections::VecDeque<_>, _) =
-            std::mem::take(&mut self.threads).into_iter().partition(|thread| thread.process == process);
-        self.threads = others;
-        for thread in gone.iter().filter(|thread| thread.id != process) {
-            launch::wait_for_end(thread.id);
-        }
-        if gone.iter().any(|thread| thread.id == process) {
-            launch::wait_for_end(process);
-        }
-        let Some(ended) = self.processes.get_mut(&process) else { return };
-        (ended.has_ended, ended.handle) = (true, None);
-        let parent = ended.parent;
-        self.release_parent(process);
-        self.notify_parent(parent);
-    }
-
-    /// Lets a process continue that waits for the end of a child, or for the signal that reports it.
-    fn notify_parent(&mut self, parent: pid_t) {
-        let mut is_reported = is_ignored(parent, libc::SIGCHLD);
-        for thread in self.threads.iter_mut().filter(|thread| thread.process == parent) {
-            let State::Waiting(wait) = &thread.state else { continue };
-            if matches!(wait.event, Event::Child) {
-                thread.state = State::AtCall;
-            } else if !is_reported {
-                is_reported = true;
-                thread.interrupt();
-            }
-        }
-    }
-
-    /// Ends the whole program.
-    pub(super) fn finish(&mut self, end: End) {
-        self.output.collect();
-        self.errors.collect();
-        self.end.get_or_insert(end);
-        self.kill();
     }
 }
 

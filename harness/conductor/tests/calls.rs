@@ -1,0 +1,62 @@
+//! System calls in simulated time, compared with the kernel: each case of `calls.c` runs natively and simulated.
+
+use std::path::{Path, PathBuf};
+use std::process::Command as Process;
+
+use squall_conductor::{Command, End, Program, self_check};
+
+/// The simulated time after which a case counts as stuck.
+const CASE_NS_MAX: u64 = 5_000_000_000;
+
+/// Compiles the cases into a directory. Returns nothing if programs cannot be simulated here, and says so.
+fn compile(directory: &Path) -> Option<PathBuf> {
+    if let Err(reason) = self_check() {
+        assert!(std::env::var_os("CI").is_none(), "{reason}");
+        println!("skipped: {reason}");
+        return None;
+    }
+    let (source, program) = (concat!(env!("CARGO_MANIFEST_DIR"), "/tests/calls.c"), directory.join("calls"));
+    // Rust needs this compiler for linking.
+    let status = Process::new("cc").args(["-w", "-pthread", source, "-o"]).arg(&program).arg("-lrt").status();
+    assert!(status.expect("a C compiler").success());
+    Some(program)
+}
+
+fn simulate(command: &Command) -> Program {
+    let mut program = Program::launch(command, 1, 0).expect("a program that can run");
+    program.run(0);
+    while let Some(next_ns) = program.next_deadline_ns().filter(|next_ns| *next_ns < CASE_NS_MAX) {
+        program.run(next_ns);
+    }
+    program
+}
+
+#[test]
+fn calls_return_what_they_return_natively() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let Some(calls) = compile(directory.path()) else { return };
+    let names = String::from_utf8(Process::new(&calls).output().expect("it runs").stdout).expect("a text");
+    assert!(names.lines().count() > 15, "{names}");
+    for name in names.lines() {
+        let directories = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
+        let [native, first, second] = directories.each_ref().map(|own| Command::new(&calls).arg(name).folder(own.path()));
+        let native = native.to_process().output().expect("it runs");
+        assert!(native.status.success() && !native.stdout.is_empty(), "{name}: {native:?}");
+        let [mut first, second] = [first, second].map(|command| simulate(&command));
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).replace("xxxxxxxx", "");
+        assert_eq!(text(&first.take_output()), text(&native.stdout), "{name}");
+        assert_eq!(first.end(), Some(&End::Exited(0)), "{name}");
+        assert_eq!((first.digest(), first.turns()), (second.digest(), second.turns()), "{name} is not reproducible");
+    }
+}
+
+#[test]
+fn what_is_unsupported_ends_the_program_and_is_named() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let Some(calls) = compile(directory.path()) else { return };
+    for (name, expected) in [("ptrace", "the system call ptrace"), ("stop", "job control")] {
+        let program = simulate(&Command::new(&calls).arg(name));
+        assert!(program.unsupported().is_some_and(|what| what.starts_with(expected)), "{program:?}");
+        assert!(matches!(program.end(), Some(End::Stuck(_))));
+    }
+}
