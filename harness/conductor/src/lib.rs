@@ -21,6 +21,9 @@
 //! asks for in simulated time. The functions that read clocks without a system call (the vDSO) are replaced when the program
 //! starts.
 //!
+//! One table classifies all system calls; `docs/system-calls.md` is made from it. A call that would block is parked and tried again,
+//! also one that the table lets pass.
+//!
 //! # Limits
 //!
 //! - Linux on x86-64. [`self_check`] says whether this machine allows it.
@@ -41,18 +44,21 @@ mod platform;
 mod platform;
 
 pub use command::{Command, EPOCH_S, End, LaunchError};
+#[doc(hidden)]
+pub use platform::{DATA_DIRECTORY, HostFiles, SealedMachine};
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_processor_time, widen};
 
-/// Checks that this machine can run programs in simulated time.
+/// Checks that this machine can run programs in simulated time and on sealed machines, by running one.
 ///
 /// # Errors
 ///
 /// The reason why it cannot.
 pub fn self_check() -> Result<(), LaunchError> {
-    let command = Command::new("/bin/sh").arg("-c").arg("exit 0");
+    let command = Command::new("/bin/sh").arg("-c").arg("echo >/tmp/file && test -d /proc/$$").folder(DATA_DIRECTORY);
     // A thread of its own, because the programs of a thread share its processor.
     let check = std::thread::spawn(move || {
-        let mut program = Program::launch(&command, 0, 0)?;
+        let machine = SealedMachine::new("check", &HostFiles::new(&[]))?;
+        let mut program = Program::launch_on(&machine, &command, 0, 0)?;
         program.run(0);
         match program.end() {
             Some(End::Exited(0)) => Ok(()),

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::{Command, End, LaunchError};
@@ -31,6 +31,49 @@ impl SyncedFiles {
     }
 }
 
+/// The path of a machine's disk.
+pub const DATA_DIRECTORY: &str = "/squall/data";
+
+/// The files of the host that sealed machines show.
+#[derive(Clone, Debug)]
+pub struct HostFiles(());
+
+impl HostFiles {
+    /// Finds nothing on this platform.
+    pub fn new(_commands: &[Command]) -> Self {
+        Self(())
+    }
+}
+
+/// A sealed machine. There is none on this platform.
+#[derive(Clone, Debug)]
+pub struct SealedMachine(Infallible);
+
+impl SealedMachine {
+    /// Fails.
+    ///
+    /// # Errors
+    ///
+    /// Always, because this platform is not supported.
+    pub fn new(_name: &str, _files: &HostFiles) -> Result<Self, LaunchError> {
+        Err(LaunchError::Untraceable("it needs Linux on x86-64".into()))
+    }
+
+    /// Fails.
+    ///
+    /// # Errors
+    ///
+    /// Always, because this platform is not supported.
+    pub fn in_current_network(name: &str, files: &HostFiles) -> Result<Self, LaunchError> {
+        Self::new(name, files)
+    }
+
+    /// Returns the path by which this process reaches a file of the machine.
+    pub fn path(&self, _inside: &Path) -> PathBuf {
+        match self.0 {}
+    }
+}
+
 /// A program in simulated time. There is none on this platform.
 #[derive(Debug)]
 pub struct Program(Infallible);
@@ -43,6 +86,15 @@ impl Program {
     /// Always, because this platform is not supported.
     pub fn launch(_: &Command, _seed: u64, _now_ns: u64) -> Result<Self, LaunchError> {
         Err(LaunchError::Untraceable("it needs Linux on x86-64".into()))
+    }
+
+    /// Starts a program on a sealed machine.
+    ///
+    /// # Errors
+    ///
+    /// Never, because there is no such machine on this platform.
+    pub fn launch_on(machine: &SealedMachine, _: &Command, _seed: u64, _now_ns: u64) -> Result<Self, LaunchError> {
+        match machine.0 {}
     }
 
     /// Lets the program run until it waits.

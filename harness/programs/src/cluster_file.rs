@@ -138,6 +138,14 @@ impl ClusterFile {
         self.command(self.commands[node as usize - 1].words(), node, folder, ports)
     }
 
+    /// Returns commands that together name all files of the host that the cluster needs.
+    pub(crate) fn all_commands(&self, ports: &Ports) -> Vec<Command> {
+        let client = if let Some(ClientProtocol::Command { command }) = &self.client { Some(command) } else { None };
+        let servers = (1..=self.nodes).map(|node| self.server(node, &self.folder, ports));
+        let client = client.map(|command| self.command(command.words(), 1, &self.folder, ports));
+        servers.chain(client).chain(self.tests.iter().map(|(folder, _)| Command::new(folder))).collect()
+    }
+
     /// Returns the command with these words, filled in for a node.
     pub(crate) fn command(&self, words: &[String], node: u32, folder: &Path, ports: &Ports) -> Command {
         let fill = |text: &String| {

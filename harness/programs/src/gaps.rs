@@ -3,6 +3,7 @@
 use std::sync::{Mutex, MutexGuard};
 
 use squall_checker::Verdict;
+use squall_conductor::LaunchError;
 use squall_engine::trial::Outcome;
 
 /// The gaps that the nodes of a run have found.
@@ -16,9 +17,20 @@ impl Gaps {
 
     /// Notes that a program of a node was ended because it uses something that is not simulated.
     pub(crate) fn note_unsupported(&self, node: u64, what: &str) {
-        let sentence = format!(
+        self.note(format!(
             "a program of n{node} uses {what}, which Squall does not simulate; turn that off in the program, or use --real-time"
-        );
+        ));
+    }
+
+    /// Notes that a program of a node did not start, if the host is to blame. Returns the text of the error.
+    pub(crate) fn note_launch(&self, node: u64, error: &LaunchError) -> String {
+        if matches!(error, LaunchError::Untraceable(_)) {
+            self.note(format!("n{node} did not start: {error}; see `squall doctor`"));
+        }
+        error.to_string()
+    }
+
+    fn note(&self, sentence: String) {
         let mut sentences = self.sentences();
         if !sentences.contains(&sentence) {
             sentences.push(sentence);

@@ -20,6 +20,7 @@ mod ports;
 mod program_run;
 mod real_program;
 mod real_time;
+mod sealed_machines;
 mod server_node;
 mod services;
 
@@ -155,7 +156,7 @@ impl ServerSystem {
         options: RunOptions,
         clients: impl Fn() -> C + Send + Sync + 'static,
     ) -> Outcome {
-        let data = tempfile::Builder::new().prefix("squall-servers-").tempdir();
+        let data = self.is_in_real_time.then(|| tempfile::Builder::new().prefix("squall-servers-").tempdir()).transpose();
         let data = data.unwrap_or_else(|error| panic!("the servers have no folder for their data: {error}"));
         let nodes = self.cluster.nodes;
         let ports = if self.is_in_real_time { Ports::free(nodes) } else { Ok(Ports::fixed(nodes)) };
@@ -164,7 +165,7 @@ impl ServerSystem {
             cluster: Arc::clone(&self.cluster),
             programs: Arc::clone(&programs),
             ports: ports.unwrap_or_else(|error| panic!("the servers have no ports: {error}")),
-            folder: data.path().to_owned(),
+            folder: data.as_ref().map(|data| data.path().to_owned()),
             decide: Decide::new(plan.key),
             files: Mutex::default(),
         });

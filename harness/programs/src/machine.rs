@@ -10,7 +10,7 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use squall_conductor::{Command, SyncedFiles, isolate_network, widen};
+use squall_conductor::{Command, DATA_DIRECTORY, SealedMachine, SyncedFiles, isolate_network, widen};
 use squall_workloads::Decide;
 
 use crate::assertions::AssertionFile;
@@ -27,6 +27,11 @@ const LISTENERS: u16 = 23_000;
 const SOURCES: u16 = 10_000;
 const SOURCES_PER_NODE: u16 = 1_000;
 
+/// The name of the machine that all clients of a run have in common.
+const CLIENTS: &str = "clients";
+/// The directory of a sealed machine in which programs report their assertions.
+const ASSERTIONS: &str = "/squall/assertions";
+
 /// What the servers of a run have in common.
 #[derive(Debug)]
 pub(crate) struct ServerRun {
@@ -34,11 +39,27 @@ pub(crate) struct ServerRun {
     pub(crate) programs: Arc<ProgramRun>,
     /// The ports at which the servers listen.
     pub(crate) ports: Ports,
-    /// The folder with the data of all servers.
-    pub(crate) folder: PathBuf,
+    /// The folder with the data of all servers, in real time. In simulated time, each machine has its own.
+    pub(crate) folder: Option<PathBuf>,
     pub(crate) decide: Decide,
     /// The files of each server, as they were synced last.
     pub(crate) files: Mutex<BTreeMap<u32, SyncedFiles>>,
+}
+
+/// The place at which programs run: a sealed machine, or the host in real time.
+#[derive(Debug)]
+struct Site {
+    machine: Option<SealedMachine>,
+    /// The directories for data and for assertions, as programs see them.
+    data: PathBuf,
+    assertions: PathBuf,
+}
+
+impl Site {
+    /// Returns the path by which Squall reaches a file there.
+    fn reach(&self, path: &Path) -> PathBuf {
+        self.machine.as_ref().map_or_else(|| path.to_owned(), |machine| machine.path(path))
+    }
 }
 
 /// A program on the machine of a server, with its assertions.
@@ -115,11 +136,10 @@ impl Machine {
     /// Starts the server in its folder.
     pub(crate) fn start_server(&mut self) -> Result<MachineProgram, String> {
         self.listen().map_err(|error| format!("has no network: {error}"))?;
-        let folder = self.run.folder.join(format!("n{}", self.number));
-        let files =
-            self.open_files(&folder).map_err(|error| format!("has no folder for its data: {error}"))?;
-        let command = self.run.cluster.server(self.number, &folder, &self.ports);
-        let mut server = self.start(command)?;
+        let site = self.site(&format!("n{}", self.number))?;
+        let files = self.open_files(&site.reach(&site.data));
+        let files = files.map_err(|error| format!("has no folder for its data: {error}"))?;
+        let mut server = self.start_at(&site, self.run.cluster.server(self.number, &site.data, &self.ports))?;
         if let (Some(program), Some(files)) = (server.program.simulated(), files) {
             program.watch_files(files);
         }
@@ -128,30 +148,43 @@ impl Machine {
 
     /// Returns the command of a client's program: these words, with the names and addresses of this server.
     pub(crate) fn client_command(&self, words: &[String]) -> Result<Command, String> {
-        // All clients of a run have one folder in common, as on a machine of their own.
-        let folder = self.run.folder.join("clients");
-        fs::create_dir_all(&folder).map_err(|error| format!("clients have no folder: {error}"))?;
-        Ok(self.run.cluster.command(words, self.number, &folder, &self.ports))
+        Ok(self.run.cluster.command(words, self.number, &self.site(CLIENTS)?.data, &self.ports))
     }
 
-    /// Starts a program.
+    /// Returns the site with this name, and creates it if it is new.
+    fn site(&self, name: &str) -> Result<Site, String> {
+        let ServerRun { cluster, programs, ports, folder, .. } = &*self.run;
+        if let Some(folder) = folder {
+            let data = folder.join(name);
+            fs::create_dir_all(&data).map_err(|error| format!("has no folder for its data: {error}"))?;
+            return Ok(Site { machine: None, data, assertions: folder.join("assertions") });
+        }
+        let machine = programs.machines.get(name, || cluster.all_commands(ports), SealedMachine::in_current_network);
+        let machine = machine.map_err(|error| programs.gaps.note_launch(self.number.into(), &error))?;
+        Ok(Site { machine: Some(machine), data: DATA_DIRECTORY.into(), assertions: ASSERTIONS.into() })
+    }
+
+    /// Starts the program of a client.
     pub(crate) fn start(&mut self, command: Command) -> Result<MachineProgram, String> {
+        self.start_at(&self.site(CLIENTS)?, command)
+    }
+
+    fn start_at(&mut self, site: &Site, command: Command) -> Result<MachineProgram, String> {
         self.started += 1;
-        let name = format!("assertions/n{}-{}-{}", self.number, self.restarts, self.started);
-        let folder = self.run.folder.join(name);
-        fs::create_dir_all(&folder).map_err(|error| format!("has no folder for its assertions: {error}"))?;
+        let folder = site.assertions.join(format!("n{}-{}-{}", self.number, self.restarts, self.started));
+        fs::create_dir_all(site.reach(&folder)).map_err(|error| format!("has no folder for its assertions: {error}"))?;
         let assertions = folder.join("sdk.jsonl");
         let command =
             command.env("ANTITHESIS_OUTPUT_DIR", &folder).env("ANTITHESIS_SDK_LOCAL_OUTPUT", &assertions);
         let key = [self.number.into(), self.restarts, self.started];
         let seed = self.run.decide.at("server.program", &key).u64();
         let mut program = NodeProgram::new(&self.run.programs);
-        program.start(&command, seed, self.number.into(), self.now)?;
+        program.start_on(site.machine.as_ref(), &command, seed, self.number.into(), self.now)?;
         if let Some(program) = program.simulated() {
             let others = self.ports.of_others(self.number).map(|(_, port)| port).collect();
             program.redirect_connections(others, self.listener_port());
         }
-        Ok(MachineProgram { program, assertions: AssertionFile::new(assertions) })
+        Ok(MachineProgram { program, assertions: AssertionFile::new(site.reach(&assertions)) })
     }
 
     fn listener_port(&self) -> u16 {
@@ -183,9 +216,8 @@ impl Machine {
         Ok(())
     }
 
-    /// Creates the folder of the server, or makes it what the last crash has left. In real time, a crash loses nothing.
+    /// Makes the folder of the server what the last crash has left. In real time, a crash loses nothing.
     fn open_files(&mut self, folder: &Path) -> io::Result<Option<SyncedFiles>> {
-        fs::create_dir_all(folder)?;
         if self.is_in_real_time() {
             return Ok(None);
         }

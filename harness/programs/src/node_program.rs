@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_conductor::{Command, End, Program};
+use squall_conductor::{Command, End, Program, SealedMachine};
 use squall_engine::driven::{DrivenNode, Io};
 
 use crate::program_run::ProgramRun;
@@ -54,28 +54,41 @@ impl NodeProgram {
         Self { run: Arc::clone(run), node: 0, running: None, errors: String::new() }
     }
 
-    /// Starts the program of this node. `seed` decides its random numbers.
+    /// Starts the program of this node, on a machine with a network of its own. `seed` decides its random numbers.
     ///
     /// # Errors
     ///
     /// The reason why it does not start.
-    pub(crate) fn start(
+    pub(crate) fn start(&mut self, command: &Command, seed: u64, node: u64, now: NodeTime) -> Result<(), String> {
+        let machine = || self.run.machines.get(&format!("n{node}"), || vec![command.clone()], SealedMachine::new);
+        let machine = self.run.real_time.is_none().then(machine).transpose();
+        let machine = machine.map_err(|error| self.run.gaps.note_launch(node, &error))?;
+        self.start_on(machine.as_ref(), command, seed, node, now)
+    }
+
+    /// Starts a program of this node on a machine, which it has in simulated time only.
+    ///
+    /// # Errors
+    ///
+    /// The reason why it does not start.
+    pub(crate) fn start_on(
         &mut self,
+        machine: Option<&SealedMachine>,
         command: &Command,
         seed: u64,
         node: u64,
         now: NodeTime,
     ) -> Result<(), String> {
         self.node = node;
-        let running = match &self.run.real_time {
-            None => Program::launch(command, seed, now.steady_ns())
+        let running = match (machine, &self.run.real_time) {
+            (Some(machine), _) => Program::launch_on(machine, command, seed, now.steady_ns())
                 .map(|program| Running::Simulated(program.into())),
-            Some(time) => RealProgram::launch(command).map(|program| {
-                time.join(node, program.signals(), now.steady);
+            (None, time) => RealProgram::launch(command).map(|program| {
+                time.as_ref().expect("simulated time needs a machine").join(node, program.signals(), now.steady);
                 Running::Real(program)
             }),
         };
-        self.running = Some(running.map_err(|error| error.to_string())?);
+        self.running = Some(running.map_err(|error| self.run.gaps.note_launch(node, &error))?);
         Ok(())
     }
 

@@ -10,6 +10,7 @@ use squall_engine::trial::Outcome;
 use crate::assertions::Assertions;
 use crate::gaps::Gaps;
 use crate::real_time::RealTime;
+use crate::sealed_machines::SealedMachines;
 
 /// The state that all programs of a run share.
 #[derive(Debug)]
@@ -17,6 +18,7 @@ pub(crate) struct ProgramRun {
     /// The time of the world; `None` if the programs have simulated time.
     pub(crate) real_time: Option<RealTime>,
     pub(crate) gaps: Gaps,
+    pub(crate) machines: SealedMachines,
     was_interrupted: AtomicBool,
     processor_us: AtomicU64,
     calls_digest: AtomicU64,
@@ -28,6 +30,7 @@ impl ProgramRun {
         Arc::new(Self {
             real_time: is_in_real_time.then(RealTime::new),
             gaps: Gaps::default(),
+            machines: SealedMachines::default(),
             was_interrupted: AtomicBool::new(false),
             processor_us: AtomicU64::new(0),
             calls_digest: AtomicU64::new(0),

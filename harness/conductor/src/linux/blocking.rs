@@ -159,6 +159,10 @@ impl Program {
         };
         let result = if blocked.done > 0 { blocked.done as i64 + result.max(0) } else { result };
         transfers::report_rest(id, call, blocked.deadline_ns.saturating_sub(self.time.now_ns()));
+        if call.orig_rax.cast_signed() == libc::SYS_wait4 && result > 0 {
+            // The resources that the child has used differ from run to run.
+            ptrace::write_words(id, call.r10, &[0; 18]);
+        }
         ptrace::set_registers(id, &user_regs_struct { rax: result.cast_unsigned(), ..call });
         Some(State::Ready(signal))
     }

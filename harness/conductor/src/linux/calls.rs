@@ -55,6 +55,11 @@ impl Program {
             Handler::Poll => self.poll_descriptors(thread),
             Handler::Wait => self.wait_in_call(thread),
             Handler::Socket => self.handle_socket(thread),
+            Handler::Open => self.open_file(thread),
+            Handler::Name => self.change_names(thread),
+            Handler::Length => self.resize_file(thread),
+            Handler::FileTimes => self.handle_file_times(thread),
+            Handler::Resources => self.show_resources(thread),
             Handler::Sync => self.sync_files(thread),
         }
     }

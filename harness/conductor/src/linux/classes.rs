@@ -9,6 +9,8 @@ pub(super) enum Class {
     Passes,
     /// The program stops, and the conductor decides.
     Simulated(Handler),
+    /// It succeeds without an effect.
+    Ignored,
     /// It fails with `ENOSYS`.
     Missing,
     /// It fails with `EPERM`.
@@ -35,7 +37,12 @@ pub(super) enum Handler {
     Poll,
     Wait,
     Socket,
+    Open,
+    Name,
+    Length,
+    FileTimes,
     Sync,
+    Resources,
 }
 
 /// Returns the name and the class of the system call with this number.
@@ -76,6 +83,11 @@ mod tests {
             Handler::Poll => "Wait for descriptors in simulated time.",
             Handler::Wait => "Wait in simulated time.",
             Handler::Socket => "Traffic to other nodes passes through the simulated network.",
+            Handler::Open => "Stop only if they may create or truncate a file.",
+            Handler::Name => "Change the names on the simulated disk.",
+            Handler::Length => "Change a length on the simulated disk. Reserved space uses no memory.",
+            Handler::FileTimes => "Files of the run have simulated times. Files of the host keep theirs.",
+            Handler::Resources => "Show one CPU, 8 GiB of memory, 64 GiB of disk and no load, as `/proc` does.",
             Handler::Sync => "Make files durable on the simulated disk.",
         }
     }
@@ -93,6 +105,7 @@ mod tests {
             text += &format!("| {} | {} |\n", names(Class::Simulated(handler)), describe(handler));
         }
         let others = [
+(Class::Ignored, "Ignored", "A machine has one user and one CPU. These calls succeed without an effect."),
             (Class::Missing, "Refused with `ENOSYS`", "Programs fall back on older calls, as on an older kernel."),
             (Class::Forbidden, "Refused with `EPERM`", "These calls would read or change the host."),
             (Class::Unsupported, "Unsupported", "The run ends as `unknown`, with the name of the call."),

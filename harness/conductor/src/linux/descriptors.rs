@@ -69,8 +69,13 @@ impl Program {
         if file.file_type().is_char_device() && matches!(device, (1, 8 | 9)) {
             return self.fill_randomly(thread, &transfers::buffers(thread.id, &thread.registers));
         }
+        if file.is_file() {
+            // The files of `/proc` seem to be empty.
+            let answered = (file.len() == 0).then(|| self.read_resources(thread, &descriptor));
+            return answered.flatten().unwrap_or(Handled::Continues);
+        }
         let flags = transfers::message_flags(&thread.registers);
-        if file.is_file() || !may_wait(&descriptor, flags) {
+        if !may_wait(&descriptor, flags) {
             return Handled::Continues;
         }
         let is_whole = if thread.call() == libc::SYS_recvmmsg {
@@ -98,7 +103,11 @@ impl Program {
         };
         let Ok(file) = descriptor.metadata() else { return Handled::Continues };
         self.has_written |= file.file_type().is_fifo();
-        if file.is_file() || !may_wait(&descriptor, transfers::message_flags(&thread.registers)) {
+        if file.is_file() {
+            self.touch(&file);
+            return Handled::Continues;
+        }
+        if !may_wait(&descriptor, transfers::message_flags(&thread.registers)) {
             return Handled::Continues;
         }
         let watched = Watched { descriptor, events: libc::POLLOUT };

@@ -15,7 +15,14 @@ pub(super) const FOREIGN: u32 = 1;
 const CLOSING: [c_long; 3] = [libc::SYS_close, libc::SYS_fcntl, libc::SYS_ioctl];
 
 /// The simulated calls that stop only if an argument, by its index, has one of some bits.
-const CONDITIONS: &[(c_long, u32, c_int)] = &[(libc::SYS_epoll_wait, 3, !0), (libc::SYS_epoll_pwait, 3, !0)];
+const CONDITIONS: &[(c_long, u32, c_int)] = &[
+    (libc::SYS_epoll_wait, 3, !0),
+    (libc::SYS_epoll_pwait, 3, !0),
+    (libc::SYS_open, 1, CHANGING),
+    (libc::SYS_openat, 2, CHANGING),
+];
+/// The flags with which opening a file may change it.
+const CHANGING: c_int = libc::O_CREAT | libc::O_TRUNC | libc::O_TMPFILE & !libc::O_DIRECTORY;
 
 /// The places of the call's number, of its architecture and of its first argument in the data of a filter.
 const NUMBER: u32 = 0;
@@ -68,6 +75,7 @@ fn ranges() -> Vec<(u32, u32)> {
         let action = match class {
             Class::Passes => libc::SECCOMP_RET_ALLOW,
             Class::Simulated(_) | Class::Unsupported => libc::SECCOMP_RET_TRACE,
+            Class::Ignored => fail_with(0),
             Class::Missing => fail_with(libc::ENOSYS),
             Class::Forbidden => fail_with(libc::EPERM),
         };

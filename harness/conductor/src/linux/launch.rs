@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use libc::{c_char, c_int, pid_t, sock_filter, sock_fprog};
 
@@ -16,6 +16,8 @@ use crate::{Command, LaunchError};
 
 use super::filter::filter;
 use super::ptrace::{self, Stop};
+use super::sealed::Entry;
+use super::steps::{Step, take_all};
 use super::time_page::{DESCRIPTOR, TimePage};
 
 /// The capacity of the pipes of a program, in bytes: the most that an ordinary user may have.
@@ -32,9 +34,9 @@ const VARIABLES: [&str; 2] =
 /// A process at its first instruction, with the conductor's ends of its standard streams.
 #[derive(Debug)]
 pub(super) struct Launched {
-    /// The first process of the namespace, which is always stopped and ends with the program. The program itself could not be
-    /// killed by signals in this place.
-    pub(super) init: pid_t,
+    /// The processes that have started it, the last one first. They are always stopped and end with the program. One of them is
+    /// the first process of the namespace, in whose place the program itself could not be killed by signals.
+    pub(super) ancestors: Vec<pid_t>,
     pub(super) process: pid_t,
     pub(super) input: File,
     pub(super) output: File,
@@ -74,12 +76,12 @@ fn pointers(texts: &[CString]) -> Vec<*const c_char> {
     texts.iter().map(|text| text.as_ptr()).chain([std::ptr::null()]).collect()
 }
 
-/// Starts a program and stops it at its first instruction.
+/// Starts a program and stops it at its first instruction. With an `entry`, it enters a sealed machine.
 ///
 /// # Errors
 ///
 /// The reason why it does not start.
-pub(super) fn launch(command: &Command, time: &TimePage) -> Result<Launched, LaunchError> {
+pub(super) fn launch(command: &Command, entry: Option<&Entry>, time: &TimePage) -> Result<Launched, LaunchError> {
     let program = command.program.to_string_lossy().into_owned();
     let untraceable = |what: &str, error: io::Error| LaunchError::Untraceable(format!("{what}: {error}"));
     let prepared = Prepared::new(command).map_err(|_| LaunchError::ZeroByte { program: program.clone() })?;
@@ -89,6 +91,7 @@ pub(super) fn launch(command: &Command, time: &TimePage) -> Result<Launched, Lau
     let (mut reports, report) = pipe()?;
     let child = Child {
         filter: &filter(),
+        entry,
         arguments: &pointers(&prepared.arguments),
         environment: &pointers(&prepared.environment),
         command: &prepared,
@@ -97,52 +100,87 @@ pub(super) fn launch(command: &Command, time: &TimePage) -> Result<Launched, Lau
         report: report.as_raw_fd(),
         time: time.descriptor(),
     };
-    // Until the new process has closed them, it has copies of all descriptors: a connection that a program closes would not end.
-    let mut closing = Some(CLOSING.write().unwrap_or_else(PoisonError::into_inner));
-    let init = clone_process().map_err(|error| untraceable("it cannot create a process", error))?;
-    if init == 0 {
+    let mut closing = Some(copy_descriptors());
+    // Only root may create a namespace of processes; others also need one of users. Without both, numbers of processes differ.
+    let own = libc::CLONE_NEWPID | libc::CLONE_NEWIPC;
+    let choices = [own, libc::CLONE_NEWUSER | own, 0];
+    let created = clone_process(if entry.is_some() { &[0] } else { &choices });
+    let (mut process, _) = created.map_err(|error| untraceable("it cannot create a process", error))?;
+    if process == 0 {
         child.execute();
     }
     drop((input, output, errors, gate, report));
-    if let Err(error) = ptrace::seize(init) {
-        drop(open_gate);
-        ptrace::wait(init);
+    if let Err(error) = ptrace::seize(process) {
+        end(process);
         return Err(untraceable("it does not allow ptrace", error));
     }
     // The process waits for this byte. If the conductor ends before, so does the process.
     let _ = open_gate.write_all(b"x");
-    let mut process = init;
+    let mut ancestors = Vec::new();
     loop {
         match ptrace::wait(process) {
             Stop::Executed => break,
-            Stop::NewProcess(program) => {
-                process = program;
+            Stop::NewProcess(next) => {
+                ancestors.insert(0, std::mem::replace(&mut process, next));
                 drop(closing.take());
             }
             Stop::Exited(_) | Stop::Killed(_) | Stop::Vanished => {
-                end(init);
-                let mut step = [0; 5];
-                let _ = reports.read_exact(&mut step);
-                let error =
-                    io::Error::from_raw_os_error(i32::from_le_bytes([step[1], step[2], step[3], step[4]]));
-                return Err(match step[0] {
-                    EXECUTE => LaunchError::Start { program, error },
-                    FOLDER => LaunchError::Start {
-                        program,
-                        error: io::Error::new(
-                            error.kind(),
-                            format!("its folder {}: {error}", command.folder.display()),
-                        ),
-                    },
-                    _ => untraceable("it does not allow seccomp", error),
-                });
+                ancestors.into_iter().for_each(end);
+                let mut bytes = [0; Failure::BYTES];
+                let failure = reports.read_exact(&mut bytes).ok().and_then(|()| Failure::parse(&bytes));
+                let unknown = || Failure { step: CLONE, error: io::ErrorKind::Other.into() };
+                return Err(failure.unwrap_or_else(unknown).into_error(command, entry));
             }
             _ => ptrace::resume(process, 0),
         }
     }
-    let (input, output, errors) =
-        (stream(to_input.into()), stream(from_output.into()), stream(from_errors.into()));
-    Ok(Launched { init, process, input, output, errors })
+    let (input, output, errors) = (stream(to_input.into()), stream(from_output.into()), stream(from_errors.into()));
+    Ok(Launched { ancestors, process, input, output, errors })
+}
+
+/// The step at which a new process has failed, as it reports it through a pipe.
+#[derive(Debug)]
+pub(super) struct Failure {
+    pub(super) step: usize,
+    pub(super) error: io::Error,
+}
+
+impl Failure {
+    const BYTES: usize = 8;
+
+    /// Reports a step with the last error, and ends the process. Allocates no memory.
+    pub(super) fn report(pipe: c_int, step: usize) -> ! {
+        // SAFETY: the report has this length.
+        unsafe {
+            let report = [step as c_int, *libc::__errno_location()];
+            libc::write(pipe, report.as_ptr().cast(), Self::BYTES);
+            libc::_exit(NOT_PREPARED);
+        }
+    }
+
+    pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
+        let number = |at: usize| Some(c_int::from_ne_bytes(bytes.get(at..at + 4)?.try_into().ok()?));
+        Some(Self { step: number(0)? as usize, error: io::Error::from_raw_os_error(number(4)?) })
+    }
+
+    fn into_error(self, command: &Command, entry: Option<&Entry>) -> LaunchError {
+        let (Self { step, error }, program) = (self, command.program.to_string_lossy().into_owned());
+        let what = match step {
+            EXECUTE => return LaunchError::Start { program, error },
+            FOLDER => {
+                let error = io::Error::new(error.kind(), format!("its folder {}: {error}", command.folder.display()));
+                return LaunchError::Start { program, error };
+            }
+            SECCOMP => "does not allow seccomp".into(),
+            ADDRESSES => "does not allow fixed addresses (personality)".into(),
+            CLONE => "cannot create a process".into(),
+            _ => {
+                let mut steps = entry.iter().flat_map(|entry| [&entry.outside, &entry.init, &entry.program]).flatten();
+                format!("cannot {}", steps.nth(step).expect("a step of the entry"))
+            }
+        };
+        LaunchError::Untraceable(format!("it {what}: {error}"))
+    }
 }
 
 /// Locked for writing while a new process has copies of this one's descriptors.
@@ -153,11 +191,17 @@ pub(super) fn keep_descriptors() -> RwLockReadGuard<'static, ()> {
     CLOSING.read().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Ends the first process of a namespace, and with it all others there.
-pub(super) fn end(init: pid_t) {
+/// Waits until no program runs, and prevents that for as long as the result lives. Until a new process has closed them, it has
+/// copies of all descriptors: a connection that a program closes would not end.
+pub(super) fn copy_descriptors() -> RwLockWriteGuard<'static, ()> {
+    CLOSING.write().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Ends a process. If it is the first one of a namespace, all others there end with it.
+pub(super) fn end(process: pid_t) {
     // SAFETY: the call has no pointers. The process has not been waited for, so the number is its own.
-    unsafe { libc::kill(init, libc::SIGKILL) };
-    wait_for_end(init);
+    unsafe { libc::kill(process, libc::SIGKILL) };
+    wait_for_end(process);
 }
 
 /// Waits until a thread that was killed is gone.
@@ -177,30 +221,31 @@ fn stream(pipe: OwnedFd) -> File {
     pipe.into()
 }
 
-/// Creates a process as `fork` does, in a namespace of its own. Returns 0 in the new process.
-fn clone_process() -> io::Result<pid_t> {
-    // Only root may create a namespace of processes; others also need one of users. Without both, numbers of processes differ.
-    let own = libc::CLONE_NEWPID | libc::CLONE_NEWIPC;
-    let namespaces = [own, libc::CLONE_NEWUSER | own, 0];
-    for flags in namespaces {
-        let flags = libc::c_long::from(flags | libc::SIGCHLD);
-        // SAFETY: without a new stack, the call is `fork`. The new process only executes `Child::execute`.
+/// Creates a process as `fork` does, with the first of these sets of namespaces that the kernel allows. Returns its number, which
+/// is 0 in the new process, and that set.
+pub(super) fn clone_process(choices: &[c_int]) -> io::Result<(pid_t, c_int)> {
+    for namespaces in choices {
+        let flags = libc::c_long::from(namespaces | libc::SIGCHLD);
+        // SAFETY: without a new stack, the call is `fork`. The callers let the new process make only system calls.
         let process = unsafe { libc::syscall(libc::SYS_clone, flags, 0, 0, 0, 0) };
         if process >= 0 {
-            return Ok(pid_t::try_from(process).expect("numbers of processes are small"));
+            return Ok((process as pid_t, *namespaces));
         }
     }
     Err(io::Error::last_os_error())
 }
 
-/// The steps that a new process reports if they fail.
-const FOLDER: u8 = 1;
-const SECCOMP: u8 = 2;
-const EXECUTE: u8 = 3;
+/// The steps that a new process reports if they fail. Those of an entry have their indexes.
+const FOLDER: usize = 1_001;
+const SECCOMP: usize = 1_002;
+const EXECUTE: usize = 1_003;
+const ADDRESSES: usize = 1_004;
+const CLONE: usize = 1_005;
 
 /// Everything that a new process needs until it executes the program.
 struct Child<'a> {
     filter: &'a [sock_filter],
+    entry: Option<&'a Entry>,
     arguments: &'a [*const c_char],
     environment: &'a [*const c_char],
     command: &'a Prepared,
@@ -226,10 +271,19 @@ impl Child<'_> {
                 libc::_exit(NOT_PREPARED);
             }
             self.close_others();
-            // The kernel removes the processes that outlive their parents if this one ignores their ends.
+            // The kernel removes the processes that outlive their parents if the first one ignores their ends.
             libc::signal(libc::SIGCHLD, libc::SIG_IGN);
-            if libc::syscall(libc::SYS_clone, libc::c_long::from(libc::SIGCHLD), 0, 0, 0, 0) != 0 {
-                libc::_exit(NOT_PREPARED);
+            if let Some(Entry { outside, init, program }) = self.entry {
+                self.take(outside, 0);
+                self.continue_in_child();
+                self.take(init, outside.len());
+                // The machine has no terminal.
+                libc::setsid();
+                self.continue_in_child();
+                self.take(program, outside.len() + init.len());
+                libc::umask(0o022);
+            } else {
+                self.continue_in_child();
             }
             libc::signal(libc::SIGCHLD, libc::SIG_DFL);
             let mut signals: libc::sigset_t = std::mem::zeroed();
@@ -237,7 +291,9 @@ impl Child<'_> {
             libc::sigprocmask(libc::SIG_SETMASK, &raw const signals, std::ptr::null_mut());
             libc::signal(libc::SIGPIPE, libc::SIG_DFL);
             libc::setpgid(0, 0);
-            libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
+            if libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) < 0 {
+self.fail(ADDRESSES);
+}
             libc::setrlimit(libc::RLIMIT_CORE, &libc::rlimit { rlim_cur: 0, rlim_max: 0 });
             if libc::chdir(self.command.folder.as_ptr()) != 0 {
                 self.fail(FOLDER);
@@ -273,14 +329,21 @@ impl Child<'_> {
         }
     }
 
-    /// Reports the step that failed with its error, and ends the process.
-    fn fail(&self, step: u8) -> ! {
-        // SAFETY: as above.
-        unsafe {
-            let error = (*libc::__errno_location()).to_le_bytes();
-            let report = [step, error[0], error[1], error[2], error[3]];
-            libc::write(self.report, report.as_ptr().cast(), report.len());
-            libc::_exit(NOT_PREPARED);
+    /// Takes steps, the first of which has this index.
+    fn take(&self, steps: &[Step], first: usize) {
+        if let Some(step) = take_all(steps) {
+            self.fail(first + step);
         }
+    }
+
+    /// Creates a process that continues in place of this one, which the conductor never lets run again.
+    fn continue_in_child(&self) {
+        if !matches!(clone_process(&[0]), Ok((0, _))) {
+            self.fail(CLONE);
+        }
+    }
+
+    fn fail(&self, step: usize) -> ! {
+        Failure::report(self.report, step)
     }
 }

@@ -137,9 +137,7 @@ impl Program {
             }
         }
         wait_for_ends(std::mem::take(&mut self.threads));
-        if let Some(init) = self.init.take() {
-            launch::end(init);
-        }
+        self.ancestors.drain(..).for_each(launch::end);
     }
 }
 

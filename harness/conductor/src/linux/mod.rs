@@ -22,7 +22,14 @@ mod table;
 mod ticker;
 mod transfers;
 mod descriptors;
+mod file_times;
 mod filter;
+mod host_files;
+mod layout;
+mod names;
+mod resources;
+mod sealed;
+mod steps;
 mod futex;
 mod launch;
 mod loaded;
@@ -40,15 +47,20 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::marker::PhantomData;
+use std::sync::{Arc, Mutex};
 
 use libc::pid_t;
 
 use crate::{Command, End, LaunchError};
 
+pub use host_files::HostFiles;
+pub use layout::DATA_DIRECTORY;
+pub use sealed::SealedMachine;
 pub use network::{gain_network_rights, isolate_network, widen};
 pub use ptrace::take_processor_time;
 pub use synced_files::SyncedFiles;
 
+use file_times::FileTimes;
 use network::Redirection;
 use random::{Random, mix};
 use thread::{State, Thread};
@@ -85,8 +97,8 @@ struct Process {
 /// A program in simulated time, with its threads and children. It ends when this value is dropped.
 #[derive(Debug)]
 pub struct Program {
-    /// The first process of the namespace, which is always stopped; `None` when everything has ended.
-    init: Option<pid_t>,
+    /// The stopped processes that have started the first one; empty when everything has ended.
+    ancestors: Vec<pid_t>,
     /// The number of the first process.
     process: pid_t,
     processes: BTreeMap<pid_t, Process>,
@@ -94,7 +106,9 @@ pub struct Program {
     threads: VecDeque<Thread>,
     time: TimePage,
     timers: Timers,
+    seed: u64,
     random: Random,
+    file_times: Arc<Mutex<FileTimes>>,
     redirection: Redirection,
     files: Option<SyncedFiles>,
     /// The number of events after which a blocked call may succeed.
@@ -161,20 +175,36 @@ impl Program {
     ///
     /// The reason why the program does not start.
     pub fn launch(command: &Command, seed: u64, now_ns: u64) -> Result<Self, LaunchError> {
+        Self::start(None, command, seed, now_ns)
+    }
+
+    /// Starts a program like [`launch`](Self::launch), but on a sealed machine. The folder of the command is a path there.
+    ///
+    /// # Errors
+    ///
+    /// The reason why the program does not start.
+    #[doc(hidden)]
+    pub fn launch_on(machine: &SealedMachine, command: &Command, seed: u64, now_ns: u64) -> Result<Self, LaunchError> {
+        let folder = std::path::absolute(&command.folder).unwrap_or_else(|_| command.folder.clone());
+        Self::start(Some(machine), &command.clone().folder(folder), seed, now_ns)
+    }
+
+    fn start(machine: Option<&SealedMachine>, command: &Command, seed: u64, now_ns: u64) -> Result<Self, LaunchError> {
         processor::bind_thread();
         let untraceable = |error: std::io::Error| LaunchError::Untraceable(error.to_string());
         let time = TimePage::new().map_err(untraceable)?;
         time.set_ns(now_ns);
-        let launched = launch::launch(command, &time)?;
+        let launched = launch::launch(command, machine.map(SealedMachine::entry).as_ref(), &time)?;
         let process = launched.process;
         let stream = |pipe| Stream { pipe, bytes: Vec::new() };
         let mut program = Self {
-            init: Some(launched.init),
+            ancestors: launched.ancestors,
             process,
             processes: BTreeMap::new(),
             threads: VecDeque::new(),
             time,
             timers: Timers::default(),
+seed, file_times: machine.map_or_else(|| Arc::new(Mutex::new(FileTimes::new())), SealedMachine::times),
             random: Random::new(seed),
             redirection: Redirection::default(),
             files: None,
@@ -195,6 +225,10 @@ progress: 0, has_signal_descriptor: false, has_written: false, unsupported: None
             thread: PhantomData,
         };
         program.add_thread(process);
+        if program.copy_descriptor(process, 0).is_none() {
+            let error = std::io::Error::last_os_error();
+            return Err(LaunchError::Untraceable(format!("it does not allow pidfd_getfd: {error}")));
+        }
         loaded::prepare(process, &program.time, &mut program.random).map_err(untraceable)?;
         Ok(program)
     }

@@ -7,7 +7,7 @@
 use std::cell::Cell;
 use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
-use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd};
 use std::time::Duration;
 
 use libc::c_int;
@@ -104,29 +104,29 @@ pub fn isolate_network() -> Result<(), LaunchError> {
     if IS_ISOLATED.get() {
         return Ok(());
     }
-    // SAFETY: the calls get values and a structure that is valid with zeros; the descriptor is new.
-    let result = unsafe {
-        if libc::unshare(libc::CLONE_NEWNET) != 0 {
-            Err(io::Error::last_os_error())
-        } else {
-            let socket = OwnedFd::from_raw_fd(libc::socket(libc::AF_INET, libc::SOCK_DGRAM, 0));
-            let mut interface: libc::ifreq = std::mem::zeroed();
-            for (place, letter) in interface.ifr_name.iter_mut().zip(b"lo") {
-                *place = letter.cast_signed();
-            }
-            interface.ifr_ifru.ifru_flags = (libc::IFF_UP | libc::IFF_RUNNING) as libc::c_short;
-            if libc::ioctl(socket.as_raw_fd(), libc::SIOCSIFFLAGS, &raw const interface) == 0 {
-                Ok(())
-            } else {
-                Err(io::Error::last_os_error())
-            }
-        }
-    };
-    result.map_err(|error| LaunchError::Untraceable(format!("it allows no network namespaces: {error}")))?;
+    // SAFETY: the call has no pointers.
+    if unsafe { libc::unshare(libc::CLONE_NEWNET) } != 0 || !raise_loopback() {
+        let error = io::Error::last_os_error();
+        return Err(LaunchError::Untraceable(format!("it allows no network namespaces: {error}")));
+    }
+    // The user of a sealed machine has no privileges. An error only keeps servers from the ports below 1024.
+    let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     // SAFETY: the call has no pointers. It closes only this thread's copies, which the thread does not use.
     unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, libc::CLOSE_RANGE_UNSHARE) };
     IS_ISOLATED.set(true);
     Ok(())
+}
+
+/// Switches on the loopback interface of a new network. Returns false if that fails. Allocates no memory.
+pub(super) fn raise_loopback() -> bool {
+    // SAFETY: the calls get values and a structure that is valid with zeros; the descriptor is new.
+    unsafe {
+        let socket = libc::socket(libc::AF_INET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, 0);
+        let mut interface: libc::ifreq = std::mem::zeroed();
+        interface.ifr_name[..2].copy_from_slice(&b"lo".map(u8::cast_signed));
+        interface.ifr_ifru.ifru_flags = (libc::IFF_UP | libc::IFF_RUNNING) as libc::c_short;
+        socket >= 0 && libc::ioctl(socket, libc::SIOCSIFFLAGS, &raw const interface) == 0 && libc::close(socket) == 0
+    }
 }
 
 /// Gives this process the right to [isolate networks](isolate_network), if its user does not have it. Only a process with one thread

@@ -262,6 +262,8 @@ pub(super) fn replacement(function: &str) -> Option<Vec<u8>> {
         "clock_gettime" => Some(jump(0)),
         "time" => Some(jump(0x100)),
         "gettimeofday" => Some(jump(0x180)),
+        // The only processor, and its node: for rdi and rsi, "test; jz over; and dword [place], 0". Then "xor eax, eax; ret".
+        "getcpu" => Some(b"\x48\x85\xff\x74\x03\x83\x27\0\x48\x85\xf6\x74\x03\x83\x26\0\x31\xc0\xc3".into()),
         // "Not implemented": programs then use the system call.
         "getrandom" => Some(vec![0x48, 0xc7, 0xc0, 0xda, 0xff, 0xff, 0xff, 0xc3]), // mov rax, -38; ret
         _ => None,

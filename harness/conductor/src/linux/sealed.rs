@@ -1,0 +1,137 @@
+//! A sealed machine: the files, the name and the user that the programs of one node have, for as long as a run lasts.
+//!
+//! An idle process holds its namespaces, and programs enter them. Its files are in memory, so nothing is left when that process ends.
+
+use std::io::{self, Read};
+use std::os::fd::AsRawFd;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use libc::{c_int, pid_t};
+
+use crate::LaunchError;
+
+use super::file_times::FileTimes;
+use super::host_files::HostFiles;
+use super::launch::{self, Failure};
+use super::layout::{self, USER};
+use super::steps::{Step, map_user, take_all, text};
+
+/// A machine with its own `/proc`, `/tmp`, IPC, host name and user, on which programs run in simulated time.
+///
+/// It ends with its last clone, or with the thread that has created it.
+#[derive(Clone, Debug)]
+pub struct SealedMachine(Arc<Holder>);
+
+/// The process that holds the namespaces of a machine.
+#[derive(Debug)]
+struct Holder {
+    process: pid_t,
+    namespaces: c_int,
+    times: Arc<Mutex<FileTimes>>,
+}
+
+/// The steps by which a program enters a machine, for each of the three processes that its start needs.
+#[derive(Debug, Default)]
+pub(super) struct Entry {
+    pub(super) outside: Vec<Step>,
+    pub(super) init: Vec<Step>,
+    pub(super) program: Vec<Step>,
+}
+
+impl SealedMachine {
+    /// Creates a machine whose network reaches nothing but itself.
+    ///
+    /// # Errors
+    ///
+    /// The step that the operating system refused.
+    pub fn new(name: &str, files: &HostFiles) -> Result<Self, LaunchError> {
+        Self::create(name, files, libc::CLONE_NEWNET)
+    }
+
+    /// Creates a machine in the network of the current thread: see [`isolate_network`](crate::isolate_network).
+    ///
+    /// # Errors
+    ///
+    /// The step that the operating system refused.
+    pub fn in_current_network(name: &str, files: &HostFiles) -> Result<Self, LaunchError> {
+        Self::create(name, files, 0)
+    }
+
+    fn create(name: &str, files: &HostFiles, network: c_int) -> Result<Self, LaunchError> {
+        let refused = |what: &str, error: io::Error| LaunchError::Untraceable(format!("it cannot {what}: {error}"));
+        let times = Arc::new(Mutex::new(FileTimes::new()));
+        // SAFETY: the calls have no arguments.
+        let mut steps = Vec::from(unsafe { map_user(libc::geteuid(), libc::getegid()) });
+        let user_steps = steps.len();
+        steps.extend((network != 0).then_some(Step::Loopback).into_iter().chain(layout::build(name, files)));
+        let (mut reports, report) = io::pipe().map_err(|error| refused("create a pipe", error))?;
+        let _closing = launch::copy_descriptors();
+        // Only root may create these namespaces; others also need one of users.
+        let own = libc::CLONE_NEWNS | libc::CLONE_NEWUTS | network;
+        let created = launch::clone_process(&[own, own | libc::CLONE_NEWUSER]);
+        let (process, namespaces) = created.map_err(|error| refused("create namespaces", error))?;
+        let steps = &steps[if namespaces == own { user_steps } else { 0 }..];
+        if process == 0 {
+            hold(steps, report.as_raw_fd());
+        }
+        drop(report);
+        let holder = Holder { process, namespaces, times };
+        let mut bytes = Vec::new();
+        reports.read_to_end(&mut bytes).map_err(|error| refused("read a pipe", error))?;
+        match Failure::parse(&bytes) {
+            Some(Failure { step, error }) => Err(refused(&steps[step].to_string(), error)),
+            None => Ok(Self(Arc::new(holder))),
+        }
+    }
+
+    /// Returns the path by which this process reaches a file of the machine.
+    pub fn path(&self, inside: &Path) -> PathBuf {
+        Path::new(&format!("/proc/{}/root", self.0.process)).join(inside.strip_prefix("/").unwrap_or(inside))
+    }
+
+    pub(super) fn times(&self) -> Arc<Mutex<FileTimes>> {
+        Arc::clone(&self.0.times)
+    }
+
+    pub(super) fn entry(&self) -> Entry {
+        let all = [(libc::CLONE_NEWUSER, "user"), (libc::CLONE_NEWNET, "net"), (libc::CLONE_NEWUTS, "uts"), (libc::CLONE_NEWNS, "mnt")];
+        let own = all.into_iter().filter(|(namespace, _)| self.0.namespaces & namespace != 0);
+        let joins = own.map(|(_, name)| Step::Join(text(format!("/proc/{}/ns/{name}", self.0.process))));
+        Entry {
+            outside: joins.chain([Step::Unshare(libc::CLONE_NEWNS | libc::CLONE_NEWPID | libc::CLONE_NEWIPC)]).collect(),
+            init: vec![Step::Mount(c"proc", text("/proc"), text(""))],
+            program: [Step::Unshare(libc::CLONE_NEWUSER)].into_iter().chain(map_user(USER, USER)).collect(),
+        }
+    }
+}
+
+/// Builds a machine and waits for its end. The pipe reports the step that failed, or else only ends.
+fn hold(steps: &[Step], report: c_int) -> ! {
+    // SAFETY: these are system calls whose only pointer is to the set of signals. Nothing allocates memory or takes a lock.
+    unsafe {
+        let signals = u64::MAX;
+        libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &raw const signals, 0, size_of::<u64>());
+        libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
+        libc::umask(0o022);
+        libc::dup2(report, 0);
+        libc::syscall(libc::SYS_close_range, 1, c_int::MAX, 0);
+        if let Some(step) = take_all(steps) {
+            Failure::report(0, step);
+        }
+        // The parent may have ended before this process asked for the signal.
+        if libc::write(0, [0_u8].as_ptr().cast(), 1) != 1 {
+            libc::_exit(1);
+        }
+        libc::close(0);
+        loop {
+            libc::pause();
+        }
+    }
+}
+
+impl Drop for Holder {
+    fn drop(&mut self) {
+        launch::end(self.process);
+    }
+}

@@ -1,0 +1,32 @@
+//! The sealed machines of a run. Each is created when its first program starts, and keeps its files until the run ends.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, OnceLock};
+
+use squall_conductor::{Command, HostFiles, LaunchError, SealedMachine};
+
+/// The way to create a machine from its name and the files of the host that it shows.
+pub(crate) type CreateMachine = fn(&str, &HostFiles) -> Result<SealedMachine, LaunchError>;
+
+/// The machines of a run, by their names.
+#[derive(Debug, Default)]
+pub(crate) struct SealedMachines {
+    files: OnceLock<HostFiles>,
+    machines: Mutex<BTreeMap<String, SealedMachine>>,
+}
+
+impl SealedMachines {
+    /// Returns the machine with this name. `commands` returns all commands of the run, whose files the machines must show.
+    pub(crate) fn get(
+        &self,
+        name: &str,
+        commands: impl FnOnce() -> Vec<Command>,
+        create: CreateMachine,
+    ) -> Result<SealedMachine, LaunchError> {
+        let mut machines = self.machines.lock().expect("no panic while they are in use");
+        if !machines.contains_key(name) {
+            machines.insert(name.to_owned(), create(name, self.files.get_or_init(|| HostFiles::new(&commands())))?);
+        }
+        Ok(machines[name].clone())
+    }
+}
