@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::fmt;
 use std::io;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command as Process;
 
@@ -90,6 +91,29 @@ pub enum LaunchError {
     /// This machine does not let one process trace another.
     #[error("this machine cannot run programs in simulated time: {0}")]
     Untraceable(String),
+}
+
+/// Something that a program has sent to another node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Traffic {
+    /// It has opened a connection, which ends at its relay.
+    Connection {
+        /// The node that has the address.
+        node: u32,
+        /// The address that the program wanted to reach.
+        to: SocketAddr,
+    },
+    /// It has sent a datagram, which has gone nowhere yet.
+    Datagram {
+        /// The node that has the address.
+        node: u32,
+        /// The address of the program's socket.
+        from: SocketAddr,
+        /// The address that the program wanted to reach.
+        to: SocketAddr,
+        /// The content.
+        bytes: Vec<u8>,
+    },
 }
 
 /// The way in which a program ended.

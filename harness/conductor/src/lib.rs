@@ -43,9 +43,11 @@ mod platform;
 #[path = "other_platforms.rs"]
 mod platform;
 
+#[doc(hidden)]
+pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};
 #[doc(hidden)]
-pub use platform::{DATA_DIRECTORY, HostFiles, SealedMachine};
+pub use platform::{DATA_DIRECTORY, HostFiles, Routes, SealedMachine};
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_processor_time, widen};
 
 /// Checks that this machine can run programs in simulated time and on sealed machines, by running one.

@@ -2,10 +2,11 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::{Command, End, LaunchError};
+use crate::{Command, End, LaunchError, Traffic};
 
 /// The files of a program. There is none on this platform.
 #[derive(Clone, Debug)]
@@ -42,6 +43,29 @@ impl HostFiles {
     /// Finds nothing on this platform.
     pub fn new(_commands: &[Command]) -> Self {
         Self(())
+    }
+}
+
+/// The addresses of the nodes that share a network. There are none on this platform.
+#[derive(Clone, Debug, Default)]
+pub struct Routes(());
+
+impl Routes {
+    /// Does nothing on this platform.
+    pub fn reserve(&self, _node: u32, _port: u16) {}
+
+    /// Returns false, because no program runs in simulated time on this platform.
+    pub fn has_listened(&self, _node: u32, _port: Option<u16>) -> bool {
+        false
+    }
+
+    /// Fails.
+    ///
+    /// # Errors
+    ///
+    /// Always, because this platform is not supported.
+    pub fn deliver(_from: SocketAddr, _to: SocketAddr, _bytes: &[u8]) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 }
 
@@ -129,6 +153,16 @@ impl Program {
 
     /// Sets the offset of the wall clock.
     pub fn set_wall_offset_ns(&mut self, _offset_ns: i64) {
+        match self.0 {}
+    }
+
+    /// Makes the program a part of a node.
+    pub fn join_network(&mut self, _routes: &Routes, _node: u32, _relay: u16) {
+        match self.0 {}
+    }
+
+    /// Returns the traffic to other nodes.
+    pub fn take_traffic(&mut self) -> Vec<Traffic> {
         match self.0 {}
     }
 

@@ -138,6 +138,21 @@ impl ClusterFile {
         self.command(self.commands[node as usize - 1].words(), node, folder, ports)
     }
 
+    /// Returns true if the command of a server names its own port for clients.
+    pub(crate) fn serves_clients(&self, node: u32) -> bool {
+        let places = ["{client".to_owned(), format!("{{n{node}.client")];
+        let mut own_parts = self.commands[node as usize - 1].words().iter().filter_map(|word| word.split("{each:").next());
+        own_parts.any(|part| places.iter().any(|place| part.contains(place)))
+    }
+
+    /// Returns what a server must have done to be ready.
+    pub(crate) fn duty(&self, node: u32, ports: &Ports) -> String {
+        if self.serves_clients(node) {
+            return format!("listened at its port for clients, {}", ports.of(node, PortKind::Client));
+        }
+        "listened at any port, or reached another node".into()
+    }
+
     /// Returns commands that together name all files of the host that the cluster needs.
     pub(crate) fn all_commands(&self, ports: &Ports) -> Vec<Command> {
         let client = if let Some(ClientProtocol::Command { command }) = &self.client { Some(command) } else { None };

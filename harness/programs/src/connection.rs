@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -12,6 +12,25 @@ use squall_conductor::widen;
 /// The most bytes that are read at once, and the size of the pieces.
 const READ_BYTES_MAX: usize = 1 << 20;
 const PIECE_BYTES: usize = 1 << 14;
+/// The real time after which a connection counts as refused. On a loopback, one that can begin does so within the call.
+const CONNECT_MAX: Duration = Duration::from_millis(20);
+/// The most connections that wait at a listener.
+const BACKLOG: i32 = 4_096;
+
+/// Opens the listener at which a node's connections to all addresses of the run's own network end.
+pub(crate) fn relay(port: u16) -> io::Result<TcpListener> {
+    let listen = |address: SocketAddr| {
+        let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+        socket.set_reuse_address(true)?;
+        if address.is_ipv6() {
+            socket.set_only_v6(false)?;
+        }
+        socket.bind(&address.into())?;
+        socket.listen(BACKLOG)?;
+        io::Result::Ok(socket.into())
+    };
+    listen((Ipv6Addr::UNSPECIFIED, port).into()).or_else(|_| listen((Ipv4Addr::UNSPECIFIED, port).into()))
+}
 
 /// The bytes that a program has sent since the last read, and whether the connection is over.
 #[derive(Debug, Default)]
@@ -36,13 +55,15 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Connects to a port at which a program listens, from a port that the program may see.
-    pub(crate) fn open(port: u16, from: u16) -> io::Result<Self> {
-        let address = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into();
-        let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+    /// Connects to an address at which a program listens, from a port that the program may see.
+    pub(crate) fn open(to: SocketAddr, from: u16) -> io::Result<Self> {
+        let loopback: IpAddr = if to.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
+        let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
         widen(&socket);
-        socket.bind(&address(from))?;
-        socket.connect(&address(port))?;
+        socket.bind(&SocketAddr::new(loopback, from).into())?;
+        // If the program accepts nothing and its queue is full, the kernel would wait for minutes.
+        socket.set_write_timeout(Some(CONNECT_MAX))?;
+        socket.connect(&to.into())?;
         Self::new(socket.into())
     }
 

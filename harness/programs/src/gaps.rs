@@ -30,7 +30,8 @@ impl Gaps {
         error.to_string()
     }
 
-    fn note(&self, sentence: String) {
+    /// Notes a gap in a sentence.
+    pub(crate) fn note(&self, sentence: String) {
         let mut sentences = self.sentences();
         if !sentences.contains(&sentence) {
             sentences.push(sentence);

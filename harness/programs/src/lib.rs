@@ -18,6 +18,7 @@ mod node;
 mod node_program;
 mod ports;
 mod program_run;
+mod readiness;
 mod real_program;
 mod real_time;
 mod sealed_machines;
@@ -42,6 +43,7 @@ use machine::ServerRun;
 use node::{ProgramNode, Shared};
 use ports::Ports;
 use program_run::ProgramRun;
+use readiness::Readiness;
 use server_node::ServerNode;
 
 /// A cluster of programs that speak Maelstrom's protocol.
@@ -160,18 +162,22 @@ impl ServerSystem {
         let data = data.unwrap_or_else(|error| panic!("the servers have no folder for their data: {error}"));
         let nodes = self.cluster.nodes;
         let ports = if self.is_in_real_time { Ports::free(nodes) } else { Ok(Ports::fixed(nodes)) };
+        let ports = ports.unwrap_or_else(|error| panic!("the servers have no ports: {error}"));
+        let readiness = Arc::new(Readiness::new((1..=nodes).map(|node| (node, self.cluster.duty(node, &ports)))));
         let programs = ProgramRun::new(self.is_in_real_time);
         let run = Arc::new(ServerRun {
             cluster: Arc::clone(&self.cluster),
             programs: Arc::clone(&programs),
-            ports: ports.unwrap_or_else(|error| panic!("the servers have no ports: {error}")),
+            routes: ports.routes(),
+            ports,
+            readiness: Arc::clone(&readiness),
             folder: data.as_ref().map(|data| data.path().to_owned()),
             decide: Decide::new(plan.key),
             files: Mutex::default(),
         });
         let start = move |boot: Boot<u64>| ServerNode::new(&boot, &run, clients());
         let options = program_options(options, self.is_in_real_time);
-        programs.complete(driven(nodes, start).ordered_links().run(workload, plan, options))
+        readiness.complete(programs.complete(driven(nodes, start).ordered_links().run(workload, plan, options)))
     }
 }
 

@@ -6,19 +6,21 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use squall_conductor::{Command, DATA_DIRECTORY, SealedMachine, SyncedFiles, isolate_network, widen};
+use squall_conductor::{Command, DATA_DIRECTORY, Routes, SealedMachine, SyncedFiles, Traffic, isolate_network, widen};
 use squall_workloads::Decide;
 
 use crate::assertions::AssertionFile;
 use crate::cluster_file::ClusterFile;
-use crate::connection::Connection;
+use crate::connection::{Connection, relay};
 use crate::node_program::{NodeProgram, NodeTime};
-use crate::ports::{PortKind, Ports};
+use crate::ports::{PortKind, Ports, Target};
 use crate::program_run::ProgramRun;
+use crate::readiness::{Readiness, Signs};
 
 /// The first port of the listeners for redirected connections, one for each node.
 const LISTENERS: u16 = 23_000;
@@ -26,6 +28,9 @@ const LISTENERS: u16 = 23_000;
 /// the kernel chooses for the connections that programs open.
 const SOURCES: u16 = 10_000;
 const SOURCES_PER_NODE: u16 = 1_000;
+
+/// The time between two attempts to reach a server in real time that has shown no sign of life.
+const PROBE: Duration = Duration::from_millis(500);
 
 /// The name of the machine that all clients of a run have in common.
 const CLIENTS: &str = "clients";
@@ -39,6 +44,9 @@ pub(crate) struct ServerRun {
     pub(crate) programs: Arc<ProgramRun>,
     /// The ports at which the servers listen.
     pub(crate) ports: Ports,
+    /// The addresses that they have bound, in simulated time.
+    pub(crate) routes: Routes,
+    pub(crate) readiness: Arc<Readiness>,
     /// The folder with the data of all servers, in real time. In simulated time, each machine has its own.
     pub(crate) folder: Option<PathBuf>,
     pub(crate) decide: Decide,
@@ -69,11 +77,19 @@ pub(crate) struct MachineProgram {
     assertions: AssertionFile,
 }
 
-/// A connection that a program has opened to another server.
+/// Something that a program has begun to send to another server, with the number of that server.
 #[derive(Debug)]
-pub(crate) struct Opened {
-    pub(crate) connection: Connection,
-    pub(crate) to: (u32, PortKind),
+pub(crate) enum Outgoing {
+    Connection(u32, Target, Connection),
+    Datagram(u32, Datagram),
+}
+
+/// A datagram between two servers.
+#[derive(Clone, Debug)]
+pub(crate) struct Datagram {
+    pub(crate) from: SocketAddr,
+    pub(crate) to: SocketAddr,
+    pub(crate) bytes: Arc<[u8]>,
 }
 
 /// The machine of a server.
@@ -88,7 +104,9 @@ pub(crate) struct Machine {
     ports: Ports,
     /// The listeners for connections to others. In real time, each is for one port.
     listeners: Vec<(TcpListener, Option<(u32, PortKind)>)>,
-    opened: Vec<Opened>,
+    outgoing: Vec<Outgoing>,
+    /// The time of the last attempt to reach the server, in real time.
+    probed: Duration,
     /// The number of connections that were opened to the server.
     sources: u16,
     /// The number of programs that were started.
@@ -110,7 +128,8 @@ impl Machine {
             has_lost_files,
             ports: run.ports.clone(),
             listeners: Vec::new(),
-            opened: Vec::new(),
+            outgoing: Vec::new(),
+            probed: Duration::ZERO,
             sources: 0,
             started: 0,
             now: NodeTime::default(),
@@ -181,8 +200,7 @@ impl Machine {
         let mut program = NodeProgram::new(&self.run.programs);
         program.start_on(site.machine.as_ref(), &command, seed, self.number.into(), self.now)?;
         if let Some(program) = program.simulated() {
-            let others = self.ports.of_others(self.number).map(|(_, port)| port).collect();
-            program.redirect_connections(others, self.listener_port());
+            program.join_network(&self.run.routes, self.number, self.listener_port());
         }
         Ok(MachineProgram { program, assertions: AssertionFile::new(site.reach(&assertions)) })
     }
@@ -193,15 +211,14 @@ impl Machine {
 
     /// Opens the listeners for connections to other servers.
     fn listen(&mut self) -> io::Result<()> {
-        let listen = |port| {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+        let listen = |listener: TcpListener| {
             listener.set_nonblocking(true)?;
             widen(&listener);
             io::Result::Ok(listener)
         };
         if !self.is_in_real_time() {
             isolate_network().map_err(io::Error::other)?;
-            self.listeners = vec![(listen(self.listener_port())?, None)];
+            self.listeners = vec![(listen(relay(self.listener_port())?)?, None)];
             return Ok(());
         }
         if self.run.cluster.is_direct {
@@ -209,7 +226,7 @@ impl Machine {
         }
         let others: Vec<_> = self.ports.of_others(self.number).map(|(place, _)| place).collect();
         for place in others {
-            let listener = listen(0)?;
+            let listener = listen(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?)?;
             self.ports.replace(place, listener.local_addr()?.port());
             self.listeners.push((listener, Some(place)));
         }
@@ -258,29 +275,61 @@ impl Machine {
         (output, has_acted)
     }
 
-    /// Accepts the connections that a program has opened to other servers.
+    /// Takes the connections and the datagrams of a program to other servers.
     fn accept(&mut self, program: &mut NodeProgram) {
         let connection =
             |accepted: io::Result<(TcpStream, _)>| accepted.and_then(|(socket, _)| Connection::new(socket));
         if let Some(program) = program.simulated() {
-            for port in program.take_connections() {
-                let to = self.ports.owner(port).expect("only connections to servers are redirected");
-                // Without a connection, the program has given up already.
-                let accepted = connection(self.listeners[0].0.accept()).ok();
-                self.opened.extend(accepted.map(|connection| Opened { connection, to }));
+            for traffic in program.take_traffic() {
+                self.outgoing.extend(match traffic {
+                    // Without a connection, the program has given up already.
+                    Traffic::Connection { node, to } => connection(self.listeners[0].0.accept())
+                        .ok()
+                        .map(|connection| Outgoing::Connection(node, self.ports.target(node, to), connection)),
+                    Traffic::Datagram { node, from, to, bytes } => {
+                        Some(Outgoing::Datagram(node, Datagram { from, to, bytes: bytes.into() }))
+                    }
+                });
             }
             return;
         }
         for (listener, to) in &self.listeners {
-            let to = to.expect("in real time, each listener is for one port");
+            let (node, kind) = to.expect("in real time, each listener is for one port");
             let accepted = std::iter::from_fn(|| connection(listener.accept()).ok());
-            self.opened.extend(accepted.map(|connection| Opened { connection, to }));
+            self.outgoing.extend(accepted.map(|connection| Outgoing::Connection(node, Target::Port(kind), connection)));
         }
     }
 
-    /// Returns the connections that programs have opened to other servers since the last call.
-    pub(crate) fn take_opened(&mut self) -> Vec<Opened> {
-        std::mem::take(&mut self.opened)
+    /// Returns what programs have begun to send to other servers since the last call.
+    pub(crate) fn take_outgoing(&mut self) -> Vec<Outgoing> {
+        std::mem::take(&mut self.outgoing)
+    }
+
+    /// Delivers a datagram of another server.
+    pub(crate) fn deliver(&self, Datagram { from, to, bytes }: &Datagram) {
+        if let Err(error) = Routes::deliver(*from, *to, bytes) {
+            let text = format!("UDP to n{} was not delivered: {error}; Squall needs the capability NET_RAW", self.number);
+            self.run.programs.gaps.note(text);
+        }
+    }
+
+    /// Reads or changes the signs of life of the server.
+    pub(crate) fn signs<R: Default>(&self, act: impl FnOnce(&mut Signs) -> R) -> R {
+        self.run.readiness.with(self.number, act).unwrap_or_default()
+    }
+
+    /// Notes that the server is ready, if it has done its duty now.
+    pub(crate) fn check_readiness(&mut self) {
+        if !self.signs(|signs| signs.missing.is_some()) {
+            return;
+        }
+        let port = self.cluster().serves_clients(self.number).then(|| self.run.ports.of(self.number, PortKind::Client));
+        let mut is_ready = self.run.routes.has_listened(self.number, port) || port.is_none() && !self.outgoing.is_empty();
+        if self.is_in_real_time() && self.now.steady >= self.probed + PROBE {
+            self.probed = self.now.steady;
+            is_ready |= self.connect(PortKind::Client).is_ok() || port.is_none() && self.connect(PortKind::Peer).is_ok();
+        }
+        self.signs(|signs| signs.missing.take_if(|_| is_ready));
     }
 
     /// Returns the failure of a program that still runs.
@@ -293,11 +342,26 @@ impl Machine {
         self.failure.get_or_insert((kind, text));
     }
 
-    /// Opens a connection to the server, from a port that no other connection has.
+    /// Opens a connection to one of the server's two ports.
     pub(crate) fn connect(&mut self, kind: PortKind) -> io::Result<Connection> {
-        let port = self.run.ports.of(self.number, kind);
+        self.connect_to(Target::Port(kind))
+    }
+
+    /// Opens a connection to the server.
+    pub(crate) fn connect_to(&mut self, target: Target) -> io::Result<Connection> {
+        let usual = |port| (Ipv4Addr::LOCALHOST, port).into();
+        match target {
+            Target::Port(kind) => self.open(usual(self.run.ports.of(self.number, kind))),
+            // The sender was not refused, so it does not try IPv4 by itself.
+            Target::Address(address) if address.is_ipv6() => self.open(address).or_else(|_| self.open(usual(address.port()))),
+            Target::Address(address) => self.open(address),
+        }
+    }
+
+    /// Opens a connection from a port that no other connection has.
+    fn open(&mut self, to: SocketAddr) -> io::Result<Connection> {
         if self.is_in_real_time() {
-            return Connection::open(port, 0);
+            return Connection::open(to, 0);
         }
         let node = u16::try_from(self.number).expect("few nodes");
         let mut source = || {
@@ -308,7 +372,7 @@ impl Machine {
         let is_taken = |result: &io::Result<_>| {
             result.as_ref().is_err_and(|error: &io::Error| error.kind() == io::ErrorKind::AddrInUse)
         };
-        let mut opened = (0..SOURCES_PER_NODE).map(|_| Connection::open(port, source()));
+        let mut opened = (0..SOURCES_PER_NODE).map(|_| Connection::open(to, source()));
         opened.find(|result| !is_taken(result)).unwrap_or_else(|| Err(io::ErrorKind::AddrInUse.into()))
     }
 }

@@ -166,6 +166,11 @@ impl NodeProgram {
     /// Ends the program after a failure. Returns what it wrote last, to follow the description of the failure.
     pub(crate) fn stop(&mut self) -> String {
         self.running = None;
+        self.last_words()
+    }
+
+    /// Returns what the program wrote last, to follow a sentence about it.
+    pub(crate) fn last_words(&self) -> String {
         let errors = self.errors.trim();
         if errors.is_empty() { String::new() } else { format!("; it wrote last: {errors}") }
     }

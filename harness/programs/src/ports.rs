@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+
+use squall_conductor::Routes;
 
 /// The first ports for other servers and for clients, in simulated time.
 const PEER_PORTS: u16 = 21_000;
@@ -22,6 +24,15 @@ pub(crate) enum PortKind {
 
 impl PortKind {
     pub(crate) const ALL: [Self; 2] = [Self::Peer, Self::Client];
+}
+
+/// The place at which a connection reaches a server.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Target {
+    /// One of the two ports that the cluster's file names.
+    Port(PortKind),
+    /// Another address that the server has bound.
+    Address(SocketAddr),
 }
 
 /// The port of each server for each kind of caller.
@@ -57,9 +68,17 @@ impl Ports {
         self.0[&(node, kind)]
     }
 
-    /// Returns the server that has a port, and its callers there.
-    pub(crate) fn owner(&self, port: u16) -> Option<(u32, PortKind)> {
-        self.0.iter().find(|(_, own)| **own == port).map(|(place, _)| *place)
+    /// Returns the routes of a network in which the servers have these ports.
+    pub(crate) fn routes(&self) -> Routes {
+        let routes = Routes::default();
+        self.0.iter().for_each(|((node, _), port)| routes.reserve(*node, *port));
+        routes
+    }
+
+    /// Returns the place at which a connection to an address reaches a server.
+    pub(crate) fn target(&self, node: u32, address: SocketAddr) -> Target {
+        let is_named = |kind: &PortKind| address == (Ipv4Addr::LOCALHOST, self.of(node, *kind)).into();
+        PortKind::ALL.into_iter().find(is_named).map_or(Target::Address(address), Target::Port)
     }
 
     /// Returns the places and ports of all servers but one.

@@ -18,9 +18,9 @@ use squall_engine::driven::{Boot, DrivenNode, Io, RequestId};
 
 use crate::clients::Clients;
 use crate::connection::{Connection, Sent};
-use crate::machine::{Machine, MachineProgram, Opened, ServerRun};
+use crate::machine::{Datagram, Machine, MachineProgram, Outgoing, ServerRun};
 use crate::node_program::NodeTime;
-use crate::ports::PortKind;
+use crate::ports::{PortKind, Target};
 
 /// The time between two reports of open connections to the nodes behind them.
 const ALIVE: Duration = Duration::from_millis(500);
@@ -35,11 +35,11 @@ const SHOWN_BYTES_MAX: usize = 120;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ConnectionId(u64, u64, u64);
 
-/// A message between two nodes: an event of a connection between their servers.
+/// A message between two nodes: an event of a connection between their servers, or a datagram.
 #[derive(Clone)]
 pub(crate) enum Piece {
     /// The connection begins, at this port of the receiver.
-    Open(ConnectionId, PortKind),
+    Open(ConnectionId, Target),
     /// The next bytes. The first number counts the bytes before them, which have arrived or are lost.
     Bytes(ConnectionId, u64, Arc<[u8]>),
     /// The sender sends nothing more after this number of bytes.
@@ -48,17 +48,18 @@ pub(crate) enum Piece {
     Reset(ConnectionId),
     /// These connections are open at the sender, which has sent this number of bytes on each.
     Alive(Arc<[(ConnectionId, u64)]>),
+    Datagram(Datagram),
 }
 
 impl fmt::Debug for Piece {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = |bytes: &[u8]| String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN_BYTES_MAX)]).into_owned();
         match self {
-            Self::Open(id, PortKind::Peer) => write!(f, "open {id:?} to the port for servers"),
-            Self::Open(id, PortKind::Client) => write!(f, "open {id:?} to the port for clients"),
-            Self::Bytes(id, _, bytes) => {
-                let shown = String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN_BYTES_MAX)]);
-                write!(f, "{} bytes on {id:?}: {shown:?}", bytes.len())
-            }
+            Self::Open(id, Target::Port(PortKind::Peer)) => write!(f, "open {id:?} to the port for servers"),
+            Self::Open(id, Target::Port(PortKind::Client)) => write!(f, "open {id:?} to the port for clients"),
+            Self::Open(id, Target::Address(address)) => write!(f, "open {id:?} to {address}"),
+            Self::Bytes(id, _, bytes) => write!(f, "{} bytes on {id:?}: {:?}", bytes.len(), shown(bytes)),
+            Self::Datagram(Datagram { to, bytes, .. }) => write!(f, "{} bytes of UDP to {to}: {:?}", bytes.len(), shown(bytes)),
             Self::End(id, _) => write!(f, "end of {id:?}"),
             Self::Reset(id) => write!(f, "reset of {id:?}"),
             Self::Alive(ids) => write!(f, "{} open connections", ids.len()),
@@ -128,9 +129,13 @@ impl<C: Clients> ServerNode<C> {
         for _ in 0..TURNS_MAX {
             self.machine.run(self.server.as_mut().expect("it has started"));
             let (results, has_client_acted) = self.clients.advance(&mut self.machine);
-            self.open_connections(io);
+            self.machine.check_readiness();
+            self.begin_sending(io);
             let has_more = self.send_on(io);
-            results.into_iter().for_each(|(id, result)| io.reply(id, result));
+            for (id, result) in results {
+                self.machine.signs(|signs| signs.note_result(&result));
+                io.reply(id, result);
+            }
             if !has_more && !has_client_acted {
                 break;
             }
@@ -159,13 +164,18 @@ impl<C: Clients> ServerNode<C> {
         self.machine.now = NodeTime::of(io);
     }
 
-    /// Begins the connections that programs of this machine have opened to other servers.
-    fn open_connections(&mut self, io: &mut Io<Self>) {
-        for Opened { connection, to: (peer, kind) } in self.machine.take_opened() {
-            self.opened += 1;
-            let id = ConnectionId(self.machine.number.into(), self.machine.restarts, self.opened);
-            self.connections.insert(id, PeerConnection::new(peer.into(), connection));
-            io.send(peer.into(), Piece::Open(id, kind));
+    /// Sends the datagrams of this machine's programs, and begins the connections that they have opened to other servers.
+    fn begin_sending(&mut self, io: &mut Io<Self>) {
+        for outgoing in self.machine.take_outgoing() {
+            match outgoing {
+                Outgoing::Datagram(peer, datagram) => io.send(peer.into(), Piece::Datagram(datagram)),
+                Outgoing::Connection(peer, target, connection) => {
+                    self.opened += 1;
+                    let id = ConnectionId(self.machine.number.into(), self.machine.restarts, self.opened);
+                    self.connections.insert(id, PeerConnection::new(peer.into(), connection));
+                    io.send(peer.into(), Piece::Open(id, target));
+                }
+            }
         }
     }
 
@@ -231,6 +241,14 @@ impl<C: Clients> ServerNode<C> {
     }
 }
 
+impl<C> Drop for ServerNode<C> {
+    fn drop(&mut self) {
+        if let Some(server) = &self.server {
+            self.machine.signs(|signs| signs.last_words = server.program.last_words());
+        }
+    }
+}
+
 impl<C: Clients> DrivenNode for ServerNode<C> {
     type Spec = C::Spec;
     type Message = Piece;
@@ -243,8 +261,12 @@ impl<C: Clients> DrivenNode for ServerNode<C> {
     fn receive(&mut self, from: u64, piece: Piece, io: &mut Io<Self>) {
         self.begin(io);
         let (id, is_open) = match piece {
-            Piece::Open(id, kind) => {
-                let connection = self.machine.connect(kind);
+            Piece::Datagram(datagram) => {
+                self.machine.deliver(&datagram);
+                return self.advance(io);
+            }
+            Piece::Open(id, target) => {
+                let connection = self.machine.connect_to(target);
                 let is_open = connection.is_ok();
                 self.connections
                     .extend(connection.ok().map(|connection| (id, PeerConnection::new(from, connection))));
@@ -286,8 +308,14 @@ impl<C: Clients> DrivenNode for ServerNode<C> {
     fn request(&mut self, id: RequestId, op: <C::Spec as Spec>::Op, io: &mut Io<Self>) {
         self.begin(io);
         match self.clients.request(id, op, &mut self.machine) {
-            Ok(()) => self.advance(io),
-            Err(error) => io.reply(id, Err(error)),
+            Ok(()) => {
+                self.machine.signs(|signs| signs.requests += 1);
+                self.advance(io);
+            }
+            Err(error) => {
+                self.machine.signs(|signs| signs.note_error(Some(&error)));
+                io.reply(id, Err(error));
+            }
         }
     }
 
@@ -302,12 +330,13 @@ impl<C: Clients> DrivenNode for ServerNode<C> {
             Piece::End(..) => "end",
             Piece::Reset(_) => "reset",
             Piece::Alive(_) => "alive",
+            Piece::Datagram(_) => "datagram",
         }
     }
 
     fn digest(piece: &Piece, bytes: &mut Vec<u8>) {
         bytes.extend_from_slice(Self::kind(piece).as_bytes());
-        if let Piece::Bytes(.., sent) = piece {
+        if let Piece::Bytes(.., sent) | Piece::Datagram(Datagram { bytes: sent, .. }) = piece {
             bytes.extend_from_slice(sent);
         }
     }

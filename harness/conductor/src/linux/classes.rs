@@ -82,7 +82,7 @@ mod tests {
             Handler::Splice => "Wait in simulated time, and may transfer a part.",
             Handler::Poll => "Wait for descriptors in simulated time.",
             Handler::Wait => "Wait in simulated time.",
-            Handler::Socket => "Traffic to other nodes passes through the simulated network.",
+            Handler::Socket => "TCP and UDP to other nodes pass through the simulated network. Chosen ports are reproducible.",
             Handler::Open => "Stop only if they may create or truncate a file.",
             Handler::Name => "Change the names on the simulated disk.",
             Handler::Length => "Change a length on the simulated disk. Reserved space uses no memory.",

@@ -107,6 +107,9 @@ impl Program {
             self.touch(&file);
             return Handled::Continues;
         }
+        if file.file_type().is_socket() && let Some(handled) = self.send_datagrams(thread, &descriptor) {
+            return handled;
+        }
         if !may_wait(&descriptor, transfers::message_flags(&thread.registers)) {
             return Handled::Continues;
         }

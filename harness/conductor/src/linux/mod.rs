@@ -10,7 +10,10 @@
     reason = "arguments and results of system calls have the width of a register"
 )]
 
+mod addresses;
 mod blocking;
+mod routes;
+mod sockets;
 mod calls;
 mod classes;
 mod lifetime;
@@ -51,17 +54,18 @@ use std::sync::{Arc, Mutex};
 
 use libc::pid_t;
 
-use crate::{Command, End, LaunchError};
+use crate::{Command, End, LaunchError, Traffic};
 
 pub use host_files::HostFiles;
 pub use layout::DATA_DIRECTORY;
+pub use routes::Routes;
 pub use sealed::SealedMachine;
 pub use network::{gain_network_rights, isolate_network, widen};
 pub use ptrace::take_processor_time;
 pub use synced_files::SyncedFiles;
 
 use file_times::FileTimes;
-use network::Redirection;
+use sockets::Membership;
 use random::{Random, mix};
 use thread::{State, Thread};
 use time_page::TimePage;
@@ -109,7 +113,10 @@ pub struct Program {
     seed: u64,
     random: Random,
     file_times: Arc<Mutex<FileTimes>>,
-    redirection: Redirection,
+    machine: Option<SealedMachine>,
+    membership: Option<Membership>,
+    /// The traffic to other nodes since it was taken last.
+    traffic: Vec<Traffic>,
     files: Option<SyncedFiles>,
     /// The number of events after which a blocked call may succeed.
     progress: u64,
@@ -206,7 +213,7 @@ impl Program {
             timers: Timers::default(),
 seed, file_times: machine.map_or_else(|| Arc::new(Mutex::new(FileTimes::new())), SealedMachine::times),
             random: Random::new(seed),
-            redirection: Redirection::default(),
+machine: machine.cloned(), membership: None, traffic: Vec::new(),
             files: None,
 progress: 0, has_signal_descriptor: false, has_written: false, unsupported: None, restless_turns: 0,
             now_ns,

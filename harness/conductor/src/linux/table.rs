@@ -56,7 +56,7 @@ pub(super) const TABLE: &[(u32, &str, Class)] = &[
     (46, "sendmsg", Simulated(Write)),
     (47, "recvmsg", Simulated(Read)),
     (48, "shutdown", Passes),
-    (49, "bind", Passes),
+    (49, "bind", Simulated(Socket)),
     (50, "listen", Simulated(Socket)),
     (51, "getsockname", Passes),
     (52, "getpeername", Passes),
