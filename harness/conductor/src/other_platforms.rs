@@ -92,6 +92,15 @@ impl SealedMachine {
         Self::new(name, files)
     }
 
+    /// Gives the files of the disk a state that a power loss may leave.
+    ///
+    /// # Errors
+    ///
+    /// Never, because there is no such machine on this platform.
+    pub fn lose_power(&self, _seed: u64) -> io::Result<Option<PathBuf>> {
+        match self.0 {}
+    }
+
     /// Returns the path by which this process reaches a file of the machine.
     pub fn path(&self, _inside: &Path) -> PathBuf {
         match self.0 {}
@@ -168,6 +177,11 @@ impl Program {
 
     /// Leads connections of the program to another port.
     pub fn redirect_connections(&mut self, _ports: Vec<u16>, _to: u16) {
+        match self.0 {}
+    }
+
+    /// Lets the disk of the program's machine follow what it writes.
+    pub fn follow_disk(&mut self, _sync_ns: std::ops::RangeInclusive<u64>) {
         match self.0 {}
     }
 

@@ -196,6 +196,7 @@ static void asynchronous_io(void) {
     syscall(SYS_io_setup, 4, &context), SHOW(syscall(SYS_io_getevents, context, 1, 1, &event, &SOON));
     for (int round = 0; round < 2; round++) {
         SHOW(syscall(SYS_io_submit, context, 1, &requests)), SHOW(syscall(SYS_io_getevents, context, 1, 1, &event, 0)), SHOW(event.res);
+        request = (struct iocb){.aio_lio_opcode = IOCB_CMD_FDSYNC, .aio_fildes = request.aio_fildes};
     }
 }
 static void *set_late(void *unused) { nap(), seen = 1; return 0; }

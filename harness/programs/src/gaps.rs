@@ -1,5 +1,6 @@
 //! The gaps of a run: what its programs needed and Squall did not simulate. A verdict never covers them.
 
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
 
 use squall_checker::Verdict;
@@ -8,13 +9,17 @@ use squall_engine::trial::Outcome;
 
 /// The gaps that the nodes of a run have found.
 #[derive(Debug, Default)]
-pub(crate) struct Gaps(Mutex<Vec<String>>);
+pub(crate) struct Gaps {
+    /// The sentences about gaps that leave the run without a verdict, and about those that only narrow it.
+    fatal: Mutex<BTreeSet<String>>,
+    remarks: Mutex<BTreeSet<String>>,
+}
+
+fn lock(sentences: &Mutex<BTreeSet<String>>) -> MutexGuard<'_, BTreeSet<String>> {
+    sentences.lock().expect("no panic while they are in use")
+}
 
 impl Gaps {
-    fn sentences(&self) -> MutexGuard<'_, Vec<String>> {
-        self.0.lock().expect("no panic while they are in use")
-    }
-
     /// Notes that a program of a node was ended because it uses something that is not simulated.
     pub(crate) fn note_unsupported(&self, node: u64, what: &str) {
         self.note(format!(
@@ -30,17 +35,20 @@ impl Gaps {
         error.to_string()
     }
 
-    /// Notes a gap in a sentence.
+    /// Notes a gap that leaves the run without a verdict.
     pub(crate) fn note(&self, sentence: String) {
-        let mut sentences = self.sentences();
-        if !sentences.contains(&sentence) {
-            sentences.push(sentence);
-        }
+        lock(&self.fatal).insert(sentence);
+    }
+
+    /// Notes a gap that only makes the faults milder than they should be.
+    pub(crate) fn remark(&self, sentence: String) {
+        lock(&self.remarks).insert(sentence);
     }
 
     /// Takes the verdict from a run that has gaps. Its violations may follow from the end of the program.
     pub(crate) fn complete(&self, outcome: &mut Outcome) {
-        let sentences = self.sentences();
+        outcome.remarks.extend(lock(&self.remarks).iter().cloned());
+        let sentences = lock(&self.fatal);
         if !sentences.is_empty() {
             outcome.verdict = Verdict::Unknown;
             outcome.violations.clear();

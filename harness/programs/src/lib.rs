@@ -173,7 +173,7 @@ impl ServerSystem {
             readiness: Arc::clone(&readiness),
             folder: data.as_ref().map(|data| data.path().to_owned()),
             decide: Decide::new(plan.key),
-            files: Mutex::default(),
+            sync_ns: plan.config.sync_min_ms * 1_000_000..=plan.config.sync_max_ms * 1_000_000,
         });
         let start = move |boot: Boot<u64>| ServerNode::new(&boot, &run, clients());
         let options = program_options(options, self.is_in_real_time);

@@ -3,15 +3,15 @@
 //! When a program connects to another server, the connection ends here. In simulated time, the conductor leads it to one listener. In
 //! real time, there is a listener for each port of the others, and the programs get these ports.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use squall_conductor::{Command, DATA_DIRECTORY, Routes, SealedMachine, SyncedFiles, Traffic, isolate_network, widen};
+use squall_conductor::{Command, DATA_DIRECTORY, Routes, SealedMachine, Traffic, isolate_network, widen};
 use squall_workloads::Decide;
 
 use crate::assertions::AssertionFile;
@@ -50,8 +50,8 @@ pub(crate) struct ServerRun {
     /// The folder with the data of all servers, in real time. In simulated time, each machine has its own.
     pub(crate) folder: Option<PathBuf>,
     pub(crate) decide: Decide,
-    /// The files of each server, as they were synced last.
-    pub(crate) files: Mutex<BTreeMap<u32, SyncedFiles>>,
+    /// The time that a sync takes.
+    pub(crate) sync_ns: RangeInclusive<u64>,
 }
 
 /// The place at which programs run: a sealed machine, or the host in real time.
@@ -156,11 +156,12 @@ impl Machine {
     pub(crate) fn start_server(&mut self) -> Result<MachineProgram, String> {
         self.listen().map_err(|error| format!("has no network: {error}"))?;
         let site = self.site(&format!("n{}", self.number))?;
-        let files = self.open_files(&site.reach(&site.data));
-        let files = files.map_err(|error| format!("has no folder for its data: {error}"))?;
+        if let Some(machine) = site.machine.as_ref().filter(|_| std::mem::take(&mut self.has_lost_files)) {
+            self.lose_power(machine);
+        }
         let mut server = self.start_at(&site, self.run.cluster.server(self.number, &site.data, &self.ports))?;
-        if let (Some(program), Some(files)) = (server.program.simulated(), files) {
-            program.watch_files(files);
+        if let Some(program) = server.program.simulated() {
+            program.follow_disk(self.run.sync_ns.clone());
         }
         Ok(server)
     }
@@ -233,31 +234,17 @@ impl Machine {
         Ok(())
     }
 
-    /// Makes the folder of the server what the last crash has left. In real time, a crash loses nothing.
-    fn open_files(&mut self, folder: &Path) -> io::Result<Option<SyncedFiles>> {
-        if self.is_in_real_time() {
-            return Ok(None);
+    /// Makes the disk of the server what the last crash has left.
+    fn lose_power(&self, machine: &SealedMachine) {
+        let (number, gaps) = (self.number, &self.run.programs.gaps);
+        match machine.lose_power(self.run.decide.at("server.surviving", &[number.into(), self.restarts]).u64()) {
+            Ok(None) => {}
+            Ok(Some(file)) => gaps.remark(format!(
+                "n{number} has synced {}, but a power loss only reaches the files in {{dir}}; keep its data there",
+                file.display()
+            )),
+            Err(error) => gaps.note(format!("the power loss of n{number} was not simulated: {error}")),
         }
-        let mut all = self.run.files.lock().expect("no panic while they are in use");
-        let Some(files) = all.get(&self.number) else {
-            let files = SyncedFiles::new(folder)?;
-            all.insert(self.number, files.clone());
-            return Ok(Some(files));
-        };
-        if std::mem::take(&mut self.has_lost_files) {
-            let surviving = |name: &Path, appended: u64| {
-                let letters = name.to_string_lossy().into_owned().into_bytes();
-                let name = letters
-                    .iter()
-                    .fold(0, |hash: u64, byte| hash.wrapping_mul(257).wrapping_add((*byte).into()));
-                let mut draw =
-                    self.run.decide.at("server.surviving", &[self.number.into(), self.restarts, name]);
-                // Mostly, nothing was on its way to the disk.
-                if draw.below(3) == 0 { draw.below(appended + 1) } else { 0 }
-            };
-            files.restore(&surviving)?;
-        }
-        Ok(Some(files.clone()))
     }
 
     /// Lets a program run until it waits. Returns what it has written to its standard output, and whether it has done anything.

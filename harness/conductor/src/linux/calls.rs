@@ -60,7 +60,9 @@ impl Program {
             Handler::Length => self.resize_file(thread),
             Handler::FileTimes => self.handle_file_times(thread),
             Handler::Resources => self.show_resources(thread),
-            Handler::Sync => self.sync_files(thread),
+            Handler::Map => self.map_file(thread),
+Handler::Submit => self.submit(thread),
+Handler::Sync => self.sync(thread),
         }
     }
 
@@ -129,13 +131,16 @@ impl Program {
 
     /// Lets the thread at this index continue if its wait is over. Returns true if it can run now.
     pub(super) fn end_wait(&mut self, index: usize) -> bool {
-        let thread = &mut self.threads[index];
-        let State::Waiting(wait) = &thread.state else { return self.retry(index) };
+        let State::Waiting(wait) = &self.threads[index].state else { return self.retry(index) };
         if wait.deadline_ns > self.now_ns {
             return false;
         }
-        thread.state = match wait.event {
+        self.threads[index].state = match wait.event {
             Event::Time => State::Returning(0),
+            Event::Sync(ticket) => {
+self.finish_sync(ticket);
+State::Ready(0)
+}
             Event::Pause => State::Ready(0),
             Event::Wake { .. } => State::Returning(-i64::from(libc::ETIMEDOUT)),
         };

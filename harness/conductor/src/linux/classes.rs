@@ -41,6 +41,8 @@ pub(super) enum Handler {
     Name,
     Length,
     FileTimes,
+    Map,
+    Submit,
     Sync,
     Resources,
 }
@@ -88,7 +90,9 @@ mod tests {
             Handler::Length => "Change a length on the simulated disk. Reserved space uses no memory.",
             Handler::FileTimes => "Files of the run have simulated times. Files of the host keep theirs.",
             Handler::Resources => "Show one CPU, 8 GiB of memory, 64 GiB of disk and no load, as `/proc` does.",
-            Handler::Sync => "Make files durable on the simulated disk.",
+            Handler::Map => "Stops only for shared mappings. A sync or a power loss compares their pages.",
+            Handler::Submit => "Completes its requests at once, on the simulated disk.",
+            Handler::Sync => "Make files durable after a simulated time. `sync_file_range` makes nothing durable.",
         }
     }
 

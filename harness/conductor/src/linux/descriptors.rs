@@ -104,8 +104,7 @@ impl Program {
         let Ok(file) = descriptor.metadata() else { return Handled::Continues };
         self.has_written |= file.file_type().is_fifo();
         if file.is_file() {
-            self.touch(&file);
-            return Handled::Continues;
+            return self.write_file(thread, &descriptor, &file);
         }
         if file.file_type().is_socket() && let Some(handled) = self.send_datagrams(thread, &descriptor) {
             return handled;
@@ -134,11 +133,14 @@ impl Program {
             libc::SYS_vmsplice => (vec![(first, libc::POLLIN | libc::POLLOUT)], fourth),
             _ => (vec![(first, libc::POLLIN), (third, libc::POLLOUT)], sixth),
         };
-        let watched = self.watch(thread.process, ends);
-        let awaited = watched.into_iter().find(|end| may_wait(&end.descriptor, 0) && !end.is_ready());
-        match awaited.filter(|_| flags as u32 & libc::SPLICE_F_NONBLOCK == 0) {
-            Some(end) => Handled::Stops(State::Blocked(self.blocked(thread, Cause::Descriptors(vec![end])))),
-            None => Handled::Continues,
+        let mut ends = self.watch(thread.process, ends);
+        let awaited = ends.iter().position(|end| may_wait(&end.descriptor, 0) && !end.is_ready());
+        if let Some(index) = awaited.filter(|_| flags as u32 & libc::SPLICE_F_NONBLOCK == 0) {
+            return Handled::Stops(State::Blocked(self.blocked(thread, Cause::Descriptors(vec![ends.remove(index)]))));
+        }
+        match ends.pop().and_then(|end| Some((end.descriptor.metadata().ok()?, end.descriptor))) {
+            Some((file, descriptor)) if file.is_file() => self.copy_to_file(thread, &descriptor, &file),
+            _ => Handled::Continues,
         }
     }
 

@@ -35,6 +35,15 @@ impl FileTimes {
         Self { began, changed_ns: BTreeMap::new(), devices: Vec::new() }
     }
 
+    /// Lets the files of a device keep their times under new inodes.
+    pub(super) fn renumber(&mut self, device: u64, inodes: &BTreeMap<u64, u64>) {
+        for (old, new) in inodes {
+            if let Some(time_ns) = self.changed_ns.remove(&(device, *old)) {
+                self.changed_ns.insert((device, *new), time_ns);
+            }
+        }
+    }
+
     /// Returns the device and the time to show for a file that has this real time.
     fn show(&mut self, device: u64, inode: u64, real: [u64; 2]) -> (u64, [u64; 2]) {
         let time = match self.changed_ns.get(&(device, inode)) {

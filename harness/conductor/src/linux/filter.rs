@@ -18,6 +18,7 @@ const CLOSING: [c_long; 3] = [libc::SYS_close, libc::SYS_fcntl, libc::SYS_ioctl]
 const CONDITIONS: &[(c_long, u32, c_int)] = &[
     (libc::SYS_epoll_wait, 3, !0),
     (libc::SYS_epoll_pwait, 3, !0),
+    (libc::SYS_mmap, 3, libc::MAP_SHARED),
     (libc::SYS_open, 1, CHANGING),
     (libc::SYS_openat, 2, CHANGING),
 ];

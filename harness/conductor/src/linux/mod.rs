@@ -25,7 +25,10 @@ mod table;
 mod ticker;
 mod transfers;
 mod descriptors;
+mod disk;
+mod durability;
 mod file_times;
+mod image;
 mod filter;
 mod host_files;
 mod layout;
@@ -50,6 +53,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::marker::PhantomData;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 
 use libc::pid_t;
@@ -117,6 +121,8 @@ pub struct Program {
     membership: Option<Membership>,
     /// The traffic to other nodes since it was taken last.
     traffic: Vec<Traffic>,
+    /// The time that a sync takes, if the disk of the machine follows this program.
+    sync_ns: Option<RangeInclusive<u64>>,
     files: Option<SyncedFiles>,
     /// The number of events after which a blocked call may succeed.
     progress: u64,
@@ -214,6 +220,7 @@ impl Program {
 seed, file_times: machine.map_or_else(|| Arc::new(Mutex::new(FileTimes::new())), SealedMachine::times),
             random: Random::new(seed),
 machine: machine.cloned(), membership: None, traffic: Vec::new(),
+sync_ns: None,
             files: None,
 progress: 0, has_signal_descriptor: false, has_written: false, unsupported: None, restless_turns: 0,
             now_ns,

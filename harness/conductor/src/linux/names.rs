@@ -1,7 +1,8 @@
 //! The calls that create, rename, remove and resize files. The kernel executes them, and the conductor notes what has changed.
 
 use std::fs::{self, File};
-use std::os::unix::fs::FileTypeExt;
+use std::io;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use libc::c_int;
@@ -23,13 +24,12 @@ impl Program {
             Ok(descriptor) => descriptor,
             Err(handled) => return handled,
         };
-        if let Some(file) = self.copy_descriptor(thread.process, descriptor as u64) {
-            // A symbolic link may have led to another name.
-            let created = fs::read_link(paths::path_of(&file)).ok().filter(|_| before.is_none());
-            self.note_names(thread, created.as_slice(), true);
-            self.note_length(&file);
-        }
-        Handled::Continues
+        let Some(file) = self.copy_descriptor(thread.process, descriptor as u64) else { return Handled::Continues };
+        self.note_length(&file, before.as_ref().filter(|before| before.is_file()).map(fs::Metadata::len));
+        // A symbolic link may have led to another name.
+        let is_created = before.is_none() && file.metadata().is_ok_and(|file| file.is_file() && file.nlink() > 0);
+        let created = is_created.then(|| entry(thread, &fs::read_link(paths::path_of(&file)).ok()?));
+        self.note_names(thread, created.flatten().as_slice(), false)
     }
 
     /// Handles a call that changes names.
@@ -48,20 +48,29 @@ impl Program {
             _ => (vec![(third, fourth), (first, second)], false),
         };
         let absolute = |(directory, path)| paths::absolute(thread.id, directory, path);
-        let names: Vec<_> = names.into_iter().filter_map(absolute).collect();
-        match self.execute(thread) {
-            Ok(0) => self.note_names(thread, &names, is_new),
-            Ok(_) => {}
-            Err(handled) => return handled,
+        let entries: Option<Vec<_>> = names.into_iter().map(|name| entry(thread, &absolute(name)?)).collect();
+        let is_replacement = entries.as_ref().is_some_and(|entries| entries.len() == 2 && entries[0].1.exists());
+        match (self.execute(thread), entries) {
+            (Ok(0), Some(entries)) => {
+                if is_new && let Ok(file) = fs::symlink_metadata(&entries[0].1) {
+                    self.touch(&file);
+                }
+                self.note_names(thread, &entries, is_replacement)
+            }
+            (Ok(0), None) if self.disk().is_some() => self.lose_track(thread, &io::Error::other("its path leads through /proc")),
+            (result, _) => result.err().unwrap_or(Handled::Continues),
         }
-        Handled::Continues
     }
 
-    /// Notes that names have changed in one step. `is_new` says that they belong to new files.
-    fn note_names(&mut self, thread: &Thread, names: &[PathBuf], is_new: bool) {
-        for (directory, path) in names.iter().filter_map(|name| entry(thread, name)) {
-            directory.metadata().iter().for_each(|directory| self.touch(directory));
-            fs::symlink_metadata(&path).iter().filter(|_| is_new).for_each(|file| self.touch(file));
+    /// Notes that names have changed in one step. `is_replacement` says that the first one led to another file before.
+    fn note_names(&mut self, thread: &Thread, entries: &[(File, PathBuf)], is_replacement: bool) -> Handled {
+        let directories: Vec<_> = entries.iter().filter_map(|(directory, _)| directory.metadata().ok()).collect();
+        directories.iter().for_each(|directory| self.touch(directory));
+        let names: Vec<_> = directories.iter().zip(entries).map(|(directory, (_, path))| (directory.ino(), path.as_path())).collect();
+        let disk = directories.first().and_then(|directory| self.disk_of(directory));
+        match disk.map(|mut disk| disk.note_names(&names, is_replacement)) {
+            Some(Err(error)) => self.lose_track(thread, &error),
+            _ => Handled::Continues,
         }
     }
 
@@ -72,20 +81,26 @@ impl Program {
             libc::SYS_truncate => paths::absolute(thread.id, CURRENT, first).and_then(|path| paths::find(thread.id, &path)),
             _ => self.copy_descriptor(thread.process, first),
         };
-        let Some(file) = file else { return Handled::Continues };
-        if thread.call() == libc::SYS_fallocate && reserve(&file, mode as c_int, start.saturating_add(length)) {
+        let Some((Ok(before), file)) = file.map(|file| (file.metadata(), file)) else { return Handled::Continues };
+        let is_allocation = thread.call() == libc::SYS_fallocate;
+        if is_allocation && reserve(&file, mode as c_int, start.saturating_add(length)) {
             thread.skip(0);
         } else if let Err(handled) = self.execute(thread) {
             return handled;
+        } else if let Some(mut disk) = self.disk_of(&before).filter(|_| is_allocation && before.is_file()) {
+            // The other modes make holes.
+            disk.unsynced(before.ino()).is_changed_anywhere = true;
         }
-        self.note_length(&file);
+        self.note_length(&file, Some(before.len()));
         Handled::Continues
     }
 
-    /// Notes that a file may have a new length.
-    fn note_length(&mut self, file: &File) {
-        if let Some(metadata) = file.metadata().ok().filter(fs::Metadata::is_file) {
-            self.touch(&metadata);
+    /// Notes that a file was created, or may have another length than before.
+    fn note_length(&self, file: &File, before: Option<u64>) {
+        let Some(file) = file.metadata().ok().filter(fs::Metadata::is_file) else { return };
+        self.touch(&file);
+        if let Some(mut disk) = self.disk_of(&file).filter(|_| before.is_some_and(|before| before != file.len())) {
+            disk.note_length(&file);
         }
     }
 }

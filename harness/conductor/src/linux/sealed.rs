@@ -5,16 +5,18 @@
 use std::io::{self, Read};
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use libc::{c_int, pid_t};
 
 use crate::LaunchError;
 
+use super::disk::Disk;
 use super::file_times::FileTimes;
 use super::host_files::HostFiles;
 use super::launch::{self, Failure};
-use super::layout::{self, USER};
+use super::layout::{self, DATA_DIRECTORY, USER};
+use super::random::Random;
 use super::steps::{Step, map_user, take_all, text};
 
 /// A machine with its own `/proc`, `/tmp`, IPC, host name and user, on which programs run in simulated time.
@@ -29,6 +31,8 @@ struct Holder {
     process: pid_t,
     namespaces: c_int,
     times: Arc<Mutex<FileTimes>>,
+    /// The disk, from the moment at which the machine is built.
+    disk: OnceLock<Mutex<Disk>>,
 }
 
 /// The steps by which a program enters a machine, for each of the three processes that its start needs.
@@ -76,13 +80,32 @@ impl SealedMachine {
             hold(steps, report.as_raw_fd());
         }
         drop(report);
-        let holder = Holder { process, namespaces, times };
+        let machine = Self(Arc::new(Holder { process, namespaces, times, disk: OnceLock::new() }));
         let mut bytes = Vec::new();
         reports.read_to_end(&mut bytes).map_err(|error| refused("read a pipe", error))?;
-        match Failure::parse(&bytes) {
-            Some(Failure { step, error }) => Err(refused(&steps[step].to_string(), error)),
-            None => Ok(Self(Arc::new(holder))),
+        if let Some(Failure { step, error }) = Failure::parse(&bytes) {
+            return Err(refused(&steps[step].to_string(), error));
         }
+        let disk = Disk::new(machine.path(Path::new(DATA_DIRECTORY))).map_err(|error| refused("reach a disk", error))?;
+        machine.0.disk.get_or_init(|| disk.into());
+        Ok(machine)
+    }
+
+    /// Gives the files of the disk a state that a power loss may leave, as `seed` decides. No program may run on the machine.
+    /// Returns a file outside of the disk that a program has synced, and that therefore should have suffered, too.
+    ///
+    /// # Errors
+    ///
+    /// If the files cannot be read or written.
+    pub fn lose_power(&self, seed: u64) -> io::Result<Option<PathBuf>> {
+        let mut disk = self.disk();
+        let inodes = disk.lose_power(&mut Random::new(seed))?;
+        self.0.times.lock().expect("no panic while the times are in use").renumber(disk.device, &inodes);
+        Ok(disk.synced_elsewhere.clone())
+    }
+
+    pub(super) fn disk(&self) -> MutexGuard<'_, Disk> {
+        self.0.disk.get().expect("the machine is built").lock().expect("no panic while the disk is in use")
     }
 
     /// Returns the path by which this process reaches a file of the machine.

@@ -1,4 +1,4 @@
-//! What a loss of power would leave of a program's files.
+//! What a loss of power would leave of the files of a program that has no sealed machine, and so no simulated disk.
 //!
 //! Whenever a program makes a file durable, the conductor copies it into memory. [`restore`](SyncedFiles::restore) gives every file
 //! the content of its copy, as after a loss of power. Of what was written behind that content, any part may be left, because the

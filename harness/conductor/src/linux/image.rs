@@ -1,0 +1,160 @@
+//! The durable content of a disk: the files and names that a power loss cannot take away.
+//!
+//! Files are named by the inode numbers of the file system in memory on which programs work.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::{self, File, Metadata, Permissions};
+use std::io;
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+
+use super::steps::text;
+
+/// The unit in which written bytes reach the disk.
+pub(super) const PAGE_BYTES: u64 = 4_096;
+
+/// One step in which a disk changes.
+#[derive(Debug)]
+pub(super) enum Change {
+    Names(Vec<Name>),
+    /// A file, and its new length.
+    Length(u64, u64),
+    Data(Data),
+}
+
+/// A name in a directory, and the file that it now leads to.
+#[derive(Debug)]
+pub(super) struct Name {
+    pub(super) directory: u64,
+    pub(super) name: OsString,
+    pub(super) file: Option<u64>,
+}
+
+/// Pages of a file by their numbers, and the length that it has at least.
+#[derive(Debug)]
+pub(super) struct Data {
+    pub(super) file: u64,
+    pub(super) length: u64,
+    pub(super) pages: BTreeMap<u64, Vec<u8>>,
+}
+
+impl Change {
+    pub(super) fn concerns(&self, file: u64) -> bool {
+        match self {
+            Self::Names(names) => names.iter().any(|name| name.file == Some(file)),
+            Self::Length(own, _) | Self::Data(Data { file: own, .. }) => *own == file,
+        }
+    }
+}
+
+/// The durable state of a file of any kind.
+#[derive(Debug, Default)]
+pub(super) struct Inode {
+    mode: u32,
+    /// The number of durable names.
+    links: u32,
+    pub(super) length: u64,
+    /// Where there is no page, or it is short, the file has zeros.
+    pub(super) pages: BTreeMap<u64, Vec<u8>>,
+    entries: BTreeMap<OsString, u64>,
+    /// The target of a symbolic link.
+    target: PathBuf,
+}
+
+/// The durable state of all files.
+#[derive(Debug, Default)]
+pub(super) struct Image(BTreeMap<u64, Inode>);
+
+impl Image {
+    pub(super) fn inode(&mut self, file: u64) -> &mut Inode {
+        self.0.entry(file).or_default()
+    }
+
+    /// Notes the kind and the permissions of the file at a path. They need no sync.
+    pub(super) fn describe(&mut self, path: &Path, file: &Metadata) {
+        let inode = self.inode(file.ino());
+        inode.mode = file.mode();
+        if file.is_symlink() {
+            inode.target = fs::read_link(path).unwrap_or_default();
+        }
+    }
+
+    /// Makes a change durable. Returns the files that have lost a name.
+    pub(super) fn apply(&mut self, change: Change) -> Vec<u64> {
+        let mut unlinked = Vec::new();
+        match change {
+            Change::Names(names) => {
+                for Name { directory, name, file } in names {
+                    file.iter().for_each(|file| self.inode(*file).links += 1);
+                    let entries = &mut self.inode(directory).entries;
+                    unlinked.extend(if let Some(file) = file { entries.insert(name, file) } else { entries.remove(&name) });
+                }
+                unlinked.iter().for_each(|file| self.inode(*file).links -= 1);
+            }
+            Change::Length(file, length) => self.inode(file).resize(length),
+            Change::Data(Data { file, length, pages }) => {
+                let inode = self.inode(file);
+                inode.pages.extend(pages);
+                inode.resize(length.max(inode.length));
+            }
+        }
+        unlinked
+    }
+
+    /// Frees a file if it has no name.
+    pub(super) fn free(&mut self, file: u64) {
+        if self.inode(file).links == 0 {
+            self.0.remove(&file);
+        }
+    }
+
+    /// Writes the files below the inode `root` into an empty directory. Returns the image of the new files, and the new number of
+    /// each old one.
+    pub(super) fn write_out(mut self, root: u64, directory: &Path) -> io::Result<(Self, BTreeMap<u64, u64>)> {
+        let mut image = Self(BTreeMap::from([(root, self.0.remove(&root).unwrap_or_default())]));
+        let (mut written, mut directories) = (BTreeMap::<u64, (u64, PathBuf)>::new(), vec![(root, directory.to_owned())]);
+        while let Some((number, directory)) = directories.pop() {
+            for (name, old) in std::mem::take(&mut image.inode(number).entries) {
+                let path = directory.join(&name);
+                if let Some((_, first)) = written.get(&old) {
+                    fs::hard_link(first, &path)?;
+                } else {
+                    let inode = self.0.remove(&old).unwrap_or_default();
+                    inode.create(&path)?;
+                    let new = fs::symlink_metadata(&path)?.ino();
+                    image.0.insert(new, inode);
+                    written.insert(old, (new, path.clone()));
+                    directories.push((new, path));
+                }
+                image.inode(number).entries.insert(name, written[&old].0);
+            }
+        }
+        Ok((image, written.into_iter().map(|(old, (new, _))| (old, new)).collect()))
+    }
+}
+
+impl Inode {
+    fn resize(&mut self, length: u64) {
+        self.length = length;
+        self.pages.split_off(&length.div_ceil(PAGE_BYTES));
+        if let Some(last) = self.pages.get_mut(&(length / PAGE_BYTES)) {
+            last.truncate((length % PAGE_BYTES) as usize);
+        }
+    }
+
+    fn create(&self, path: &Path) -> io::Result<()> {
+        match self.mode & libc::S_IFMT {
+            libc::S_IFLNK => return symlink(&self.target, path),
+            libc::S_IFDIR => fs::create_dir(path)?,
+            libc::S_IFREG => {
+                let file = File::create(path)?;
+                file.set_len(self.length)?;
+                self.pages.iter().try_for_each(|(page, bytes)| file.write_all_at(bytes, page * PAGE_BYTES))?;
+            }
+            // SAFETY: the path ends with a zero. If the call fails, so does the next one.
+            _ => _ = unsafe { libc::mknod(text(path).as_ptr(), self.mode, 0) },
+        }
+        fs::set_permissions(path, Permissions::from_mode(self.mode))
+    }
+}

@@ -1,0 +1,130 @@
+//! Sealed machines: what gets in and out of them, and what a power loss leaves of their disks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+
+use squall_conductor::{Command, DATA_DIRECTORY, EPOCH_S, End, HostFiles, Program, SealedMachine, self_check};
+
+const MS: u64 = 1_000_000;
+/// The number of power losses in which each possible state of a file must occur.
+const LOSSES: u64 = 24;
+
+/// Returns true if programs can be simulated here; prints the reason if not.
+fn can_run() -> bool {
+    let result = self_check();
+    if let Err(reason) = &result {
+        assert!(std::env::var_os("CI").is_none(), "{reason}");
+        println!("skipped: {reason}");
+    }
+    result.is_ok()
+}
+
+fn shell(script: &str) -> Command {
+    Command::new("/bin/sh").arg("-ec").arg(script).env("PATH", "/usr/bin:/bin").folder(DATA_DIRECTORY)
+}
+
+/// Runs a command to its successful end, and returns its output and the time then.
+fn run(machine: &SealedMachine, command: &Command) -> (String, u64) {
+    let mut program = Program::launch_on(machine, command, 1, 0).expect("a program that can run");
+    program.follow_disk(5 * MS..=5 * MS);
+    let mut now_ns = 0;
+    program.run(now_ns);
+    while let Some(next_ns) = program.next_deadline_ns() {
+        now_ns = next_ns;
+        program.run(now_ns);
+    }
+    assert_eq!(program.end().cloned(), Some(End::Exited(0)), "{}", String::from_utf8_lossy(&program.take_errors()));
+    (String::from_utf8(program.take_output()).expect("a text"), now_ns)
+}
+
+fn machine_for(command: &Command) -> SealedMachine {
+    SealedMachine::new("n7", &HostFiles::new(std::slice::from_ref(command))).expect("a machine")
+}
+
+#[test]
+fn nothing_of_the_host_shows() {
+    if !can_run() {
+        return;
+    }
+    let command = shell(
+        "uname -n; id -un; pwd; nproc; ls -A /tmp; cat /proc/$$/comm; sleep 60; touch /tmp/new; stat -c %Y /tmp/new
+         echo; cat /proc/self/stat /proc/meminfo /proc/stat /proc/loadavg /proc/sys/kernel/random/uuid; df .; times",
+    );
+    let [first, second] = [(); 2].map(|()| run(&machine_for(&command), &command).0);
+    assert!(first.starts_with(&format!("n7\nsquall\n{DATA_DIRECTORY}\n1\nsh\n{}\n\n", EPOCH_S + 60)), "{first}");
+    assert_eq!(first, second);
+}
+
+#[test]
+fn named_files_of_the_host_can_be_read_and_are_never_changed() {
+    if !can_run() {
+        return;
+    }
+    let [scripts, library, unnamed] = [(); 3].map(|()| tempfile::tempdir_in("/tmp").expect("a directory"));
+    fs::write(library.path().join("text"), "from the host\n").expect("a file");
+    let script = format!("cd {}; cat text; echo changed >text", library.path().display());
+    fs::write(scripts.path().join("script"), script).expect("a file");
+    let command = Command::new("/bin/sh").arg("script").env("PATH", "/usr/bin:/bin").folder(scripts.path());
+    let machine = machine_for(&command);
+    assert!(run(&machine, &command).0.starts_with("from the host\n"));
+    assert!(run(&machine, &command).0.starts_with("changed\n"), "a machine keeps its changes");
+    assert!(!machine.path(unnamed.path()).exists());
+    assert_eq!(fs::read_to_string(library.path().join("text")).expect("a file"), "from the host\n");
+}
+
+/// Returns the contents that power losses leave of each of these files, after a script. `-` stands for a missing file.
+fn after_losses(script: &str, names: &[&'static str]) -> BTreeMap<&'static str, Vec<String>> {
+    let (command, files) = (shell(script), HostFiles::new(&[]));
+    let mut contents: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
+    for seed in 0..LOSSES {
+        let machine = SealedMachine::new("n1", &files).expect("a machine");
+        run(&machine, &command);
+        machine.lose_power(seed).expect("files in memory");
+        for name in names {
+            let content = fs::read_to_string(machine.path(&Path::new(DATA_DIRECTORY).join(name)));
+            contents.entry(*name).or_default().insert(content.unwrap_or_else(|_| "-".into()).replace('\0', ""));
+        }
+    }
+    contents.into_iter().map(|(name, contents)| (name, contents.into_iter().collect())).collect()
+}
+
+#[test]
+fn a_power_loss_leaves_what_ext4_may_leave() {
+    if !can_run() {
+        return;
+    }
+    let script = "mkdir d; for name in appended overwritten replaced renamed removed truncated; do printf a >$name; done; sync
+        printf b >>appended; printf b 1<>overwritten; printf b >new; mv new replaced; printf b >truncated
+        printf b | dd of=d/through oflag=dsync bs=1 seek=5000; printf b >new; sync new
+        printf b >created; mv new renamed; rm removed";
+    let expected: [(_, &[&str]); 8] = [
+        ("appended", &["a", "ab"]),
+        ("overwritten", &["a", "b"]),
+        ("replaced", &["b"]),
+        ("truncated", &["b"]),
+        ("d/through", &["b"]),
+        ("renamed", &["a", "b"]),
+        ("removed", &["-", "a"]),
+        ("created", &["", "-"]),
+    ];
+    let mut found = after_losses(script, &expected.map(|(name, _)| name));
+    // Name and content of a new file seldom both survive.
+    found.get_mut("created").expect("a name").retain(|content| content != "b");
+    for (name, contents) in expected {
+        assert_eq!(found[name], contents, "{name}");
+    }
+}
+
+#[test]
+fn a_sync_takes_time_and_large_files_lose_data_too() {
+    if !can_run() {
+        return;
+    }
+    let command = shell("fallocate -l 1G large; sync large; printf b 1<>large; mkdir d; ln large d/link; ln -s large soft; sync d");
+    let machine = machine_for(&command);
+    assert_eq!(run(&machine, &command).1 / (5 * MS), 3, "fallocate syncs, too");
+    machine.lose_power(1).expect("files in memory");
+    let look = shell("stat -c '%s %h' d/link; head -c 1 soft | tr '\\0' 0");
+    assert_eq!(run(&machine, &look).0, "1073741824 2\n0");
+}
