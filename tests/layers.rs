@@ -71,7 +71,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
     (
         "harness/programs",
         &[
-            "assertions client_protocol connection gaps messages ports readiness real_program sealed_machines services",
+            "assertions client_protocol connection gaps messages ports readiness real_program sealed_machines services stream_log",
             "cluster_file real_time",
             "program_run",
             "node_program",

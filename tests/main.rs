@@ -24,6 +24,7 @@ mod guide;
 #[cfg(feature = "io-faults")]
 mod io_faults;
 mod layers;
+mod machines;
 mod numbers;
 mod own_systems;
 mod panics;

@@ -56,7 +56,8 @@ pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, t
 ///
 /// The reason why it cannot.
 pub fn self_check() -> Result<(), LaunchError> {
-    let command = Command::new("/bin/sh").arg("-c").arg("echo >/tmp/file && test -d /proc/$$").folder(DATA_DIRECTORY);
+    let command =
+        Command::new("/bin/sh").arg("-c").arg("echo >/tmp/file && test -d /proc/$$").folder(DATA_DIRECTORY);
     // A thread of its own, because the programs of a thread share its processor.
     let check = std::thread::spawn(move || {
         let machine = SealedMachine::new("check", &HostFiles::new(&[]))?;

@@ -126,7 +126,12 @@ impl Program {
     /// # Errors
     ///
     /// Never, because there is no such machine on this platform.
-    pub fn launch_on(machine: &SealedMachine, _: &Command, _seed: u64, _now_ns: u64) -> Result<Self, LaunchError> {
+    pub fn launch_on(
+        machine: &SealedMachine,
+        _: &Command,
+        _seed: u64,
+        _now_ns: u64,
+    ) -> Result<Self, LaunchError> {
         match machine.0 {}
     }
 
@@ -182,6 +187,16 @@ impl Program {
 
     /// Lets the disk of the program's machine follow what it writes.
     pub fn follow_disk(&mut self, _sync_ns: std::ops::RangeInclusive<u64>) {
+        match self.0 {}
+    }
+
+    /// Logs all system calls from now on.
+    pub fn log_calls(&mut self) {
+        match self.0 {}
+    }
+
+    /// Returns a line for each logged system call.
+    pub fn take_logged_calls(&mut self) -> Vec<String> {
         match self.0 {}
     }
 

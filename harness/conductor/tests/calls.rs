@@ -39,14 +39,19 @@ fn calls_return_what_they_return_natively() {
     assert!(names.lines().count() > 15, "{names}");
     for name in names.lines() {
         let directories = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
-        let [native, first, second] = directories.each_ref().map(|own| Command::new(&calls).arg(name).folder(own.path()));
+        let [native, first, second] =
+            directories.each_ref().map(|own| Command::new(&calls).arg(name).folder(own.path()));
         let native = native.to_process().output().expect("it runs");
         assert!(native.status.success() && !native.stdout.is_empty(), "{name}: {native:?}");
         let [mut first, second] = [first, second].map(|command| simulate(&command));
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).replace("xxxxxxxx", "");
         assert_eq!(text(&first.take_output()), text(&native.stdout), "{name}");
         assert_eq!(first.end(), Some(&End::Exited(0)), "{name}");
-        assert_eq!((first.digest(), first.turns()), (second.digest(), second.turns()), "{name} is not reproducible");
+        assert_eq!(
+            (first.digest(), first.turns()),
+            (second.digest(), second.turns()),
+            "{name} is not reproducible"
+        );
     }
 }
 

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use squall_conductor::{Command, DATA_DIRECTORY, EPOCH_S, End, HostFiles, Program, SealedMachine, self_check};
+use squall_conductor::{
+    Command, DATA_DIRECTORY, EPOCH_S, End, HostFiles, Program, SealedMachine, self_check,
+};
 
 const MS: u64 = 1_000_000;
 /// The number of power losses in which each possible state of a file must occur.
@@ -34,7 +36,12 @@ fn run(machine: &SealedMachine, command: &Command) -> (String, u64) {
         now_ns = next_ns;
         program.run(now_ns);
     }
-    assert_eq!(program.end().cloned(), Some(End::Exited(0)), "{}", String::from_utf8_lossy(&program.take_errors()));
+    assert_eq!(
+        program.end().cloned(),
+        Some(End::Exited(0)),
+        "{}",
+        String::from_utf8_lossy(&program.take_errors())
+    );
     (String::from_utf8(program.take_output()).expect("a text"), now_ns)
 }
 
@@ -52,7 +59,10 @@ fn nothing_of_the_host_shows() {
          echo; cat /proc/self/stat /proc/meminfo /proc/stat /proc/loadavg /proc/sys/kernel/random/uuid; df .; times",
     );
     let [first, second] = [(); 2].map(|()| run(&machine_for(&command), &command).0);
-    assert!(first.starts_with(&format!("n7\nsquall\n{DATA_DIRECTORY}\n1\nsh\n{}\n\n", EPOCH_S + 60)), "{first}");
+    assert!(
+        first.starts_with(&format!("n7\nsquall\n{DATA_DIRECTORY}\n1\nsh\n{}\n\n", EPOCH_S + 60)),
+        "{first}"
+    );
     assert_eq!(first, second);
 }
 
@@ -83,7 +93,10 @@ fn after_losses(script: &str, names: &[&'static str]) -> BTreeMap<&'static str, 
         machine.lose_power(seed).expect("files in memory");
         for name in names {
             let content = fs::read_to_string(machine.path(&Path::new(DATA_DIRECTORY).join(name)));
-            contents.entry(*name).or_default().insert(content.unwrap_or_else(|_| "-".into()).replace('\0', ""));
+            contents
+                .entry(*name)
+                .or_default()
+                .insert(content.unwrap_or_else(|_| "-".into()).replace('\0', ""));
         }
     }
     contents.into_iter().map(|(name, contents)| (name, contents.into_iter().collect())).collect()
@@ -94,10 +107,10 @@ fn a_power_loss_leaves_what_ext4_may_leave() {
     if !can_run() {
         return;
     }
-    let script = "mkdir d; for name in appended overwritten replaced renamed removed truncated; do printf a >$name; done; sync
+    let script = "mkdir d; for name in appended overwritten replaced renamed truncated; do printf a >$name; done; sync
         printf b >>appended; printf b 1<>overwritten; printf b >new; mv new replaced; printf b >truncated
         printf b | dd of=d/through oflag=dsync bs=1 seek=5000; printf b >new; sync new
-        printf b >created; mv new renamed; rm removed";
+        printf b >created; mv new renamed";
     let expected: [(_, &[&str]); 8] = [
         ("appended", &["a", "ab"]),
         ("overwritten", &["a", "b"]),
@@ -105,7 +118,7 @@ fn a_power_loss_leaves_what_ext4_may_leave() {
         ("truncated", &["b"]),
         ("d/through", &["b"]),
         ("renamed", &["a", "b"]),
-        ("removed", &["-", "a"]),
+        ("new", &["-", "b"]),
         ("created", &["", "-"]),
     ];
     let mut found = after_losses(script, &expected.map(|(name, _)| name));
@@ -121,7 +134,9 @@ fn a_sync_takes_time_and_large_files_lose_data_too() {
     if !can_run() {
         return;
     }
-    let command = shell("fallocate -l 1G large; sync large; printf b 1<>large; mkdir d; ln large d/link; ln -s large soft; sync d");
+    let command = shell(
+        "fallocate -l 1G large; sync large; printf b 1<>large; mkdir d; ln large d/link; ln -s large soft; sync d",
+    );
     let machine = machine_for(&command);
     assert_eq!(run(&machine, &command).1 / (5 * MS), 3, "fallocate syncs, too");
     machine.lose_power(1).expect("files in memory");

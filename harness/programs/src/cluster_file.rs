@@ -141,7 +141,8 @@ impl ClusterFile {
     /// Returns true if the command of a server names its own port for clients.
     pub(crate) fn serves_clients(&self, node: u32) -> bool {
         let places = ["{client".to_owned(), format!("{{n{node}.client")];
-        let mut own_parts = self.commands[node as usize - 1].words().iter().filter_map(|word| word.split("{each:").next());
+        let mut own_parts =
+            self.commands[node as usize - 1].words().iter().filter_map(|word| word.split("{each:").next());
         own_parts.any(|part| places.iter().any(|place| part.contains(place)))
     }
 
@@ -155,7 +156,8 @@ impl ClusterFile {
 
     /// Returns commands that together name all files of the host that the cluster needs.
     pub(crate) fn all_commands(&self, ports: &Ports) -> Vec<Command> {
-        let client = if let Some(ClientProtocol::Command { command }) = &self.client { Some(command) } else { None };
+        let client =
+            if let Some(ClientProtocol::Command { command }) = &self.client { Some(command) } else { None };
         let servers = (1..=self.nodes).map(|node| self.server(node, &self.folder, ports));
         let client = client.map(|command| self.command(command.words(), 1, &self.folder, ports));
         servers.chain(client).chain(self.tests.iter().map(|(folder, _)| Command::new(folder))).collect()

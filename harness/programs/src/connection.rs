@@ -57,7 +57,8 @@ pub(crate) struct Connection {
 impl Connection {
     /// Connects to an address at which a program listens, from a port that the program may see.
     pub(crate) fn open(to: SocketAddr, from: u16) -> io::Result<Self> {
-        let loopback: IpAddr = if to.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
+        let loopback: IpAddr =
+            if to.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
         let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
         widen(&socket);
         socket.bind(&SocketAddr::new(loopback, from).into())?;

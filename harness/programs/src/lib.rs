@@ -24,6 +24,7 @@ mod real_time;
 mod sealed_machines;
 mod server_node;
 mod services;
+mod stream_log;
 
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -158,12 +159,16 @@ impl ServerSystem {
         options: RunOptions,
         clients: impl Fn() -> C + Send + Sync + 'static,
     ) -> Outcome {
-        let data = self.is_in_real_time.then(|| tempfile::Builder::new().prefix("squall-servers-").tempdir()).transpose();
+        let data = self
+            .is_in_real_time
+            .then(|| tempfile::Builder::new().prefix("squall-servers-").tempdir())
+            .transpose();
         let data = data.unwrap_or_else(|error| panic!("the servers have no folder for their data: {error}"));
         let nodes = self.cluster.nodes;
         let ports = if self.is_in_real_time { Ports::free(nodes) } else { Ok(Ports::fixed(nodes)) };
         let ports = ports.unwrap_or_else(|error| panic!("the servers have no ports: {error}"));
-        let readiness = Arc::new(Readiness::new((1..=nodes).map(|node| (node, self.cluster.duty(node, &ports)))));
+        let readiness =
+            Arc::new(Readiness::new((1..=nodes).map(|node| (node, self.cluster.duty(node, &ports)))));
         let programs = ProgramRun::new(self.is_in_real_time);
         let run = Arc::new(ServerRun {
             cluster: Arc::clone(&self.cluster),
@@ -177,7 +182,8 @@ impl ServerSystem {
         });
         let start = move |boot: Boot<u64>| ServerNode::new(&boot, &run, clients());
         let options = program_options(options, self.is_in_real_time);
-        readiness.complete(programs.complete(driven(nodes, start).ordered_links().run(workload, plan, options)))
+        readiness
+            .complete(programs.complete(driven(nodes, start).ordered_links().run(workload, plan, options)))
     }
 }
 

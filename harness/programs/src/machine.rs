@@ -159,7 +159,8 @@ impl Machine {
         if let Some(machine) = site.machine.as_ref().filter(|_| std::mem::take(&mut self.has_lost_files)) {
             self.lose_power(machine);
         }
-        let mut server = self.start_at(&site, self.run.cluster.server(self.number, &site.data, &self.ports))?;
+        let mut server =
+            self.start_at(&site, self.run.cluster.server(self.number, &site.data, &self.ports))?;
         if let Some(program) = server.program.simulated() {
             program.follow_disk(self.run.sync_ns.clone());
         }
@@ -179,7 +180,8 @@ impl Machine {
             fs::create_dir_all(&data).map_err(|error| format!("has no folder for its data: {error}"))?;
             return Ok(Site { machine: None, data, assertions: folder.join("assertions") });
         }
-        let machine = programs.machines.get(name, || cluster.all_commands(ports), SealedMachine::in_current_network);
+        let machine =
+            programs.machines.get(name, || cluster.all_commands(ports), SealedMachine::in_current_network);
         let machine = machine.map_err(|error| programs.gaps.note_launch(self.number.into(), &error))?;
         Ok(Site { machine: Some(machine), data: DATA_DIRECTORY.into(), assertions: ASSERTIONS.into() })
     }
@@ -192,13 +194,15 @@ impl Machine {
     fn start_at(&mut self, site: &Site, command: Command) -> Result<MachineProgram, String> {
         self.started += 1;
         let folder = site.assertions.join(format!("n{}-{}-{}", self.number, self.restarts, self.started));
-        fs::create_dir_all(site.reach(&folder)).map_err(|error| format!("has no folder for its assertions: {error}"))?;
+        fs::create_dir_all(site.reach(&folder))
+            .map_err(|error| format!("has no folder for its assertions: {error}"))?;
         let assertions = folder.join("sdk.jsonl");
         let command =
             command.env("ANTITHESIS_OUTPUT_DIR", &folder).env("ANTITHESIS_SDK_LOCAL_OUTPUT", &assertions);
         let key = [self.number.into(), self.restarts, self.started];
         let seed = self.run.decide.at("server.program", &key).u64();
-        let mut program = NodeProgram::new(&self.run.programs);
+        let mut program =
+            NodeProgram::new(&self.run.programs).logged((self.started > 1).then(|| self.started - 1));
         program.start_on(site.machine.as_ref(), &command, seed, self.number.into(), self.now)?;
         if let Some(program) = program.simulated() {
             program.join_network(&self.run.routes, self.number, self.listener_port());
@@ -270,9 +274,11 @@ impl Machine {
             for traffic in program.take_traffic() {
                 self.outgoing.extend(match traffic {
                     // Without a connection, the program has given up already.
-                    Traffic::Connection { node, to } => connection(self.listeners[0].0.accept())
-                        .ok()
-                        .map(|connection| Outgoing::Connection(node, self.ports.target(node, to), connection)),
+                    Traffic::Connection { node, to } => {
+                        connection(self.listeners[0].0.accept()).ok().map(|connection| {
+                            Outgoing::Connection(node, self.ports.target(node, to), connection)
+                        })
+                    }
                     Traffic::Datagram { node, from, to, bytes } => {
                         Some(Outgoing::Datagram(node, Datagram { from, to, bytes: bytes.into() }))
                     }
@@ -283,7 +289,9 @@ impl Machine {
         for (listener, to) in &self.listeners {
             let (node, kind) = to.expect("in real time, each listener is for one port");
             let accepted = std::iter::from_fn(|| connection(listener.accept()).ok());
-            self.outgoing.extend(accepted.map(|connection| Outgoing::Connection(node, Target::Port(kind), connection)));
+            self.outgoing.extend(
+                accepted.map(|connection| Outgoing::Connection(node, Target::Port(kind), connection)),
+            );
         }
     }
 
@@ -295,7 +303,10 @@ impl Machine {
     /// Delivers a datagram of another server.
     pub(crate) fn deliver(&self, Datagram { from, to, bytes }: &Datagram) {
         if let Err(error) = Routes::deliver(*from, *to, bytes) {
-            let text = format!("UDP to n{} was not delivered: {error}; Squall needs the capability NET_RAW", self.number);
+            let text = format!(
+                "UDP to n{} was not delivered: {error}; Squall needs the capability NET_RAW",
+                self.number
+            );
             self.run.programs.gaps.note(text);
         }
     }
@@ -310,11 +321,16 @@ impl Machine {
         if !self.signs(|signs| signs.missing.is_some()) {
             return;
         }
-        let port = self.cluster().serves_clients(self.number).then(|| self.run.ports.of(self.number, PortKind::Client));
-        let mut is_ready = self.run.routes.has_listened(self.number, port) || port.is_none() && !self.outgoing.is_empty();
+        let port = self
+            .cluster()
+            .serves_clients(self.number)
+            .then(|| self.run.ports.of(self.number, PortKind::Client));
+        let mut is_ready =
+            self.run.routes.has_listened(self.number, port) || port.is_none() && !self.outgoing.is_empty();
         if self.is_in_real_time() && self.now.steady >= self.probed + PROBE {
             self.probed = self.now.steady;
-            is_ready |= self.connect(PortKind::Client).is_ok() || port.is_none() && self.connect(PortKind::Peer).is_ok();
+            is_ready |= self.connect(PortKind::Client).is_ok()
+                || port.is_none() && self.connect(PortKind::Peer).is_ok();
         }
         self.signs(|signs| signs.missing.take_if(|_| is_ready));
     }
@@ -340,7 +356,9 @@ impl Machine {
         match target {
             Target::Port(kind) => self.open(usual(self.run.ports.of(self.number, kind))),
             // The sender was not refused, so it does not try IPv4 by itself.
-            Target::Address(address) if address.is_ipv6() => self.open(address).or_else(|_| self.open(usual(address.port()))),
+            Target::Address(address) if address.is_ipv6() => {
+                self.open(address).or_else(|_| self.open(usual(address.port())))
+            }
             Target::Address(address) => self.open(address),
         }
     }

@@ -9,6 +9,7 @@ use squall_engine::driven::{DrivenNode, Io};
 use crate::program_run::ProgramRun;
 use crate::real_program::RealProgram;
 use crate::real_time::TURN;
+use crate::stream_log::StreamLog;
 
 /// The last characters of a program's standard error that a failure shows.
 const SHOWN_ERRORS_MAX: usize = 600;
@@ -38,8 +39,12 @@ impl NodeTime {
 pub(crate) struct NodeProgram {
     run: Arc<ProgramRun>,
     node: u64,
+    /// The log of its streams, unless they have a meaning for the caller.
+    log: Option<StreamLog>,
+    /// True if its standard output is a log like its standard error.
+    is_server: bool,
     running: Option<Running>,
-    /// The end of what the program has written to its standard error.
+    /// The end of what the program has written to its standard error, and a server to both streams.
     errors: String,
 }
 
@@ -51,7 +56,22 @@ enum Running {
 
 impl NodeProgram {
     pub(crate) fn new(run: &Arc<ProgramRun>) -> Self {
-        Self { run: Arc::clone(run), node: 0, running: None, errors: String::new() }
+        Self {
+            run: Arc::clone(run),
+            node: 0,
+            log: None,
+            is_server: false,
+            running: None,
+            errors: String::new(),
+        }
+    }
+
+    /// Logs the streams of a server, or of the client with a number.
+    pub(crate) fn logged(mut self, client: Option<u64>) -> Self {
+        self.log =
+            Some(StreamLog::new(client.map_or_else(|| "server".into(), |number| format!("client {number}"))));
+        self.is_server = client.is_none();
+        self
     }
 
     /// Starts the program of this node, on a machine with a network of its own. `seed` decides its random numbers.
@@ -59,8 +79,15 @@ impl NodeProgram {
     /// # Errors
     ///
     /// The reason why it does not start.
-    pub(crate) fn start(&mut self, command: &Command, seed: u64, node: u64, now: NodeTime) -> Result<(), String> {
-        let machine = || self.run.machines.get(&format!("n{node}"), || vec![command.clone()], SealedMachine::new);
+    pub(crate) fn start(
+        &mut self,
+        command: &Command,
+        seed: u64,
+        node: u64,
+        now: NodeTime,
+    ) -> Result<(), String> {
+        let machine =
+            || self.run.machines.get(&format!("n{node}"), || vec![command.clone()], SealedMachine::new);
         let machine = self.run.real_time.is_none().then(machine).transpose();
         let machine = machine.map_err(|error| self.run.gaps.note_launch(node, &error))?;
         self.start_on(machine.as_ref(), command, seed, node, now)
@@ -84,11 +111,16 @@ impl NodeProgram {
             (Some(machine), _) => Program::launch_on(machine, command, seed, now.steady_ns())
                 .map(|program| Running::Simulated(program.into())),
             (None, time) => RealProgram::launch(command).map(|program| {
-                time.as_ref().expect("simulated time needs a machine").join(node, program.signals(), now.steady);
+                time.as_ref().expect("simulated time needs a machine").join(
+                    node,
+                    program.signals(),
+                    now.steady,
+                );
                 Running::Real(program)
             }),
         };
         self.running = Some(running.map_err(|error| self.run.gaps.note_launch(node, &error))?);
+        self.simulated().filter(|_| StreamLog::wants_calls()).into_iter().for_each(Program::log_calls);
         Ok(())
     }
 
@@ -120,11 +152,17 @@ impl NodeProgram {
                 if let Some(what) = program.unsupported() {
                     self.run.gaps.note_unsupported(self.node, what);
                 }
+                StreamLog::add_calls(self.log.as_ref(), &program.take_logged_calls());
                 [program.take_output(), program.take_errors()]
             }
             Some(Running::Real(program)) => program.take_output(),
             None => return Vec::new(),
         };
+        let has_ended = self.end().is_some();
+        self.log.iter_mut().for_each(|log| log.add([&output, &errors], has_ended));
+        if self.is_server {
+            self.errors.push_str(&String::from_utf8_lossy(&output));
+        }
         self.errors.push_str(&String::from_utf8_lossy(&errors));
         let excess = self.errors.chars().count().saturating_sub(SHOWN_ERRORS_MAX);
         if excess > 0 {

@@ -39,7 +39,9 @@ impl Signs {
 
     /// Notes the error of a client, which need not have reached the server.
     pub(crate) fn note_error(&mut self, error: Option<&OpError>) {
-        if let Some(OpError::Definite(text) | OpError::Indeterminate(text)) = error.filter(|_| !self.has_served) {
+        if let Some(OpError::Definite(text) | OpError::Indeterminate(text)) =
+            error.filter(|_| !self.has_served)
+        {
             self.last_error = Some(text.to_string());
         }
     }
@@ -80,7 +82,9 @@ impl Readiness {
                 (outcome.verdict, outcome.violations) = (Verdict::Unknown, Vec::new());
                 sentences.push(format!("n{node} never became ready: {lack}{}", signs.last_words));
             } else if let Some(error) = signs.last_error.as_ref().filter(|_| !signs.has_served) {
-                outcome.remarks.push(format!("n{node} has served no operation; the last error of a client: {error}"));
+                outcome
+                    .remarks
+                    .push(format!("n{node} has served no operation; the last error of a client: {error}"));
             }
         }
         outcome.remarks.splice(0..0, sentences);

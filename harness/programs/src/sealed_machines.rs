@@ -25,7 +25,10 @@ impl SealedMachines {
     ) -> Result<SealedMachine, LaunchError> {
         let mut machines = self.machines.lock().expect("no panic while they are in use");
         if !machines.contains_key(name) {
-            machines.insert(name.to_owned(), create(name, self.files.get_or_init(|| HostFiles::new(&commands())))?);
+            machines.insert(
+                name.to_owned(),
+                create(name, self.files.get_or_init(|| HostFiles::new(&commands())))?,
+            );
         }
         Ok(machines[name].clone())
     }

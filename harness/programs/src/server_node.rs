@@ -53,13 +53,18 @@ pub(crate) enum Piece {
 
 impl fmt::Debug for Piece {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = |bytes: &[u8]| String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN_BYTES_MAX)]).into_owned();
+        let shown =
+            |bytes: &[u8]| String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN_BYTES_MAX)]).into_owned();
         match self {
             Self::Open(id, Target::Port(PortKind::Peer)) => write!(f, "open {id:?} to the port for servers"),
-            Self::Open(id, Target::Port(PortKind::Client)) => write!(f, "open {id:?} to the port for clients"),
+            Self::Open(id, Target::Port(PortKind::Client)) => {
+                write!(f, "open {id:?} to the port for clients")
+            }
             Self::Open(id, Target::Address(address)) => write!(f, "open {id:?} to {address}"),
             Self::Bytes(id, _, bytes) => write!(f, "{} bytes on {id:?}: {:?}", bytes.len(), shown(bytes)),
-            Self::Datagram(Datagram { to, bytes, .. }) => write!(f, "{} bytes of UDP to {to}: {:?}", bytes.len(), shown(bytes)),
+            Self::Datagram(Datagram { to, bytes, .. }) => {
+                write!(f, "{} bytes of UDP to {to}: {:?}", bytes.len(), shown(bytes))
+            }
             Self::End(id, _) => write!(f, "end of {id:?}"),
             Self::Reset(id) => write!(f, "reset of {id:?}"),
             Self::Alive(ids) => write!(f, "{} open connections", ids.len()),

@@ -42,14 +42,21 @@ pub(super) fn with_port(bytes: &[u8], port: u16) -> Vec<u8> {
 }
 
 /// Calls `bind` or `connect`. Returns the error; 0 for none.
-pub(super) fn apply(call: unsafe extern "C" fn(c_int, *const sockaddr, socklen_t) -> c_int, socket: &File, address: &[u8]) -> c_int {
+pub(super) fn apply(
+    call: unsafe extern "C" fn(c_int, *const sockaddr, socklen_t) -> c_int,
+    socket: &File,
+    address: &[u8],
+) -> c_int {
     // SAFETY: the address has this length, and both calls only read it.
     let result = unsafe { call(socket.as_raw_fd(), address.as_ptr().cast(), address.len() as socklen_t) };
     if result == 0 { 0 } else { io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO) }
 }
 
 /// Calls `getsockname` or `getpeername`. Returns the address; no bytes if there is none.
-pub(super) fn query(call: unsafe extern "C" fn(c_int, *mut sockaddr, *mut socklen_t) -> c_int, socket: &File) -> Vec<u8> {
+pub(super) fn query(
+    call: unsafe extern "C" fn(c_int, *mut sockaddr, *mut socklen_t) -> c_int,
+    socket: &File,
+) -> Vec<u8> {
     let (mut address, mut length) = (vec![0; ADDRESS_BYTES_MAX as usize], ADDRESS_BYTES_MAX as socklen_t);
     // SAFETY: the address has this length.
     let result = unsafe { call(socket.as_raw_fd(), address.as_mut_ptr().cast(), &raw mut length) };
@@ -59,9 +66,19 @@ pub(super) fn query(call: unsafe extern "C" fn(c_int, *mut sockaddr, *mut sockle
 
 /// Sends a datagram without waiting, to an address or, without one, to the socket's peer.
 pub(super) fn send_to(socket: &File, bytes: &[u8], address: &[u8]) -> io::Result<()> {
-    let (to, length) = (if address.is_empty() { std::ptr::null() } else { address.as_ptr() }, address.len() as socklen_t);
+    let (to, length) =
+        (if address.is_empty() { std::ptr::null() } else { address.as_ptr() }, address.len() as socklen_t);
     // SAFETY: both buffers have these lengths.
-    let sent = unsafe { libc::sendto(socket.as_raw_fd(), bytes.as_ptr().cast(), bytes.len(), libc::MSG_DONTWAIT, to.cast(), length) };
+    let sent = unsafe {
+        libc::sendto(
+            socket.as_raw_fd(),
+            bytes.as_ptr().cast(),
+            bytes.len(),
+            libc::MSG_DONTWAIT,
+            to.cast(),
+            length,
+        )
+    };
     if sent < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 

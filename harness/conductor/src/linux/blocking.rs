@@ -24,6 +24,8 @@ const RESTART_WITH_DEADLINE: i64 = -516;
 pub(super) struct Blocked {
     /// The registers with which the program made the call.
     call: user_regs_struct,
+    /// The number of the thread, as the program sees it.
+    own_id: pid_t,
     pub(super) deadline_ns: u64,
     pub(super) cause: Cause,
     /// True if the call returns only when all its bytes or messages are through.
@@ -51,7 +53,15 @@ impl Program {
         let deadline_ns = transfers::deadline_ns(thread.id, thread.registers, &self.time);
         // A timeout of zero does not wait until the conductor has caught up with the program's time.
         let deadline_ns = if deadline_ns <= self.time.now_ns() { 0 } else { deadline_ns };
-        Box::new(Blocked { call: thread.registers, deadline_ns, cause, is_whole: false, done: 0, restart: None })
+        Box::new(Blocked {
+            call: thread.registers,
+            own_id: thread.own_id,
+            deadline_ns,
+            cause,
+            is_whole: false,
+            done: 0,
+            restart: None,
+        })
     }
 
     /// Handles a call that may wait for something other than a descriptor.
@@ -134,7 +144,8 @@ impl Program {
     /// Executes as much of a call as is possible now. Returns the way in which the thread continues; `None` if it still blocks.
     fn attempt(&mut self, id: pid_t, blocked: &mut Blocked) -> Option<State> {
         let call = blocked.call;
-        let mut next = if blocked.done == 0 { call } else { transfers::rest(id, &call, blocked.done).unwrap_or(call) };
+        let mut next =
+            if blocked.done == 0 { call } else { transfers::rest(id, &call, blocked.done).unwrap_or(call) };
         let (result, signal) = loop {
             let result = match run_interrupted(id, &transfers::without_timeout(next), blocked.restart) {
                 Ok(result) => result,
@@ -163,6 +174,7 @@ impl Program {
             // The resources that the child has used differ from run to run.
             ptrace::write_words(id, call.r10, &[0; 18]);
         }
+        self.log_result(id, blocked.own_id, result);
         ptrace::set_registers(id, &user_regs_struct { rax: result.cast_unsigned(), ..call });
         Some(State::Ready(signal))
     }

@@ -61,8 +61,8 @@ impl Program {
             Handler::FileTimes => self.handle_file_times(thread),
             Handler::Resources => self.show_resources(thread),
             Handler::Map => self.map_file(thread),
-Handler::Submit => self.submit(thread),
-Handler::Sync => self.sync(thread),
+            Handler::Submit => self.submit(thread),
+            Handler::Sync => self.sync(thread),
         }
     }
 
@@ -138,9 +138,9 @@ Handler::Sync => self.sync(thread),
         self.threads[index].state = match wait.event {
             Event::Time => State::Returning(0),
             Event::Sync(ticket) => {
-self.finish_sync(ticket);
-State::Ready(0)
-}
+                self.finish_sync(ticket);
+                State::Ready(0)
+            }
             Event::Pause => State::Ready(0),
             Event::Wake { .. } => State::Returning(-i64::from(libc::ETIMEDOUT)),
         };

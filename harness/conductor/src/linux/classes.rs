@@ -84,15 +84,21 @@ mod tests {
             Handler::Splice => "Wait in simulated time, and may transfer a part.",
             Handler::Poll => "Wait for descriptors in simulated time.",
             Handler::Wait => "Wait in simulated time.",
-            Handler::Socket => "TCP and UDP to other nodes pass through the simulated network. Chosen ports are reproducible.",
+            Handler::Socket => {
+                "TCP and UDP to other nodes pass through the simulated network. Chosen ports are reproducible."
+            }
             Handler::Open => "Stop only if they may create or truncate a file.",
             Handler::Name => "Change the names on the simulated disk.",
             Handler::Length => "Change a length on the simulated disk. Reserved space uses no memory.",
             Handler::FileTimes => "Files of the run have simulated times. Files of the host keep theirs.",
-            Handler::Resources => "Show one CPU, 8 GiB of memory, 64 GiB of disk and no load, as `/proc` does.",
+            Handler::Resources => {
+                "Show one CPU, 8 GiB of memory, 64 GiB of disk and no load, as `/proc` does."
+            }
             Handler::Map => "Stops only for shared mappings. A sync or a power loss compares their pages.",
             Handler::Submit => "Completes its requests at once, on the simulated disk.",
-            Handler::Sync => "Make files durable after a simulated time. `sync_file_range` makes nothing durable.",
+            Handler::Sync => {
+                "Make files durable after a simulated time. `sync_file_range` makes nothing durable."
+            }
         }
     }
 
@@ -109,11 +115,23 @@ mod tests {
             text += &format!("| {} | {} |\n", names(Class::Simulated(handler)), describe(handler));
         }
         let others = [
-(Class::Ignored, "Ignored", "A machine has one user and one CPU. These calls succeed without an effect."),
-            (Class::Missing, "Refused with `ENOSYS`", "Programs fall back on older calls, as on an older kernel."),
+            (
+                Class::Ignored,
+                "Ignored",
+                "A machine has one user and one CPU. These calls succeed without an effect.",
+            ),
+            (
+                Class::Missing,
+                "Refused with `ENOSYS`",
+                "Programs fall back on older calls, as on an older kernel.",
+            ),
             (Class::Forbidden, "Refused with `EPERM`", "These calls would read or change the host."),
             (Class::Unsupported, "Unsupported", "The run ends as `unknown`, with the name of the call."),
-            (Class::Passes, "Passed to the kernel", "If one of these blocks, the thread waits like any other."),
+            (
+                Class::Passes,
+                "Passed to the kernel",
+                "If one of these blocks, the thread waits like any other.",
+            ),
         ];
         for (class, heading, sentence) in others {
             text += &format!("\n## {heading}\n\n{sentence}\n\n{}\n", names(class));

@@ -106,14 +106,17 @@ impl Program {
         if file.is_file() {
             return self.write_file(thread, &descriptor, &file);
         }
-        if file.file_type().is_socket() && let Some(handled) = self.send_datagrams(thread, &descriptor) {
+        if file.file_type().is_socket()
+            && let Some(handled) = self.send_datagrams(thread, &descriptor)
+        {
             return handled;
         }
         if !may_wait(&descriptor, transfers::message_flags(&thread.registers)) {
             return Handled::Continues;
         }
         let watched = Watched { descriptor, events: libc::POLLOUT };
-        let is_short = matches!(thread.call(), libc::SYS_write | libc::SYS_sendto) && thread.registers.rdx <= ROOM_BYTES;
+        let is_short =
+            matches!(thread.call(), libc::SYS_write | libc::SYS_sendto) && thread.registers.rdx <= ROOM_BYTES;
         if is_short && watched.is_ready() {
             return Handled::Continues;
         }
@@ -136,7 +139,9 @@ impl Program {
         let mut ends = self.watch(thread.process, ends);
         let awaited = ends.iter().position(|end| may_wait(&end.descriptor, 0) && !end.is_ready());
         if let Some(index) = awaited.filter(|_| flags as u32 & libc::SPLICE_F_NONBLOCK == 0) {
-            return Handled::Stops(State::Blocked(self.blocked(thread, Cause::Descriptors(vec![ends.remove(index)]))));
+            return Handled::Stops(State::Blocked(
+                self.blocked(thread, Cause::Descriptors(vec![ends.remove(index)])),
+            ));
         }
         match ends.pop().and_then(|end| Some((end.descriptor.metadata().ok()?, end.descriptor))) {
             Some((file, descriptor)) if file.is_file() => self.copy_to_file(thread, &descriptor, &file),
@@ -179,7 +184,8 @@ impl Program {
 
     /// Copies those of the descriptors that are open.
     fn watch(&mut self, process: pid_t, wanted: Vec<(u64, c_short)>) -> Vec<Watched> {
-        let copy = |(number, events)| Some(Watched { descriptor: self.copy_descriptor(process, number)?, events });
+        let copy =
+            |(number, events)| Some(Watched { descriptor: self.copy_descriptor(process, number)?, events });
         wanted.into_iter().filter_map(copy).collect()
     }
 }

@@ -67,7 +67,16 @@ impl Disk {
     pub(super) fn new(path: PathBuf) -> io::Result<Self> {
         let root = fs::metadata(&path)?;
         let (image, journal, unsynced) = Default::default();
-        Ok(Self { path, device: root.dev(), root: root.ino(), image, journal, changes: 0, unsynced, synced_elsewhere: None })
+        Ok(Self {
+            path,
+            device: root.dev(),
+            root: root.ino(),
+            image,
+            journal,
+            changes: 0,
+            unsynced,
+            synced_elsewhere: None,
+        })
     }
 
     pub(super) fn unsynced(&mut self, file: u64) -> &mut Unsynced {
@@ -118,12 +127,18 @@ impl Disk {
     }
 
     /// Begins to sync bytes of a file, or a directory. `is_data_only` is true for `fdatasync` and its kind.
-    pub(super) fn begin_sync(&mut self, file: &File, bytes: &Range<u64>, is_data_only: bool) -> io::Result<SyncTicket> {
+    pub(super) fn begin_sync(
+        &mut self,
+        file: &File,
+        bytes: &Range<u64>,
+        is_data_only: bool,
+    ) -> io::Result<SyncTicket> {
         if file.metadata()?.is_file() {
             let data = self.take_data(file, bytes)?;
             let is_known = !self.is_in_journal(data.file);
             let durable = self.image.inode(data.file);
-            let is_overwrite = data.length <= durable.length && data.pages.keys().all(|page| durable.pages.contains_key(page));
+            let is_overwrite = data.length <= durable.length
+                && data.pages.keys().all(|page| durable.pages.contains_key(page));
             self.record(Change::Data(data));
             if is_data_only && is_known && is_overwrite {
                 return Ok(SyncTicket { last: self.changes, is_alone: true });
@@ -134,7 +149,8 @@ impl Disk {
 
     /// Begins a sync of the journal, and of the files that are selected.
     pub(super) fn begin_commit(&mut self, is_selected: impl Fn(&Unsynced) -> bool) -> io::Result<SyncTicket> {
-        let selected: Vec<u64> = self.unsynced.iter().filter(|(_, own)| is_selected(own)).map(|(file, _)| *file).collect();
+        let selected: Vec<u64> =
+            self.unsynced.iter().filter(|(_, own)| is_selected(own)).map(|(file, _)| *file).collect();
         let files = if selected.is_empty() { BTreeMap::new() } else { self.files()? };
         for file in selected {
             match files.get(&file) {
@@ -147,8 +163,13 @@ impl Disk {
 
     pub(super) fn finish_sync(&mut self, ticket: SyncTicket) {
         let end = self.journal.partition_point(|(number, _)| *number <= ticket.last);
-        let start = if ticket.is_alone { self.journal.partition_point(|(number, _)| *number < ticket.last) } else { 0 };
-        let unlinked: Vec<u64> = self.journal.drain(start..end).flat_map(|(_, change)| self.image.apply(change)).collect();
+        let start = if ticket.is_alone {
+            self.journal.partition_point(|(number, _)| *number < ticket.last)
+        } else {
+            0
+        };
+        let unlinked: Vec<u64> =
+            self.journal.drain(start..end).flat_map(|(_, change)| self.image.apply(change)).collect();
         for file in unlinked {
             if !self.is_in_journal(file) {
                 self.image.free(file);
@@ -171,7 +192,9 @@ impl Disk {
         let is_settled = is_compared && !self.is_in_journal(number);
         let durable = &self.image.inode(number).pages;
         if is_compared {
-            written.extend(allocated_pages(file, &range).into_iter().chain(durable.range(range).map(|(page, _)| *page)));
+            written.extend(
+                allocated_pages(file, &range).into_iter().chain(durable.range(range).map(|(page, _)| *page)),
+            );
         }
         let mut pages = BTreeMap::new();
         for page in written.into_iter().take_while(|page| page * PAGE_BYTES < length) {
@@ -203,12 +226,16 @@ impl Disk {
     /// Gives the files the state that a power loss leaves. Returns the new inode of each file that is left, by its old one.
     pub(super) fn lose_power(&mut self, random: &mut Random) -> io::Result<BTreeMap<u64, u64>> {
         // Mostly, nothing was on its way to the disk.
-        let kept = if random.next().is_multiple_of(2) { 0 } else { random.next() % (self.journal.len() as u64 + 1) };
+        let kept =
+            if random.next().is_multiple_of(2) { 0 } else { random.next() % (self.journal.len() as u64 + 1) };
         self.journal.drain(..kept as usize).for_each(|(_, change)| drop(self.image.apply(change)));
         for (number, path) in self.files()? {
             self.image.describe(&path, &fs::symlink_metadata(&path)?);
             // Pages that were written after a lost change belong to a file that never existed.
-            if self.unsynced.contains_key(&number) && !self.is_in_journal(number) && random.next().is_multiple_of(3) {
+            if self.unsynced.contains_key(&number)
+                && !self.is_in_journal(number)
+                && random.next().is_multiple_of(3)
+            {
                 let data = self.take_data(&File::open(path)?, &WHOLE)?;
                 self.keep_part(data, random);
             }
@@ -218,7 +245,11 @@ impl Disk {
         }
         (self.journal, self.unsynced) = Default::default();
         for entry in fs::read_dir(&self.path)?.collect::<io::Result<Vec<_>>>()? {
-            if entry.file_type()?.is_dir() { fs::remove_dir_all(entry.path()) } else { fs::remove_file(entry.path()) }?;
+            if entry.file_type()?.is_dir() {
+                fs::remove_dir_all(entry.path())
+            } else {
+                fs::remove_file(entry.path())
+            }?;
         }
         let numbers;
         (self.image, numbers) = std::mem::take(&mut self.image).write_out(self.root, &self.path)?;
@@ -242,7 +273,8 @@ fn pages_of(bytes: &Range<u64>) -> Range<u64> {
 /// Returns the pages of a file, within a range, that are no holes.
 fn allocated_pages(file: &File, range: &Range<u64>) -> Vec<u64> {
     // SAFETY: the call has no pointers. The conductor has opened the file itself, so its position is no program's.
-    let seek = |from: u64, what| u64::try_from(unsafe { libc::lseek(file.as_raw_fd(), from as i64, what) }).ok();
+    let seek =
+        |from: u64, what| u64::try_from(unsafe { libc::lseek(file.as_raw_fd(), from as i64, what) }).ok();
     let (mut pages, mut next) = (Vec::new(), range.start * PAGE_BYTES);
     while let Some(start) = seek(next, libc::SEEK_DATA).filter(|start| start / PAGE_BYTES < range.end) {
         next = seek(start, libc::SEEK_HOLE).unwrap_or(u64::MAX);

@@ -54,7 +54,9 @@ impl Program {
         let is_placed = !matches!(thread.call(), libc::SYS_write | libc::SYS_writev) && offset != u64::MAX;
         let flags = if thread.call() == libc::SYS_pwritev2 { flags as c_int } else { 0 };
         let buffers = transfers::buffers(thread.id, &thread.registers);
-        let Some((bytes, is_data_only)) = self.note_write(file, metadata, is_placed.then_some(offset), &buffers, flags) else {
+        let Some((bytes, is_data_only)) =
+            self.note_write(file, metadata, is_placed.then_some(offset), &buffers, flags)
+        else {
             return Handled::Continues;
         };
         if let Err(handled) = self.execute(thread) {
@@ -65,11 +67,19 @@ impl Program {
     }
 
     /// Notes a write that is about to happen, with the flags of `pwritev2`. Returns the sync that it includes.
-    fn note_write(&self, mut file: &File, metadata: &Metadata, offset: Option<u64>, buffers: &[(u64, u64)], flags: c_int) -> Option<IncludedSync> {
+    fn note_write(
+        &self,
+        mut file: &File,
+        metadata: &Metadata,
+        offset: Option<u64>,
+        buffers: &[(u64, u64)],
+        flags: c_int,
+    ) -> Option<IncludedSync> {
         self.touch(metadata);
         let (mut disk, opened) = (self.disk_of(metadata)?, open_flags(file));
         let is_appended = opened & libc::O_APPEND != 0 || flags & libc::RWF_APPEND != 0;
-        let start = if is_appended { metadata.len() } else { offset.or_else(|| file.stream_position().ok())? };
+        let start =
+            if is_appended { metadata.len() } else { offset.or_else(|| file.stream_position().ok())? };
         let length = buffers.iter().fold(0, |sum: u64, (_, length)| sum.saturating_add(*length));
         let bytes = start..start.saturating_add(length.min(WRITTEN_BYTES_MAX));
         disk.note_write(metadata.ino(), &bytes);
@@ -80,7 +90,8 @@ impl Program {
     /// Handles a call that copies bytes into a regular file from another descriptor.
     pub(super) fn copy_to_file(&mut self, thread: &mut Thread, file: &File, metadata: &Metadata) -> Handled {
         self.touch(metadata);
-        let is_followed = self.disk_of(metadata).map(|mut disk| disk.unsynced(metadata.ino()).is_changed_anywhere = true);
+        let is_followed =
+            self.disk_of(metadata).map(|mut disk| disk.unsynced(metadata.ino()).is_changed_anywhere = true);
         if is_followed.is_none() || open_flags(file) & libc::O_DSYNC == 0 {
             return Handled::Continues;
         }
@@ -95,7 +106,8 @@ impl Program {
     pub(super) fn map_file(&mut self, thread: &Thread) -> Handled {
         let [_, _, protection, _, descriptor, _] = thread.arguments();
         if protection as c_int & libc::PROT_WRITE != 0
-            && let Some(Ok(file)) = self.copy_descriptor(thread.process, descriptor).map(|file| file.metadata())
+            && let Some(Ok(file)) =
+                self.copy_descriptor(thread.process, descriptor).map(|file| file.metadata())
             && let Some(mut disk) = self.disk_of(&file)
         {
             disk.unsynced(file.ino()).is_mapped = true;
@@ -110,7 +122,9 @@ impl Program {
         }
         let [first, length, flags, ..] = thread.arguments();
         let ticket = match thread.call() {
-            libc::SYS_sync | libc::SYS_syncfs => self.disk().map(|mut disk| disk.begin_commit(|_| true)).transpose(),
+            libc::SYS_sync | libc::SYS_syncfs => {
+                self.disk().map(|mut disk| disk.begin_commit(|_| true)).transpose()
+            }
             libc::SYS_msync if flags as c_int & libc::MS_SYNC != 0 => self.sync_memory(thread, first, length),
             libc::SYS_fsync | libc::SYS_fdatasync => match self.copy_descriptor(thread.process, first) {
                 Some(file) if file.metadata().is_ok_and(|file| file.is_file() || file.is_dir()) => {
@@ -126,7 +140,12 @@ impl Program {
     }
 
     /// Begins to sync bytes of a program's file. `None` if the file is not on the disk.
-    fn begin_sync(&self, file: &File, bytes: &Range<u64>, is_data_only: bool) -> io::Result<Option<SyncTicket>> {
+    fn begin_sync(
+        &self,
+        file: &File,
+        bytes: &Range<u64>,
+        is_data_only: bool,
+    ) -> io::Result<Option<SyncTicket>> {
         let (Some(mut disk), metadata) = (self.disk(), file.metadata()?) else { return Ok(None) };
         if metadata.dev() == disk.device {
             return disk.begin_sync(&File::open(path_of(file))?, bytes, is_data_only).map(Some);
@@ -138,8 +157,12 @@ impl Program {
     }
 
     fn sync_memory(&self, thread: &Thread, address: u64, length: u64) -> io::Result<Option<SyncTicket>> {
-        let (Some(mut disk), Some(place)) = (self.disk(), shared_place(thread.id, address)) else { return Ok(None) };
-        let Some(path) = disk.files()?.remove(&place.inode).filter(|_| place.device == disk.device) else { return Ok(None) };
+        let (Some(mut disk), Some(place)) = (self.disk(), shared_place(thread.id, address)) else {
+            return Ok(None);
+        };
+        let Some(path) = disk.files()?.remove(&place.inode).filter(|_| place.device == disk.device) else {
+            return Ok(None);
+        };
         disk.unsynced(place.inode).is_mapped = true;
         let end = place.offset.saturating_add(length).next_multiple_of(super::image::PAGE_BYTES);
         disk.begin_sync(&File::open(path)?, &(place.offset..end), true).map(Some)
@@ -170,14 +193,19 @@ impl Program {
             let [request] = ptrace::read_words(thread.id, requests + 8 * index);
             let [_, flags, operation, buffer, length, offset] = ptrace::read_words(thread.id, request);
             let Some(file) = self.copy_descriptor(thread.process, operation >> 32) else { continue };
-            let Some(metadata) = file.metadata().ok().filter(|file| file.is_file() || file.is_dir()) else { continue };
-            let write = |buffers: &[_]| self.note_write(&file, &metadata, Some(offset), buffers, (flags >> 32) as c_int);
+            let Some(metadata) = file.metadata().ok().filter(|file| file.is_file() || file.is_dir()) else {
+                continue;
+            };
+            let write = |buffers: &[_]| {
+                self.note_write(&file, &metadata, Some(offset), buffers, (flags >> 32) as c_int)
+            };
             let sync = match operation as u16 {
                 WRITE => write(&[(buffer, length)]),
                 WRITE_VECTOR => write(&transfers::vector(thread.id, buffer, length)),
                 kind @ (SYNC | SYNC_DATA) => {
                     // A thread of the kernel would complete it in real time. A transfer of no bytes has the same result.
-                    let empty = if open_flags(&file) & libc::O_ACCMODE == libc::O_RDONLY { READ } else { WRITE };
+                    let empty =
+                        if open_flags(&file) & libc::O_ACCMODE == libc::O_RDONLY { READ } else { WRITE };
                     replaced.extend(metadata.is_file().then_some((request + 16, kind, empty)));
                     Some((WHOLE, kind == SYNC_DATA))
                 }

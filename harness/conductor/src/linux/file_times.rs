@@ -81,7 +81,8 @@ impl Program {
             libc::SYS_statx => {
                 let mut file: [u64; 19] = ptrace::read_words(thread.id, fifth);
                 let device = libc::makedev(file[17] as u32, (file[17] >> 32) as u32);
-                let (device, time) = self.file_times().show(device, file[4], [file[14], u64::from(file[15] as u32)]);
+                let (device, time) =
+                    self.file_times().show(device, file[4], [file[14], u64::from(file[15] as u32)]);
                 file[8..16].copy_from_slice(&time.repeat(4));
                 // The minor number of the device, and the number of the mount.
                 (file[17], file[18]) = (device << 32, device);
@@ -104,7 +105,8 @@ impl Program {
     fn note_set_time(&mut self, thread: &Thread) -> Option<()> {
         let [first, second, third, ..] = thread.arguments();
         let is_relative = matches!(thread.call(), libc::SYS_utimensat | libc::SYS_futimesat);
-        let (directory, path, times) = if is_relative { (first, second, third) } else { (CURRENT, first, second) };
+        let (directory, path, times) =
+            if is_relative { (first, second, third) } else { (CURRENT, first, second) };
         let file = match path {
             0 => self.copy_descriptor(thread.process, directory)?,
             _ => paths::find(thread.id, &paths::absolute(thread.id, directory, path)?)?,
@@ -116,7 +118,8 @@ impl Program {
             (libc::SYS_utimensat, libc::UTIME_NOW) => self.touch(&file),
             _ if times == 0 => self.touch(&file),
             _ => {
-                let time_ns = (file.mtime() as u64).saturating_mul(NS_PER_S).saturating_add(file.mtime_nsec() as u64);
+                let time_ns =
+                    (file.mtime() as u64).saturating_mul(NS_PER_S).saturating_add(file.mtime_nsec() as u64);
                 self.file_times().changed_ns.insert((file.dev(), file.ino()), time_ns);
             }
         }

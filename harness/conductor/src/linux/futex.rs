@@ -72,7 +72,9 @@ impl Program {
             }
             // Locks that inherit priorities. The kernel handles them.
             libc::FUTEX_LOCK_PI | FUTEX_LOCK_PI2 => return self.wait_in_call(thread),
-            libc::FUTEX_WAIT_REQUEUE_PI => return self.end_unsupported(thread, "the futex operation FUTEX_WAIT_REQUEUE_PI"),
+            libc::FUTEX_WAIT_REQUEUE_PI => {
+                return self.end_unsupported(thread, "the futex operation FUTEX_WAIT_REQUEUE_PI");
+            }
             _ => return Handled::Continues,
         };
         thread.skip(result)

@@ -40,27 +40,43 @@ impl HostFiles {
         let named = named_paths(commands);
         let mounts = fs::read("/proc/thread-self/mountinfo").unwrap_or_default();
         let mounts = String::from_utf8_lossy(&mounts);
-        let mounts: Vec<_> = mounts.lines().filter_map(|line| Some(line.split(' ').nth(4)?.replace("\\040", " "))).collect();
+        let mounts: Vec<_> =
+            mounts.lines().filter_map(|line| Some(line.split(' ').nth(4)?.replace("\\040", " "))).collect();
         // An overlay cannot show what is mounted below its directory.
-        let is_plain = |path: &Path| !mounts.iter().map(Path::new).any(|mount| mount != path && mount.starts_with(path));
+        let is_plain =
+            |path: &Path| !mounts.iter().map(Path::new).any(|mount| mount != path && mount.starts_with(path));
         let is_among = |path: &Path, paths: &[&str]| paths.iter().any(|other| path == Path::new(other));
-        let mut shown: BTreeSet<_> = entries(Path::new("/")).filter(|top| !is_among(top, &TEMPORARY) && !is_among(top, &REPLACED)).collect();
+        let mut shown: BTreeSet<_> = entries(Path::new("/"))
+            .filter(|top| !is_among(top, &TEMPORARY) && !is_among(top, &REPLACED))
+            .collect();
         for temporary in TEMPORARY.map(Path::new) {
-            let entry = |path: &PathBuf| Some(temporary.join(path.strip_prefix(temporary).ok()?.iter().next().unwrap_or_default()));
+            let entry = |path: &PathBuf| {
+                Some(temporary.join(path.strip_prefix(temporary).ok()?.iter().next().unwrap_or_default()))
+            };
             let own: Vec<_> = named.iter().filter_map(entry).collect();
             // A script there may import the files beside it.
             if own.iter().any(|entry| entry == temporary || entry.is_file()) && is_plain(temporary) {
                 shown.insert(temporary.to_owned());
             } else {
-                shown.extend(own.into_iter().filter(|entry| entry != temporary && (entry.is_dir() || entry.is_file())));
+                shown.extend(
+                    own.into_iter().filter(|entry| entry != temporary && (entry.is_dir() || entry.is_file())),
+                );
             }
         }
         let highest = |path: &Path| {
-            let top = shown.iter().find(|top| path.starts_with(top) && !is_among(top, &SYSTEM) && !top.is_symlink())?;
+            let top = shown
+                .iter()
+                .find(|top| path.starts_with(top) && !is_among(top, &SYSTEM) && !top.is_symlink())?;
             let ancestors = path.ancestors().take_while(|above| above.starts_with(top) && is_plain(above));
             Some(ancestors.last().filter(|above| above.is_dir() && !above.is_symlink())?.to_owned())
         };
-        let writable = shown.iter().chain(&named).map(PathBuf::as_path).chain([Path::new("/var/tmp")]).filter_map(highest).collect();
+        let writable = shown
+            .iter()
+            .chain(&named)
+            .map(PathBuf::as_path)
+            .chain([Path::new("/var/tmp")])
+            .filter_map(highest)
+            .collect();
         Self { shown, writable }
     }
 }
@@ -74,15 +90,26 @@ fn named_paths(commands: &[Command]) -> BTreeSet<PathBuf> {
         let words = [&command.program].into_iter().chain(&command.arguments);
         let in_words = words.clone().flat_map(|word| paths_in(word.as_bytes()));
         let installed = std::env::split_paths(&search_path).map(|directory| directory.join(&command.program));
-        searched.extend(words.map(|word| folder.join(word)).chain(in_words).chain(installed).chain([folder.clone()]));
+        searched.extend(
+            words.map(|word| folder.join(word)).chain(in_words).chain(installed).chain([folder.clone()]),
+        );
         // `HOME=/tmp` means the directory of the machine.
         let in_variables = command.environment.iter().flat_map(|(_, value)| paths_in(value.as_bytes()));
         named.extend(in_variables.filter(|path| !TEMPORARY.iter().any(|own| path == Path::new(own))));
         named.insert(folder);
     }
-    searched.retain(|path| path.exists() && !TEMPORARY.iter().chain(&REPLACED).any(|own| path == Path::new(own)));
-    let files: Vec<_> = searched.iter().flat_map(|path| entries(path).take(SEARCHED_FILES_MAX).chain([path.clone()])).collect();
-    named.extend(files.iter().flat_map(|file| temporary_paths_in(file)).chain(files.iter().filter(|file| file.is_symlink()).cloned()));
+    searched
+        .retain(|path| path.exists() && !TEMPORARY.iter().chain(&REPLACED).any(|own| path == Path::new(own)));
+    let files: Vec<_> = searched
+        .iter()
+        .flat_map(|path| entries(path).take(SEARCHED_FILES_MAX).chain([path.clone()]))
+        .collect();
+    named.extend(
+        files
+            .iter()
+            .flat_map(|file| temporary_paths_in(file))
+            .chain(files.iter().filter(|file| file.is_symlink()).cloned()),
+    );
     named.extend(searched.into_iter().chain(std::env::split_paths(&search_path)));
     // A file that a program will create names its directory, unless the machine has that for itself.
     let existing = |path: &PathBuf| {
@@ -90,7 +117,10 @@ fn named_paths(commands: &[Command]) -> BTreeSet<PathBuf> {
         (above == path || !TEMPORARY.iter().any(|own| above == Path::new(own))).then(|| above.to_owned())
     };
     let existing = named.iter().filter(|path| path.is_absolute()).filter_map(existing);
-    existing.flat_map(|path| fs::canonicalize(&path).into_iter().chain([path])).filter(|path| !path.iter().any(|part| part == "..")).collect()
+    existing
+        .flat_map(|path| fs::canonicalize(&path).into_iter().chain([path]))
+        .filter(|path| !path.iter().any(|part| part == ".."))
+        .collect()
 }
 
 /// Returns the entries of a directory, in the order of their names.
@@ -102,7 +132,9 @@ fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 /// Returns the absolute paths in a text such as `--config=/tmp/a:/tmp/b` or `-I/tmp/c`.
 fn paths_in(text: &[u8]) -> impl Iterator<Item = PathBuf> {
     let pieces = text.split(|byte| SEPARATORS.contains(byte)).chain([text]);
-    pieces.filter_map(|piece| Some(OsStr::from_bytes(&piece[piece.iter().position(|byte| *byte == b'/')?..]).into()))
+    pieces.filter_map(|piece| {
+        Some(OsStr::from_bytes(&piece[piece.iter().position(|byte| *byte == b'/')?..]).into())
+    })
 }
 
 /// Returns the paths in temporary directories that stand at the beginning of a file.

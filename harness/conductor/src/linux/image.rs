@@ -88,7 +88,11 @@ impl Image {
                 for Name { directory, name, file } in names {
                     file.iter().for_each(|file| self.inode(*file).links += 1);
                     let entries = &mut self.inode(directory).entries;
-                    unlinked.extend(if let Some(file) = file { entries.insert(name, file) } else { entries.remove(&name) });
+                    unlinked.extend(if let Some(file) = file {
+                        entries.insert(name, file)
+                    } else {
+                        entries.remove(&name)
+                    });
                 }
                 unlinked.iter().for_each(|file| self.inode(*file).links -= 1);
             }
@@ -113,7 +117,8 @@ impl Image {
     /// each old one.
     pub(super) fn write_out(mut self, root: u64, directory: &Path) -> io::Result<(Self, BTreeMap<u64, u64>)> {
         let mut image = Self(BTreeMap::from([(root, self.0.remove(&root).unwrap_or_default())]));
-        let (mut written, mut directories) = (BTreeMap::<u64, (u64, PathBuf)>::new(), vec![(root, directory.to_owned())]);
+        let (mut written, mut directories) =
+            (BTreeMap::<u64, (u64, PathBuf)>::new(), vec![(root, directory.to_owned())]);
         while let Some((number, directory)) = directories.pop() {
             for (name, old) in std::mem::take(&mut image.inode(number).entries) {
                 let path = directory.join(&name);
@@ -150,7 +155,9 @@ impl Inode {
             libc::S_IFREG => {
                 let file = File::create(path)?;
                 file.set_len(self.length)?;
-                self.pages.iter().try_for_each(|(page, bytes)| file.write_all_at(bytes, page * PAGE_BYTES))?;
+                self.pages
+                    .iter()
+                    .try_for_each(|(page, bytes)| file.write_all_at(bytes, page * PAGE_BYTES))?;
             }
             // SAFETY: the path ends with a zero. If the call fails, so does the next one.
             _ => _ = unsafe { libc::mknod(text(path).as_ptr(), self.mode, 0) },

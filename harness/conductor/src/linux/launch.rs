@@ -81,7 +81,11 @@ fn pointers(texts: &[CString]) -> Vec<*const c_char> {
 /// # Errors
 ///
 /// The reason why it does not start.
-pub(super) fn launch(command: &Command, entry: Option<&Entry>, time: &TimePage) -> Result<Launched, LaunchError> {
+pub(super) fn launch(
+    command: &Command,
+    entry: Option<&Entry>,
+    time: &TimePage,
+) -> Result<Launched, LaunchError> {
     let program = command.program.to_string_lossy().into_owned();
     let untraceable = |what: &str, error: io::Error| LaunchError::Untraceable(format!("{what}: {error}"));
     let prepared = Prepared::new(command).map_err(|_| LaunchError::ZeroByte { program: program.clone() })?;
@@ -123,6 +127,7 @@ pub(super) fn launch(command: &Command, entry: Option<&Entry>, time: &TimePage) 
             Stop::NewProcess(next) => {
                 ancestors.insert(0, std::mem::replace(&mut process, next));
                 drop(closing.take());
+                entry.iter().filter(|_| ancestors.len() == 2).for_each(|entry| entry.map_users(process));
             }
             Stop::Exited(_) | Stop::Killed(_) | Stop::Vanished => {
                 ancestors.into_iter().for_each(end);
@@ -134,7 +139,8 @@ pub(super) fn launch(command: &Command, entry: Option<&Entry>, time: &TimePage) 
             _ => ptrace::resume(process, 0),
         }
     }
-    let (input, output, errors) = (stream(to_input.into()), stream(from_output.into()), stream(from_errors.into()));
+    let (input, output, errors) =
+        (stream(to_input.into()), stream(from_output.into()), stream(from_errors.into()));
     Ok(Launched { ancestors, process, input, output, errors })
 }
 
@@ -168,14 +174,16 @@ impl Failure {
         let what = match step {
             EXECUTE => return LaunchError::Start { program, error },
             FOLDER => {
-                let error = io::Error::new(error.kind(), format!("its folder {}: {error}", command.folder.display()));
+                let error =
+                    io::Error::new(error.kind(), format!("its folder {}: {error}", command.folder.display()));
                 return LaunchError::Start { program, error };
             }
             SECCOMP => "does not allow seccomp".into(),
             ADDRESSES => "does not allow fixed addresses (personality)".into(),
-            CLONE => "cannot create a process".into(),
+            CLONE => "cannot create a process in a namespace".into(),
             _ => {
-                let mut steps = entry.iter().flat_map(|entry| [&entry.outside, &entry.init, &entry.program]).flatten();
+                let mut steps =
+                    entry.iter().flat_map(|entry| [&entry.outside, &entry.init, &entry.program]).flatten();
                 format!("cannot {}", steps.nth(step).expect("a step of the entry"))
             }
         };
@@ -273,17 +281,17 @@ impl Child<'_> {
             self.close_others();
             // The kernel removes the processes that outlive their parents if the first one ignores their ends.
             libc::signal(libc::SIGCHLD, libc::SIG_IGN);
-            if let Some(Entry { outside, init, program }) = self.entry {
+            if let Some(Entry { outside, init, program, .. }) = self.entry {
                 self.take(outside, 0);
-                self.continue_in_child();
+                self.continue_in_child(0);
                 self.take(init, outside.len());
                 // The machine has no terminal.
                 libc::setsid();
-                self.continue_in_child();
+                self.continue_in_child(libc::CLONE_NEWUSER);
                 self.take(program, outside.len() + init.len());
                 libc::umask(0o022);
             } else {
-                self.continue_in_child();
+                self.continue_in_child(0);
             }
             libc::signal(libc::SIGCHLD, libc::SIG_DFL);
             let mut signals: libc::sigset_t = std::mem::zeroed();
@@ -292,8 +300,8 @@ impl Child<'_> {
             libc::signal(libc::SIGPIPE, libc::SIG_DFL);
             libc::setpgid(0, 0);
             if libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) < 0 {
-self.fail(ADDRESSES);
-}
+                self.fail(ADDRESSES);
+            }
             libc::setrlimit(libc::RLIMIT_CORE, &libc::rlimit { rlim_cur: 0, rlim_max: 0 });
             if libc::chdir(self.command.folder.as_ptr()) != 0 {
                 self.fail(FOLDER);
@@ -337,8 +345,8 @@ self.fail(ADDRESSES);
     }
 
     /// Creates a process that continues in place of this one, which the conductor never lets run again.
-    fn continue_in_child(&self) {
-        if !matches!(clone_process(&[0]), Ok((0, _))) {
+    fn continue_in_child(&self, namespaces: c_int) {
+        if !matches!(clone_process(&[namespaces]), Ok((0, _))) {
             self.fail(CLONE);
         }
     }

@@ -32,8 +32,11 @@ fn staged(path: impl AsRef<Path>) -> PathBuf {
 /// Returns the steps that build the root of a machine with this name, and enter it.
 pub(super) fn build(name: &str, files: &HostFiles) -> Vec<Step> {
     let memory = |path: &Path| Step::Mount(c"tmpfs", text(path), text("mode=755"));
-    let mut steps = vec![Step::Detach, memory(Path::new(STAGE)), Step::Directory(text(ROOT)), memory(Path::new(ROOT))];
-    for directory in TEMPORARY.into_iter().chain(["/proc", "/dev/pts", "/sys/devices/system/cpu/cpu0", DATA_DIRECTORY]) {
+    let mut steps =
+        vec![Step::Detach, memory(Path::new(STAGE)), Step::Directory(text(ROOT)), memory(Path::new(ROOT))];
+    for directory in
+        TEMPORARY.into_iter().chain(["/proc", "/dev/pts", "/sys/devices/system/cpu/cpu0", DATA_DIRECTORY])
+    {
         let ancestors: Vec<_> = Path::new(directory).ancestors().collect();
         steps.extend(ancestors.into_iter().rev().map(|path| Step::Directory(text(staged(path)))));
     }
@@ -42,19 +45,33 @@ pub(super) fn build(name: &str, files: &HostFiles) -> Vec<Step> {
     for list in ["online", "possible", "present"] {
         steps.push(Step::Write(text(staged(format!("/sys/devices/system/cpu/{list}"))), "0\n".into()));
     }
-    for device in DEVICES.map(|device| format!("/dev/{device}")).into_iter().filter(|device| Path::new(device).exists()) {
-        steps.extend([Step::Write(text(staged(&device)), Vec::new()), Step::Bind(text(&device), text(staged(&device)))]);
+    for device in
+        DEVICES.map(|device| format!("/dev/{device}")).into_iter().filter(|device| Path::new(device).exists())
+    {
+        steps.extend([
+            Step::Write(text(staged(&device)), Vec::new()),
+            Step::Bind(text(&device), text(staged(&device))),
+        ]);
     }
-    steps.extend(DEVICE_LINKS.map(|(target, name)| Step::Link(text(target), text(staged(format!("/dev/{name}"))))));
+    steps.extend(
+        DEVICE_LINKS.map(|(target, name)| Step::Link(text(target), text(staged(format!("/dev/{name}"))))),
+    );
     let terminals = Step::Mount(c"devpts", text(staged("/dev/pts")), text("ptmxmode=666"));
     steps.push(Step::Try(vec![terminals], Vec::new()));
-    steps.extend(files.shown.iter().enumerate().flat_map(|(number, path)| show(path, files.writable.contains(path).then_some(number))));
+    steps.extend(
+        files
+            .shown
+            .iter()
+            .enumerate()
+            .flat_map(|(number, path)| show(path, files.writable.contains(path).then_some(number))),
+    );
     let below = (files.shown.len()..).zip(files.writable.difference(&files.shown));
     steps.extend(below.map(|(number, path)| Step::Try(overlay(path, number), Vec::new())));
     steps.extend([Step::Enter(text(ROOT)), Step::HostName(text(name))]);
     for (file, content) in configuration(name) {
         let own = text(format!("/squall/{file}"));
-        let replace = vec![Step::Write(own.clone(), content.into()), Step::Bind(own, text(format!("/etc/{file}")))];
+        let replace =
+            vec![Step::Write(own.clone(), content.into()), Step::Bind(own, text(format!("/etc/{file}")))];
         steps.push(Step::Try(replace, Vec::new()));
     }
     steps
@@ -66,7 +83,8 @@ fn show(path: &Path, overlay_number: Option<usize>) -> Vec<Step> {
     if let Ok(target) = fs::read_link(path) {
         return vec![Step::Link(text(target), place)];
     }
-    let empty = if path.is_dir() { Step::Directory(place.clone()) } else { Step::Write(place.clone(), Vec::new()) };
+    let empty =
+        if path.is_dir() { Step::Directory(place.clone()) } else { Step::Write(place.clone(), Vec::new()) };
     let read_only = vec![Step::Bind(text(path), place.clone()), Step::ReadOnly(place)];
     match overlay_number {
         Some(_) if fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none()) => vec![empty],

@@ -37,7 +37,9 @@ impl Program {
         self.release_parent(thread.process);
         match loaded::prepare(thread.process, &self.time, &mut self.random) {
             Ok(()) => Handled::Continues,
-            Err(error) => self.end_unsupported(thread, &format!("a program that cannot be prepared ({error})")),
+            Err(error) => {
+                self.end_unsupported(thread, &format!("a program that cannot be prepared ({error})"))
+            }
         }
     }
 
@@ -70,7 +72,8 @@ impl Program {
 
     /// Finds the thread that has executed a program, and so has the number of its process now.
     pub(super) fn find_executing(&mut self, thread: &mut Thread) -> Handled {
-        let Some(process) = self.processes.get(&thread.process).filter(|_| thread.id != thread.process) else {
+        let Some(process) = self.processes.get(&thread.process).filter(|_| thread.id != thread.process)
+        else {
             return Handled::Ends;
         };
         (thread.id, thread.own_id) = (thread.process, process.own_id);
@@ -107,7 +110,8 @@ impl Program {
         if process == self.process {
             return self.finish(end);
         }
-        let (gone, others) = std::mem::take(&mut self.threads).into_iter().partition(|thread| thread.process == process);
+        let (gone, others) =
+            std::mem::take(&mut self.threads).into_iter().partition(|thread| thread.process == process);
         self.threads = others;
         wait_for_ends(gone);
         self.processes.remove(&process);

@@ -19,7 +19,8 @@ pub(super) fn shared_place(thread: pid_t, address: u64) -> Option<SharedPlace> {
         let (range, permissions) = (fields.next()?, fields.next()?);
         let (start, end) = range.split_once('-').filter(|_| permissions.ends_with('s'))?;
         let (start, end) = (hexadecimal(start)?, hexadecimal(end)?);
-        let offset = hexadecimal(fields.next().filter(|_| (start..end).contains(&address))?)? + address - start;
+        let offset =
+            hexadecimal(fields.next().filter(|_| (start..end).contains(&address))?)? + address - start;
         let (major, minor) = fields.next()?.split_once(':')?;
         let device = libc::makedev(hexadecimal(major)? as u32, hexadecimal(minor)? as u32);
         Some(SharedPlace { device, inode: fields.next()?.parse().ok()?, offset })

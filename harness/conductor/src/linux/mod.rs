@@ -12,41 +12,42 @@
 
 mod addresses;
 mod blocking;
-mod routes;
-mod sockets;
+mod call_log;
 mod calls;
 mod classes;
-mod lifetime;
-mod mappings;
-mod paths;
-mod signals;
-mod status;
-mod table;
-mod ticker;
-mod transfers;
 mod descriptors;
 mod disk;
 mod durability;
 mod file_times;
-mod image;
 mod filter;
-mod host_files;
-mod layout;
-mod names;
-mod resources;
-mod sealed;
-mod steps;
 mod futex;
+mod host_files;
+mod image;
 mod launch;
+mod layout;
+mod lifetime;
 mod loaded;
+mod mappings;
+mod names;
 mod network;
+mod paths;
 mod processor;
 mod ptrace;
 mod random;
+mod resources;
+mod routes;
+mod sealed;
+mod signals;
+mod sockets;
+mod status;
+mod steps;
 mod synced_files;
+mod table;
 mod thread;
+mod ticker;
 mod time_page;
 mod timers;
+mod transfers;
 mod turn;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -62,19 +63,20 @@ use crate::{Command, End, LaunchError, Traffic};
 
 pub use host_files::HostFiles;
 pub use layout::DATA_DIRECTORY;
-pub use routes::Routes;
-pub use sealed::SealedMachine;
 pub use network::{gain_network_rights, isolate_network, widen};
 pub use ptrace::take_processor_time;
+pub use routes::Routes;
+pub use sealed::SealedMachine;
 pub use synced_files::SyncedFiles;
 
+use call_log::CallLog;
 use file_times::FileTimes;
-use sockets::Membership;
 use random::{Random, mix};
+use sockets::Membership;
 use thread::{State, Thread};
+use ticker::Ticking;
 use time_page::TimePage;
 use timers::Timers;
-use ticker::Ticking;
 
 /// The time that a program may be ahead of its conductor, because it reads clocks or does not wait.
 const AHEAD_NS_MAX: u64 = 1_000_000;
@@ -150,6 +152,7 @@ pub struct Program {
     end: Option<End>,
     memory_bytes_max: u64,
     was_interrupted: bool,
+    call_log: Option<CallLog>,
     digest: u64,
     stops: u64,
     /// Only the thread that has started a program can conduct it.
@@ -197,12 +200,22 @@ impl Program {
     ///
     /// The reason why the program does not start.
     #[doc(hidden)]
-    pub fn launch_on(machine: &SealedMachine, command: &Command, seed: u64, now_ns: u64) -> Result<Self, LaunchError> {
+    pub fn launch_on(
+        machine: &SealedMachine,
+        command: &Command,
+        seed: u64,
+        now_ns: u64,
+    ) -> Result<Self, LaunchError> {
         let folder = std::path::absolute(&command.folder).unwrap_or_else(|_| command.folder.clone());
         Self::start(Some(machine), &command.clone().folder(folder), seed, now_ns)
     }
 
-    fn start(machine: Option<&SealedMachine>, command: &Command, seed: u64, now_ns: u64) -> Result<Self, LaunchError> {
+    fn start(
+        machine: Option<&SealedMachine>,
+        command: &Command,
+        seed: u64,
+        now_ns: u64,
+    ) -> Result<Self, LaunchError> {
         processor::bind_thread();
         let untraceable = |error: std::io::Error| LaunchError::Untraceable(error.to_string());
         let time = TimePage::new().map_err(untraceable)?;
@@ -217,12 +230,19 @@ impl Program {
             threads: VecDeque::new(),
             time,
             timers: Timers::default(),
-seed, file_times: machine.map_or_else(|| Arc::new(Mutex::new(FileTimes::new())), SealedMachine::times),
+            seed,
+            file_times: machine.map_or_else(|| Arc::new(Mutex::new(FileTimes::new())), SealedMachine::times),
             random: Random::new(seed),
-machine: machine.cloned(), membership: None, traffic: Vec::new(),
-sync_ns: None,
+            machine: machine.cloned(),
+            membership: None,
+            traffic: Vec::new(),
+            sync_ns: None,
             files: None,
-progress: 0, has_signal_descriptor: false, has_written: false, unsupported: None, restless_turns: 0,
+            progress: 0,
+            has_signal_descriptor: false,
+            has_written: false,
+            unsupported: None,
+            restless_turns: 0,
             now_ns,
             own_ns: now_ns,
             turns: 0,
@@ -234,6 +254,7 @@ progress: 0, has_signal_descriptor: false, has_written: false, unsupported: None
             end: None,
             memory_bytes_max: command.memory_bytes_max,
             was_interrupted: false,
+            call_log: None,
             digest: 0,
             stops: 0,
             thread: PhantomData,
@@ -314,7 +335,9 @@ progress: 0, has_signal_descriptor: false, has_written: false, unsupported: None
             self.collect_streams();
             self.settle_network();
             let progress = self.progress;
-            let woken = self.signalled_thread().or_else(|| (0..self.threads.len()).find(|index| self.end_wait(*index)));
+            let woken = self
+                .signalled_thread()
+                .or_else(|| (0..self.threads.len()).find(|index| self.end_wait(*index)));
             if woken.is_some() || progress == self.progress {
                 return woken.or(ready);
             }

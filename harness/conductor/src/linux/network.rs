@@ -66,7 +66,9 @@ pub(super) fn raise_loopback() -> bool {
         let mut interface: libc::ifreq = std::mem::zeroed();
         interface.ifr_name[..2].copy_from_slice(&b"lo".map(u8::cast_signed));
         interface.ifr_ifru.ifru_flags = (libc::IFF_UP | libc::IFF_RUNNING) as libc::c_short;
-        socket >= 0 && libc::ioctl(socket, libc::SIOCSIFFLAGS, &raw const interface) == 0 && libc::close(socket) == 0
+        socket >= 0
+            && libc::ioctl(socket, libc::SIOCSIFFLAGS, &raw const interface) == 0
+            && libc::close(socket) == 0
     }
 }
 

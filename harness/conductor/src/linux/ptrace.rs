@@ -108,6 +108,13 @@ pub(super) fn is_dying(thread: pid_t) -> bool {
     !is_stopped || information[2] == libc::SIGTRAP | libc::PTRACE_EVENT_EXIT << 8
 }
 
+/// Returns true if a thread has stopped at the beginning of a system call, not at its end.
+pub(super) fn is_before_call(thread: pid_t) -> bool {
+    let mut kind = 0_u8;
+    let _ = request(libc::PTRACE_GET_SYSCALL_INFO, thread, 1, &raw mut kind as usize);
+    kind == libc::PTRACE_SYSCALL_INFO_ENTRY
+}
+
 /// Returns the number that belongs to the event at which a thread has stopped.
 pub(super) fn event_message(thread: pid_t) -> c_int {
     let mut message: c_ulong = 0;
@@ -130,7 +137,10 @@ pub(super) fn set_registers(thread: pid_t, registers: &user_regs_struct) {
 
 /// Lets a thread that is stopped before a system call return from it with `result`, without executing it.
 pub(super) fn skip_call(thread: pid_t, registers: &user_regs_struct, result: i64) {
-    set_registers(thread, &user_regs_struct { orig_rax: u64::MAX, rax: result.cast_unsigned(), ..*registers });
+    set_registers(
+        thread,
+        &user_regs_struct { orig_rax: u64::MAX, rax: result.cast_unsigned(), ..*registers },
+    );
 }
 
 /// Waits until a thread stops or ends.

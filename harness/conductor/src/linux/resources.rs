@@ -31,7 +31,8 @@ impl Program {
         match thread.call() {
             libc::SYS_getrusage => {
                 let mut usage = [0; 18];
-                (usage[0], usage[1], usage[4]) = (used_ns / NS_PER_S, used_ns % NS_PER_S / 1_000, RESIDENT_KIB);
+                (usage[0], usage[1], usage[4]) =
+                    (used_ns / NS_PER_S, used_ns % NS_PER_S / 1_000, RESIDENT_KIB);
                 ptrace::write_words(thread.id, second, &usage);
             }
             libc::SYS_times => {
@@ -40,17 +41,27 @@ impl Program {
             }
             libc::SYS_sysinfo => {
                 let (total, free) = (MEMORY_KIB << 10, MEMORY_KIB << 9);
-                ptrace::write_words(thread.id, first, &[up_ns / NS_PER_S, 0, 0, 0, total, free, 0, 0, 0, 0, 1, 0, 0, 1]);
+                ptrace::write_words(
+                    thread.id,
+                    first,
+                    &[up_ns / NS_PER_S, 0, 0, 0, total, free, 0, 0, 0, 0, 1, 0, 0, 1],
+                );
             }
             libc::SYS_sched_getaffinity if second < 8 => return thread.fail(libc::EINVAL),
             libc::SYS_sched_getaffinity => {
                 ptrace::write_words(thread.id, third, &[1]);
                 return thread.skip(8);
             }
-            libc::SYS_getcpu => [first, second].iter().for_each(|place| ptrace::write(thread.id, *place, &[0; 4])),
+            libc::SYS_getcpu => {
+                [first, second].iter().for_each(|place| ptrace::write(thread.id, *place, &[0; 4]))
+            }
             _ => {
                 match self.execute(thread) {
-                    Ok(0) => ptrace::write_words(thread.id, second + 16, &[BLOCKS, BLOCKS / 2, BLOCKS / 2, BLOCKS, BLOCKS / 2, 0]),
+                    Ok(0) => ptrace::write_words(
+                        thread.id,
+                        second + 16,
+                        &[BLOCKS, BLOCKS / 2, BLOCKS / 2, BLOCKS, BLOCKS / 2, 0],
+                    ),
                     Ok(_) => {}
                     Err(handled) => return handled,
                 }
@@ -77,7 +88,8 @@ impl Program {
         let parts = path.to_str()?.split('/').skip(2);
         let name: Vec<_> = parts.map(|part| if part.parse::<u32>().is_ok() { "PID" } else { part }).collect();
         let content = self.content(&name, file)?;
-        let is_placed = !matches!(thread.call(), libc::SYS_read | libc::SYS_readv) && thread.registers.r10 != u64::MAX;
+        let is_placed =
+            !matches!(thread.call(), libc::SYS_read | libc::SYS_readv) && thread.registers.r10 != u64::MAX;
         let start = if is_placed { thread.registers.r10 } else { file.stream_position().ok()? };
         let (mut rest, mut count) = (content.as_bytes().get(start as usize..).unwrap_or_default(), 0);
         for (address, length) in transfers::buffers(thread.id, &thread.registers) {
@@ -113,22 +125,44 @@ impl Program {
             ["PID", .., "stat"] => process_statistics(&real()?)?,
             ["PID", .., "statm"] => format!("{} {} 0 0 0 0 0\n", RESIDENT_KIB, RESIDENT_KIB / 4),
             ["PID", .., "status"] => {
-                let varying = ["VmHWM", "VmRSS", "VmPTE", "VmSwap", "Rss", "SigQ", "Cpus_", "Groups", "voluntary", "nonvoluntary"];
-                let own = format!("VmHWM:\t{RESIDENT_KIB} kB\nVmRSS:\t{RESIDENT_KIB} kB\nCpus_allowed:\t1\nCpus_allowed_list:\t0\n");
+                let varying = [
+                    "VmHWM",
+                    "VmRSS",
+                    "VmPTE",
+                    "VmSwap",
+                    "Rss",
+                    "SigQ",
+                    "Cpus_",
+                    "Groups",
+                    "voluntary",
+                    "nonvoluntary",
+                ];
+                let own = format!(
+                    "VmHWM:\t{RESIDENT_KIB} kB\nVmRSS:\t{RESIDENT_KIB} kB\nCpus_allowed:\t1\nCpus_allowed_list:\t0\n"
+                );
                 without(&varying)?.replace("t (tracing stop)", "S (sleeping)") + &own
             }
             ["PID", .., "mounts"] => "/dev/disk / ext4 rw 0 0\n".into(),
             ["PID", .., "mountinfo"] => "1 1 0:1 / / rw - ext4 /dev/disk rw\n".into(),
             ["PID", .., "cgroup"] => "0::/\n".into(),
-            ["PID", .., "smaps" | "smaps_rollup" | "numa_maps" | "io" | "sched" | "schedstat"] | ["pressure", _] => String::new(),
-            ["vmstat" | "diskstats" | "interrupts" | "softirqs" | "zoneinfo" | "cgroups" | "swaps" | "partitions"] => String::new(),
+            ["PID", .., "smaps" | "smaps_rollup" | "numa_maps" | "io" | "sched" | "schedstat"]
+            | ["pressure", _] => String::new(),
+            [
+                "vmstat" | "diskstats" | "interrupts" | "softirqs" | "zoneinfo" | "cgroups" | "swaps"
+                | "partitions",
+            ] => String::new(),
             ["meminfo"] => format!(
                 "MemTotal: {MEMORY_KIB} kB\nMemFree: {free_kib} kB\nMemAvailable: {free_kib} kB\nBuffers: 0 kB\nCached: 0 kB\n\
                  SwapTotal: 0 kB\nSwapFree: 0 kB\nHugepagesize: 2048 kB\n"
             ),
             ["stat"] => {
-                let (times, boot_s) = (format!("0 0 0 {up_s}00 0 0 0 0 0 0"), EPOCH_S - self.time.show_ns(libc::CLOCK_MONOTONIC, 0) / NS_PER_S);
-                format!("cpu  {times}\ncpu0 {times}\nctxt 0\nbtime {boot_s}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n")
+                let (times, boot_s) = (
+                    format!("0 0 0 {up_s}00 0 0 0 0 0 0"),
+                    EPOCH_S - self.time.show_ns(libc::CLOCK_MONOTONIC, 0) / NS_PER_S,
+                );
+                format!(
+                    "cpu  {times}\ncpu0 {times}\nctxt 0\nbtime {boot_s}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n"
+                )
             }
             ["loadavg"] => "0.00 0.00 0.00 1/1 1\n".into(),
             ["uptime"] => format!("{up_s}.00 {up_s}.00\n"),

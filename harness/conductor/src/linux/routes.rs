@@ -51,7 +51,11 @@ impl Routes {
 
     /// Returns true if a node has ever listened at this port or, without one, at any port.
     pub fn has_listened(&self, node: u32, port: Option<u16>) -> bool {
-        self.table().listening.range((node, port.unwrap_or(0))..=(node, port.unwrap_or(u16::MAX))).next().is_some()
+        self.table()
+            .listening
+            .range((node, port.unwrap_or(0))..=(node, port.unwrap_or(u16::MAX)))
+            .next()
+            .is_some()
     }
 
     /// Delivers a datagram in the network of the current thread, with the address of its true sender.
@@ -62,13 +66,20 @@ impl Routes {
     pub fn deliver(from: SocketAddr, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
         let family = if to.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
         // SAFETY: the call has no pointers.
-        let socket = own(unsafe { libc::socket(family, libc::SOCK_RAW | libc::SOCK_CLOEXEC, libc::IPPROTO_UDP) }.into());
+        let socket =
+            own(unsafe { libc::socket(family, libc::SOCK_RAW | libc::SOCK_CLOEXEC, libc::IPPROTO_UDP) }
+                .into());
         let socket = socket.ok_or_else(io::Error::last_os_error)?;
         // IPv6 requires the checksum, at this place of the header. Without a source, the kernel takes that of the loopback.
         addresses::set_option(&socket, libc::IPPROTO_IPV6, libc::IPV6_CHECKSUM, 6);
         addresses::apply(libc::bind, &socket, &bytes_of(SocketAddr::new(from.ip(), 0)));
-        let header = [from.port(), to.port(), (UDP_HEADER_BYTES + bytes.len()) as u16, 0].map(u16::to_be_bytes);
-        addresses::send_to(&socket, &[header.as_flattened(), bytes].concat(), &bytes_of(SocketAddr::new(to.ip(), 0)))
+        let header =
+            [from.port(), to.port(), (UDP_HEADER_BYTES + bytes.len()) as u16, 0].map(u16::to_be_bytes);
+        addresses::send_to(
+            &socket,
+            &[header.as_flattened(), bytes].concat(),
+            &bytes_of(SocketAddr::new(to.ip(), 0)),
+        )
     }
 
     /// Returns the node at which traffic to an address arrives; `None` if none has bound it.
@@ -76,7 +87,12 @@ impl Routes {
         let table = self.table();
         let bound = table.bound.get(&(protocol, address.port()));
         let exact = bound.and_then(|bound| bound.get(&address.ip()));
-        let any = || bound?.iter().find(|(ip, _)| ip.is_unspecified() || address.ip().is_unspecified()).map(|(_, node)| node);
+        let any = || {
+            bound?
+                .iter()
+                .find(|(ip, _)| ip.is_unspecified() || address.ip().is_unspecified())
+                .map(|(_, node)| node)
+        };
         let is_local = address.ip().is_loopback() || address.ip().is_unspecified();
         exact.or_else(any).or_else(|| table.reserved.get(&address.port())).copied().filter(|_| is_local)
     }

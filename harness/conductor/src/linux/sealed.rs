@@ -40,7 +40,30 @@ struct Holder {
 pub(super) struct Entry {
     pub(super) outside: Vec<Step>,
     pub(super) init: Vec<Step>,
+    /// The steps of the last process, which has a namespace of users.
     pub(super) program: Vec<Step>,
+    /// True if Squall runs as root, whose programs may read all files of the host.
+    is_root: bool,
+}
+
+impl Entry {
+    /// Maps all users of the host for a program of root. Otherwise, or if that fails, the program maps only its own.
+    pub(super) fn map_users(&self, process: pid_t) {
+        for file in ["uid_map", "gid_map"].into_iter().filter(|_| self.is_root) {
+            // Root and the user of the machine change places. A container may have only 16 bits of users.
+            let map = |count: u32| {
+                format!(
+                    "{USER} 0 1\n0 {USER} 1\n1 1 {}\n{next} {next} {}",
+                    USER - 1,
+                    count - USER - 1,
+                    next = USER + 1
+                )
+            };
+            let _ = [u32::MAX, 1 << 16]
+                .into_iter()
+                .find(|count| std::fs::write(format!("/proc/{process}/{file}"), map(*count)).is_ok());
+        }
+    }
 }
 
 impl SealedMachine {
@@ -63,7 +86,8 @@ impl SealedMachine {
     }
 
     fn create(name: &str, files: &HostFiles, network: c_int) -> Result<Self, LaunchError> {
-        let refused = |what: &str, error: io::Error| LaunchError::Untraceable(format!("it cannot {what}: {error}"));
+        let refused =
+            |what: &str, error: io::Error| LaunchError::Untraceable(format!("it cannot {what}: {error}"));
         let times = Arc::new(Mutex::new(FileTimes::new()));
         // SAFETY: the calls have no arguments.
         let mut steps = Vec::from(unsafe { map_user(libc::geteuid(), libc::getegid()) });
@@ -86,7 +110,8 @@ impl SealedMachine {
         if let Some(Failure { step, error }) = Failure::parse(&bytes) {
             return Err(refused(&steps[step].to_string(), error));
         }
-        let disk = Disk::new(machine.path(Path::new(DATA_DIRECTORY))).map_err(|error| refused("reach a disk", error))?;
+        let disk = Disk::new(machine.path(Path::new(DATA_DIRECTORY)))
+            .map_err(|error| refused("reach a disk", error))?;
         machine.0.disk.get_or_init(|| disk.into());
         Ok(machine)
     }
@@ -118,13 +143,24 @@ impl SealedMachine {
     }
 
     pub(super) fn entry(&self) -> Entry {
-        let all = [(libc::CLONE_NEWUSER, "user"), (libc::CLONE_NEWNET, "net"), (libc::CLONE_NEWUTS, "uts"), (libc::CLONE_NEWNS, "mnt")];
+        let all = [
+            (libc::CLONE_NEWUSER, "user"),
+            (libc::CLONE_NEWNET, "net"),
+            (libc::CLONE_NEWUTS, "uts"),
+            (libc::CLONE_NEWNS, "mnt"),
+        ];
         let own = all.into_iter().filter(|(namespace, _)| self.0.namespaces & namespace != 0);
         let joins = own.map(|(_, name)| Step::Join(text(format!("/proc/{}/ns/{name}", self.0.process))));
+        // SAFETY: the calls have no arguments.
+        let is_root = unsafe { libc::geteuid() == 0 && libc::getegid() == 0 };
+        let user = Step::Try(vec![Step::ExpectUser(USER)], map_user(USER, USER).into());
         Entry {
-            outside: joins.chain([Step::Unshare(libc::CLONE_NEWNS | libc::CLONE_NEWPID | libc::CLONE_NEWIPC)]).collect(),
+            is_root,
+            outside: joins
+                .chain([Step::Unshare(libc::CLONE_NEWNS | libc::CLONE_NEWPID | libc::CLONE_NEWIPC)])
+                .collect(),
             init: vec![Step::Mount(c"proc", text("/proc"), text(""))],
-            program: [Step::Unshare(libc::CLONE_NEWUSER)].into_iter().chain(map_user(USER, USER)).collect(),
+            program: [user].into_iter().chain(is_root.then_some(Step::KeepFileAccess)).collect(),
         }
     }
 }

@@ -32,8 +32,8 @@ impl Program {
         }
         // This signal takes effect at once, also on stopped threads.
         if let Err(handled) = self.execute(sender) {
- return handled;
-}
+            return handled;
+        }
         self.threads.push_back(sender.with(State::Ended));
         self.end_killed(sender.process);
         if self.end.is_some() {

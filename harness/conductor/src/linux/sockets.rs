@@ -67,44 +67,61 @@ impl Program {
     /// Returns the ports that the program wanted to reach by its redirected connections since the last call, in the order in which
     /// the listener gets the connections.
     pub fn take_connections(&mut self) -> Vec<u16> {
-        let port = |traffic| if let Traffic::Connection { to, .. } = traffic { Some(to.port()) } else { None };
+        let port =
+            |traffic| if let Traffic::Connection { to, .. } = traffic { Some(to.port()) } else { None };
         self.take_traffic().into_iter().filter_map(port).collect()
     }
 
     /// Handles a call of `bind`, `listen` or `connect`.
     pub(super) fn handle_socket(&mut self, thread: &Thread) -> Handled {
         let [descriptor, address, length, ..] = thread.arguments();
-        let Some(socket) = self.copy_descriptor(thread.process, descriptor) else { return Handled::Continues };
+        let Some(socket) = self.copy_descriptor(thread.process, descriptor) else {
+            return Handled::Continues;
+        };
         // Otherwise the kernel may hold back a short piece until the other end has confirmed the one before, which that does at a
         // time of its own. The connections that are accepted have the options of their listener.
         addresses::set_option(&socket, libc::IPPROTO_TCP, libc::TCP_NODELAY, 1);
-        let address = || ptrace::read_bytes(thread.id, address, u64::from(length as u32).min(ADDRESS_BYTES_MAX));
-        let handled = self.membership.clone().and_then(|member| match (thread.call(), protocol_of(&socket)) {
-            (libc::SYS_listen, protocol) => {
-                member.give_port(&socket, protocol?);
-                member.routes.note_bound(member.node, protocol?, &socket, true);
-                None
-            }
-            (libc::SYS_bind, Some(protocol)) => Some(thread.fail(member.bind(&socket, protocol, &address()))),
-            (libc::SYS_bind, None) => {
-                let address = address();
-                let name = addresses::unix(&address)?;
-                let path = self.machine.as_ref()?.path(Path::new(OsStr::from_bytes(name)));
-                member.routes.note_name(name, member.node, path);
-                None
-            }
-            (_, Some(protocol)) => self.connect(&member, thread, &socket, protocol, &address()),
-            (_, None) => self.reach_name(&member, thread, &socket, &address()),
-        });
+        let address =
+            || ptrace::read_bytes(thread.id, address, u64::from(length as u32).min(ADDRESS_BYTES_MAX));
+        let handled =
+            self.membership.clone().and_then(|member| match (thread.call(), protocol_of(&socket)) {
+                (libc::SYS_listen, protocol) => {
+                    member.give_port(&socket, protocol?);
+                    member.routes.note_bound(member.node, protocol?, &socket, true);
+                    None
+                }
+                (libc::SYS_bind, Some(protocol)) => {
+                    Some(thread.fail(member.bind(&socket, protocol, &address())))
+                }
+                (libc::SYS_bind, None) => {
+                    let address = address();
+                    let name = addresses::unix(&address)?;
+                    let path = self.machine.as_ref()?.path(Path::new(OsStr::from_bytes(name)));
+                    member.routes.note_name(name, member.node, path);
+                    None
+                }
+                (_, Some(protocol)) => self.connect(&member, thread, &socket, protocol, &address()),
+                (_, None) => self.reach_name(&member, thread, &socket, &address()),
+            });
         let may_block = thread.call() == libc::SYS_connect && may_wait(&socket, 0);
         handled.unwrap_or_else(|| if may_block { self.wait_in_call(thread) } else { Handled::Continues })
     }
 
     /// Leads a connection to the relay if it is meant for another node. `None` if the kernel may execute the call.
-    fn connect(&mut self, member: &Membership, thread: &Thread, socket: &File, protocol: Protocol, address: &[u8]) -> Option<Handled> {
+    fn connect(
+        &mut self,
+        member: &Membership,
+        thread: &Thread,
+        socket: &File,
+        protocol: Protocol,
+        address: &[u8],
+    ) -> Option<Handled> {
         let to = addresses::internet(address)?;
         member.give_port(socket, protocol);
-        let node = member.routes.owner(protocol, to).filter(|node| *node != member.node && protocol == Protocol::Tcp)?;
+        let node = member
+            .routes
+            .owner(protocol, to)
+            .filter(|node| *node != member.node && protocol == Protocol::Tcp)?;
         // Some programs call `connect` again to learn the result.
         let is_new = addresses::query(libc::getpeername, socket).is_empty();
         let error = addresses::apply(libc::connect, socket, &addresses::with_port(address, member.relay));
@@ -115,11 +132,18 @@ impl Program {
     }
 
     /// Handles a call that names a Unix socket on another machine. `None` if the kernel may execute the call.
-    fn reach_name(&mut self, member: &Membership, thread: &Thread, socket: &File, address: &[u8]) -> Option<Handled> {
+    fn reach_name(
+        &mut self,
+        member: &Membership,
+        thread: &Thread,
+        socket: &File,
+        address: &[u8],
+    ) -> Option<Handled> {
         let name = addresses::unix(address)?;
         let (owners, is_abstract) = (member.routes.name_owners(name), name.starts_with(&[0]));
         let path = Path::new(OsStr::from_bytes(name));
-        if owners.is_empty() || !is_abstract && (path.is_relative() || paths::find(thread.id, path).is_some()) {
+        if owners.is_empty() || !is_abstract && (path.is_relative() || paths::find(thread.id, path).is_some())
+        {
             return None;
         }
         let Some(own) = owners.get(&member.node) else {
@@ -127,7 +151,8 @@ impl Program {
         };
         // A client reaches the server of its node.
         let address = [&address[..2], own.as_os_str().as_bytes()].concat();
-        (!is_abstract && thread.call() == libc::SYS_connect).then(|| thread.fail(addresses::apply(libc::connect, socket, &address)))
+        (!is_abstract && thread.call() == libc::SYS_connect)
+            .then(|| thread.fail(addresses::apply(libc::connect, socket, &address)))
     }
 
     /// Handles a call that writes to a socket, if it sends datagrams. `None` if the kernel may execute the call.
@@ -140,7 +165,9 @@ impl Program {
         }
         let (member, datagrams) = (self.membership.clone()?, datagrams(thread));
         if protocol_of(socket).is_none() {
-            return datagrams.iter().find_map(|datagram| self.reach_name(&member, thread, socket, &datagram.address));
+            return datagrams
+                .iter()
+                .find_map(|datagram| self.reach_name(&member, thread, socket, &datagram.address));
         }
         member.give_port(socket, Protocol::Udp);
         if thread.call() != libc::SYS_sendmmsg {
@@ -150,7 +177,10 @@ impl Program {
             let result = self.hand_over(&member, thread, socket, datagram).unwrap_or_else(|| {
                 let bytes = datagram.bytes(thread);
                 let sent = addresses::send_to(socket, &bytes, &datagram.address);
-                sent.map_or_else(|error| -i64::from(error.raw_os_error().unwrap_or(libc::EIO)), |()| bytes.len() as i64)
+                sent.map_or_else(
+                    |error| -i64::from(error.raw_os_error().unwrap_or(libc::EIO)),
+                    |()| bytes.len() as i64,
+                )
             });
             if result < 0 {
                 return Some(thread.skip(if index == 0 { result } else { index as i64 }));
@@ -162,7 +192,13 @@ impl Program {
     }
 
     /// Hands a datagram to the test, and returns the result of its call. `None` if it is not meant for another node.
-    fn hand_over(&mut self, member: &Membership, thread: &Thread, socket: &File, datagram: &Datagram) -> Option<i64> {
+    fn hand_over(
+        &mut self,
+        member: &Membership,
+        thread: &Thread,
+        socket: &File,
+        datagram: &Datagram,
+    ) -> Option<i64> {
         let peer = || addresses::internet(&addresses::query(libc::getpeername, socket));
         let to: SocketAddr = addresses::internet(&datagram.address).or_else(peer)?;
         let node = member.routes.owner(Protocol::Udp, to).filter(|node| *node != member.node)?;
@@ -171,8 +207,17 @@ impl Program {
         if bytes.len() as u64 > DATAGRAM_BYTES_MAX {
             return Some(-i64::from(libc::EMSGSIZE));
         }
-        let segments = if datagram.segment_bytes == 0 { vec![&bytes[..]] } else { bytes.chunks(datagram.segment_bytes).collect() };
-        self.traffic.extend(segments.into_iter().map(|bytes| Traffic::Datagram { node, from, to, bytes: bytes.to_owned() }));
+        let segments = if datagram.segment_bytes == 0 {
+            vec![&bytes[..]]
+        } else {
+            bytes.chunks(datagram.segment_bytes).collect()
+        };
+        self.traffic.extend(segments.into_iter().map(|bytes| Traffic::Datagram {
+            node,
+            from,
+            to,
+            bytes: bytes.to_owned(),
+        }));
         Some(bytes.len() as i64)
     }
 }
@@ -224,7 +269,11 @@ fn protocol_of(socket: &File) -> Option<Protocol> {
 fn datagrams(thread: &Thread) -> Vec<Datagram> {
     let [_, second, third, _, fifth, sixth] = thread.arguments();
     let address = |at: u64, length: u64| {
-        ptrace::read_bytes(thread.id, at, if at == 0 { 0 } else { u64::from(length as u32).min(ADDRESS_BYTES_MAX) })
+        ptrace::read_bytes(
+            thread.id,
+            at,
+            if at == 0 { 0 } else { u64::from(length as u32).min(ADDRESS_BYTES_MAX) },
+        )
     };
     let message = |at: u64| {
         let [name, name_bytes, pieces, count, control, control_bytes] = ptrace::read_words(thread.id, at);
@@ -233,11 +282,21 @@ fn datagrams(thread: &Thread) -> Vec<Datagram> {
         let kind = [libc::SOL_UDP, libc::UDP_SEGMENT].map(c_int::to_ne_bytes).concat();
         let segment = control.windows(10).step_by(8).find(|message| message.starts_with(&kind));
         let segment_bytes = segment.map_or(0, |message| u16::from_ne_bytes([message[8], message[9]]).into());
-        Datagram { address: address(name, name_bytes), buffers: transfers::vector(thread.id, pieces, count), segment_bytes }
+        Datagram {
+            address: address(name, name_bytes),
+            buffers: transfers::vector(thread.id, pieces, count),
+            segment_bytes,
+        }
     };
-    let plain = |address| Datagram { address, buffers: transfers::buffers(thread.id, &thread.registers), segment_bytes: 0 };
+    let plain = |address| Datagram {
+        address,
+        buffers: transfers::buffers(thread.id, &thread.registers),
+        segment_bytes: 0,
+    };
     match thread.call() {
-        libc::SYS_sendmmsg => (0..u64::from(third as u32).min(DATAGRAMS_MAX)).map(|index| message(second + MESSAGE_BYTES * index)).collect(),
+        libc::SYS_sendmmsg => (0..u64::from(third as u32).min(DATAGRAMS_MAX))
+            .map(|index| message(second + MESSAGE_BYTES * index))
+            .collect(),
         libc::SYS_sendmsg => vec![message(second)],
         libc::SYS_sendto => vec![plain(address(fifth, sixth))],
         _ => vec![plain(Vec::new())],

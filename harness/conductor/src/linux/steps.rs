@@ -10,6 +10,10 @@ use libc::{c_int, c_ulong};
 
 use super::network::raise_loopback;
 
+/// The capability `CAP_DAC_OVERRIDE` as a set, and the version of the structures of `capset`.
+const FILE_ACCESS: u32 = 1 << 1;
+const CAPABILITIES_VERSION: u32 = 0x2008_0522;
+
 /// One change to the namespaces or the files of a new process.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
@@ -33,6 +37,10 @@ pub(super) enum Step {
     Unshare(c_int),
     /// Enters the namespace at a path.
     Join(CString),
+    /// Fails unless the process has this user.
+    ExpectUser(u32),
+    /// Lets the process and its programs pass the permissions of files, as root does.
+    KeepFileAccess,
     /// Takes the first steps as far as they succeed, and the others if one fails.
     Try(Vec<Step>, Vec<Step>),
 }
@@ -67,20 +75,31 @@ impl Step {
         // SAFETY: these are system calls whose texts end with zeros, and whose buffers have the given lengths.
         unsafe {
             match self {
-                Self::Directory(path) => libc::mkdir(path.as_ptr(), 0o755) == 0 || *libc::__errno_location() == libc::EEXIST,
+                Self::Directory(path) => {
+                    libc::mkdir(path.as_ptr(), 0o755) == 0 || *libc::__errno_location() == libc::EEXIST
+                }
                 Self::Link(target, path) => libc::symlink(target.as_ptr(), path.as_ptr()) == 0,
                 Self::Write(path, bytes) => {
                     let file = libc::open(path.as_ptr(), libc::O_WRONLY | libc::O_CREAT, 0o644);
-                    file >= 0 && libc::write(file, bytes.as_ptr().cast(), bytes.len()) >= 0 && libc::close(file) == 0
+                    file >= 0
+                        && libc::write(file, bytes.as_ptr().cast(), bytes.len()) >= 0
+                        && libc::close(file) == 0
                 }
-                Self::Mount(kind, path, options) => mount(kind.as_ptr(), path, kind.as_ptr(), 0, options.as_ptr()),
-                Self::Bind(from, to) => mount(from.as_ptr(), to, null(), libc::MS_BIND | libc::MS_REC, null()),
+                Self::Mount(kind, path, options) => {
+                    mount(kind.as_ptr(), path, kind.as_ptr(), 0, options.as_ptr())
+                }
+                Self::Bind(from, to) => {
+                    mount(from.as_ptr(), to, null(), libc::MS_BIND | libc::MS_REC, null())
+                }
                 Self::ReadOnly(path) => {
                     let change = [libc::MOUNT_ATTR_RDONLY, 0, 0, 0];
-                    let (call, flags, size) = (libc::SYS_mount_setattr, libc::AT_RECURSIVE, size_of_val(&change));
+                    let (call, flags, size) =
+                        (libc::SYS_mount_setattr, libc::AT_RECURSIVE, size_of_val(&change));
                     libc::syscall(call, libc::AT_FDCWD, path.as_ptr(), flags, change.as_ptr(), size) == 0
                 }
-                Self::Detach => libc::mount(null(), c"/".as_ptr(), null(), libc::MS_REC | libc::MS_PRIVATE, null()) == 0,
+                Self::Detach => {
+                    libc::mount(null(), c"/".as_ptr(), null(), libc::MS_REC | libc::MS_PRIVATE, null()) == 0
+                }
                 Self::Enter(root) => {
                     libc::chdir(root.as_ptr()) == 0
                         && libc::syscall(libc::SYS_pivot_root, c".".as_ptr(), c".".as_ptr()) == 0
@@ -92,6 +111,20 @@ impl Step {
                 Self::Join(path) => {
                     let namespace = libc::open(path.as_ptr(), libc::O_RDONLY);
                     namespace >= 0 && libc::setns(namespace, 0) == 0 && libc::close(namespace) == 0
+                }
+                Self::ExpectUser(user) => libc::geteuid() == *user,
+                Self::KeepFileAccess => {
+                    // The version and the process; then the effective, permitted and inheritable capabilities, in two halves.
+                    let (header, sets) =
+                        ([CAPABILITIES_VERSION, 0], [FILE_ACCESS, FILE_ACCESS, FILE_ACCESS, 0, 0, 0]);
+                    libc::syscall(libc::SYS_capset, header.as_ptr(), sets.as_ptr()) == 0
+                        && libc::prctl(
+                            libc::PR_CAP_AMBIENT,
+                            libc::PR_CAP_AMBIENT_RAISE,
+                            c_ulong::from(FILE_ACCESS.ilog2()),
+                            0_u64,
+                            0_u64,
+                        ) == 0
                 }
                 Self::Try(first, otherwise) => take_all(first).is_none() || take_all(otherwise).is_none(),
             }
@@ -106,7 +139,9 @@ impl fmt::Display for Step {
             Self::Mount(kind, ..) => write!(f, "mount a file system of the type {kind:?}"),
             Self::Bind(path, _) => write!(f, "bind-mount {path:?}"),
             Self::ReadOnly(_) => f.write_str("make a mount read-only, which needs Linux 5.12"),
-            Self::Detach | Self::Enter(_) | Self::Try(..) => f.write_str("change its mounts"),
+            Self::Detach | Self::Enter(_) => f.write_str("change its mounts"),
+            Self::ExpectUser(_) | Self::KeepFileAccess => f.write_str("map users in a namespace"),
+            Self::Try(_, otherwise) => otherwise.first().map_or(Ok(()), |step| step.fmt(f)),
             Self::HostName(_) | Self::Loopback => f.write_str("configure its network"),
             Self::Unshare(_) | Self::Join(_) => f.write_str("create namespaces"),
         }

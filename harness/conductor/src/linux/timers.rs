@@ -102,11 +102,16 @@ impl Program {
         }
         let Some(index) = self.find_timer(thread) else { return thread.fail(libc::EINVAL) };
         let (now_ns, timer) = (self.time.now_ns(), &mut self.timers.all[index]);
-        let rest_ns = if timer.deadline_ns == u64::MAX { 0 } else { timer.deadline_ns.saturating_sub(now_ns).max(1_000) };
+        let rest_ns = if timer.deadline_ns == u64::MAX {
+            0
+        } else {
+            timer.deadline_ns.saturating_sub(now_ns).max(1_000)
+        };
         let (new, old, flags) = match (thread.call(), &timer.report) {
             (libc::SYS_alarm, _) => {
                 let length_ns = u64::from(first as u32) * NS_PER_S;
-                (timer.deadline_ns, timer.interval_ns) = (if length_ns == 0 { u64::MAX } else { now_ns + length_ns }, 0);
+                (timer.deadline_ns, timer.interval_ns) =
+                    (if length_ns == 0 { u64::MAX } else { now_ns + length_ns }, 0);
                 return thread.skip(((rest_ns + NS_PER_S / 2) / NS_PER_S).max(rest_ns.min(1)) as i64);
             }
             (libc::SYS_timer_getoverrun, Report::Posix(posix)) => return thread.skip(posix.overrun as i64),
@@ -115,11 +120,14 @@ impl Program {
                 return thread.skip(0);
             }
             (libc::SYS_setitimer, _) => (Some(second), third, 0),
-            (libc::SYS_timer_settime | libc::SYS_timerfd_settime, _) => (Some(third), fourth, second as c_int),
+            (libc::SYS_timer_settime | libc::SYS_timerfd_settime, _) => {
+                (Some(third), fourth, second as c_int)
+            }
             _ => (None, second, 0),
         };
         let unit_ns = if is_interval { 1_000 } else { 1 };
-        let new = new.map(|new| [new, new + 16].map(|address| ptrace::read_time(thread.id, address, unit_ns)));
+        let new =
+            new.map(|new| [new, new + 16].map(|address| ptrace::read_time(thread.id, address, unit_ns)));
         if old != 0 {
             ptrace::write_time(thread.id, old, timer.interval_ns, unit_ns);
             ptrace::write_time(thread.id, old + 16, rest_ns, unit_ns);
@@ -149,14 +157,20 @@ impl Program {
             }
             libc::SYS_timerfd_settime | libc::SYS_timerfd_gettime => {
                 let descriptor = self.copy_descriptor(process, thread.registers.rdi)?;
-                self.timers.all.retain(|timer| timer.deadline_ns != u64::MAX || matches!(timer.report, Report::Posix(_)));
-                let is_meant = |report: &Report| {
-                    matches!(report, Report::Descriptor(_, known) if is_same(&known.descriptor, process, number))
-                };
+                self.timers.all.retain(|timer| {
+                    timer.deadline_ns != u64::MAX || matches!(timer.report, Report::Posix(_))
+                });
+                let is_meant = |report: &Report| matches!(report, Report::Descriptor(_, known) if is_same(&known.descriptor, process, number));
                 let report = Report::Descriptor(number, Watched { descriptor, events: libc::POLLIN });
-                Some(self.timers.position(process, is_meant).unwrap_or_else(|| self.timers.add(process, report)))
+                Some(
+                    self.timers
+                        .position(process, is_meant)
+                        .unwrap_or_else(|| self.timers.add(process, report)),
+                )
             }
-            _ => self.timers.position(process, |report| matches!(report, Report::Posix(own) if own.id == number)),
+            _ => self
+                .timers
+                .position(process, |report| matches!(report, Report::Posix(own) if own.id == number)),
         }
     }
 
@@ -171,7 +185,9 @@ impl Program {
             let is_receiver = |other: &&Thread| other.own_id == receiver as c_int;
             match (kind >> 32) as c_int {
                 libc::SIGEV_NONE => timer.signal = 0,
-                libc::SIGEV_THREAD_ID => timer.thread = Some(self.threads.iter().find(is_receiver).unwrap_or(thread).id),
+                libc::SIGEV_THREAD_ID => {
+                    timer.thread = Some(self.threads.iter().find(is_receiver).unwrap_or(thread).id)
+                }
                 _ => {}
             }
         }
@@ -224,12 +240,19 @@ impl PosixTimer {
         self.overrun = missed;
         let mut information = [0_u64; 16];
         let timer = u64::from(self.id as u32) | missed << 32;
-        information[..4].copy_from_slice(&[self.signal as u64, u64::from(libc::SI_TIMER as u32), timer, self.value]);
+        information[..4].copy_from_slice(&[
+            self.signal as u64,
+            u64::from(libc::SI_TIMER as u32),
+            timer,
+            self.value,
+        ]);
         let information = information.as_ptr();
         // SAFETY: the information has the size of a `siginfo_t`, and is only read.
         unsafe {
             match self.thread {
-                Some(thread) => libc::syscall(libc::SYS_rt_tgsigqueueinfo, process, thread, self.signal, information),
+                Some(thread) => {
+                    libc::syscall(libc::SYS_rt_tgsigqueueinfo, process, thread, self.signal, information)
+                }
                 None => libc::syscall(libc::SYS_rt_sigqueueinfo, process, self.signal, information),
             }
         };
@@ -239,7 +262,8 @@ impl PosixTimer {
 /// Returns true if a descriptor of a process is the original of a copy, or if the kernel cannot compare them.
 fn is_same(copy: &File, process: pid_t, number: c_int) -> bool {
     // SAFETY: the calls have no pointers.
-    let order = unsafe { libc::syscall(libc::SYS_kcmp, libc::gettid(), process, 0, copy.as_raw_fd(), number) };
+    let order =
+        unsafe { libc::syscall(libc::SYS_kcmp, libc::gettid(), process, 0, copy.as_raw_fd(), number) };
     order == 0 || order < 0 && std::io::Error::last_os_error().raw_os_error() != Some(libc::EBADF)
 }
 

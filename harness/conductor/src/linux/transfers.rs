@@ -49,7 +49,9 @@ fn timeout(call: &mut user_regs_struct) -> Option<(&mut u64, Form, c_int)> {
 /// Returns the time since the start of the run at which the timeout of a call is over; `u64::MAX` for never.
 pub(super) fn deadline_ns(thread: pid_t, mut call: user_regs_struct, time: &TimePage) -> u64 {
     let length_ns = match timeout(&mut call) {
-        Some((value, Form::Milliseconds, _)) => u64::try_from(*value as c_int).map_or(u64::MAX, |ms| ms * 1_000_000),
+        Some((value, Form::Milliseconds, _)) => {
+            u64::try_from(*value as c_int).map_or(u64::MAX, |ms| ms * 1_000_000)
+        }
         None | Some((0, ..)) => u64::MAX,
         Some((address, Form::Length(unit_ns), _)) => ptrace::read_time(thread, *address, unit_ns),
         Some((address, Form::Until(clock), _)) => {
@@ -139,7 +141,11 @@ pub(super) fn rest(thread: pid_t, call: &user_regs_struct, done: u64) -> Option<
         libc::SYS_sendto | libc::SYS_sendmsg => libc::SYS_sendto,
         libc::SYS_recvfrom | libc::SYS_recvmsg => libc::SYS_recvfrom,
         libc::SYS_sendmmsg | libc::SYS_recvmmsg if done < u64::from(call.rdx as u32).min(PIECES_MAX) => {
-            return Some(user_regs_struct { rsi: call.rsi + MESSAGE_BYTES * done, rdx: call.rdx - done, ..*call });
+            return Some(user_regs_struct {
+                rsi: call.rsi + MESSAGE_BYTES * done,
+                rdx: call.rdx - done,
+                ..*call
+            });
         }
         _ => return None,
     };

@@ -6,10 +6,10 @@ use crate::End;
 
 use super::classes::name_of;
 use super::ptrace::{self, Stop};
-use super::thread::{Event, Handled, State, Thread};
-use super::Program;
 use super::status::Status;
+use super::thread::{Event, Handled, State, Thread};
 use super::ticker::TICK_NS;
+use super::{Program, paths};
 
 /// The number of stops after which a thread's turn ends although it does not wait.
 const STOPS_MAX: u32 = 512;
@@ -70,29 +70,42 @@ impl Program {
     }
 
     fn run_to_stop(&mut self, thread: &mut Thread, signal: libc::c_int) -> Handled {
-        ptrace::resume(thread.id, signal);
-        self.await_stop(thread)
+        let resume = if self.call_log.is_some() { ptrace::resume_to_boundary } else { ptrace::resume };
+        resume(thread.id, signal);
+        self.await_stop(thread, false)
     }
 
     /// Lets the kernel execute the call of a thread, and returns the result. The error is the way in which the thread continues
     /// if the call blocks or the thread ends.
     pub(super) fn execute(&mut self, thread: &mut Thread) -> Result<i64, Handled> {
         ptrace::resume_to_boundary(thread.id, 0);
-        match self.await_stop(thread) {
-            Handled::Becomes(State::Stopped(Stop::Boundary)) => Ok(ptrace::registers(thread.id).rax.cast_signed()),
+        match self.await_stop(thread, true) {
+            Handled::Becomes(State::Stopped(Stop::Boundary)) => {
+                Ok(ptrace::registers(thread.id).rax.cast_signed())
+            }
             handled => Err(handled),
         }
     }
 
     /// Waits for the next stop of a running thread, and interrupts it if it sleeps in the kernel or computes for too long.
-    fn await_stop(&mut self, thread: &mut Thread) -> Handled {
+    /// `is_executing` says that the end of a call is the stop that is wanted.
+    fn await_stop(&mut self, thread: &mut Thread, is_executing: bool) -> Handled {
         let mut watch = Watch::default();
         let stop = loop {
-            if let Some(stop) = ptrace::wait_until_tick(thread.id) {
-                break stop;
-            }
-            if let Some(ended) = self.look(thread, &mut watch) {
-                return ended;
+            match ptrace::wait_until_tick(thread.id) {
+                Some(Stop::Boundary) if !watch.has_slept => {
+                    self.log_boundary(thread);
+                    if is_executing {
+                        break Stop::Boundary;
+                    }
+                    ptrace::resume_to_boundary(thread.id, 0);
+                }
+                Some(stop) => break stop,
+                None => {
+                    if let Some(ended) = self.look(thread, &mut watch) {
+                        return ended;
+                    }
+                }
             }
         };
         match stop {
@@ -111,7 +124,7 @@ impl Program {
         watch.ticks += 1;
         watch.idle_ticks = if state == Some('R') { 0 } else { watch.idle_ticks + 1 };
         match state {
-            Some('S') => {
+            Some('S') if !waits_for_lease(thread) => {
                 watch.has_slept = true;
                 ptrace::interrupt(thread.id);
             }
@@ -119,16 +132,21 @@ impl Program {
             _ => {}
         }
         if watch.idle_ticks * TICK_NS > UNINTERRUPTIBLE_NS_MAX {
-            let call = std::fs::read_to_string(format!("/proc/{}/syscall", thread.id)).unwrap_or_default();
-            let name = name_of(call.split(' ').next().and_then(|number| number.parse().ok()).unwrap_or(u64::MAX));
-            return Some(self.end_unsupported(thread, &format!("a system call ({name}) that has blocked for a minute")));
+            let name = name_of(sleeping(thread).map_or(u64::MAX, |thread| thread.registers.orig_rax));
+            return Some(
+                self.end_unsupported(
+                    thread,
+                    &format!("a system call ({name}) that has blocked for a minute"),
+                ),
+            );
         }
         if !watch.ticks.is_multiple_of(TICKS_PER_LOOK) {
             return None;
         }
         let now_ns = ptrace::processor_time_ns(thread.id);
         let used_ns = now_ns.saturating_sub(*watch.used_ns.get_or_insert(now_ns));
-        let endless = || (used_ns > ENDLESS_NS).then(|| "it has computed for a minute without waiting".into());
+        let endless =
+            || (used_ns > ENDLESS_NS).then(|| "it has computed for a minute without waiting".into());
         if let Some(reason) = self.excess().or_else(endless) {
             self.give_up(thread, reason);
             return Some(Handled::Ends);
@@ -166,14 +184,20 @@ impl Program {
             Stop::Executed => return self.begin_program(thread),
             Stop::Vanished => return self.find_executing(thread),
             Stop::Call | Stop::Boundary | Stop::Interrupted | Stop::Passing => {}
-            Stop::Suspended => return self.end_unsupported(thread, "job control (a signal has stopped a process)"),
+            Stop::Suspended => {
+                return self.end_unsupported(thread, "job control (a signal has stopped a process)");
+            }
             Stop::Signal(libc::SIGSEGV) if self.read_counter(thread) => {}
             Stop::Signal(signal) => return Handled::Becomes(State::Ready(signal)),
             Stop::Dying(signal) => self.end_with_process(thread, End::Killed(signal)),
             Stop::Exited(code) => self.end_thread(thread, End::Exited(code)),
             Stop::Killed(signal) => self.end_process(thread.process, End::Killed(signal)),
         }
-        if matches!(stop, Stop::Dying(_) | Stop::Exited(_) | Stop::Killed(_)) { Handled::Ends } else { Handled::Continues }
+        if matches!(stop, Stop::Dying(_) | Stop::Exited(_) | Stop::Killed(_)) {
+            Handled::Ends
+        } else {
+            Handled::Continues
+        }
     }
 
     /// Returns a sentence if the program uses more memory than it may.
@@ -203,6 +227,26 @@ impl Program {
         ptrace::set_registers(thread.id, &registers);
         true
     }
+}
+
+/// Returns a running thread with the call in which it sleeps, and the first three arguments of that.
+fn sleeping(thread: &Thread) -> Option<Thread> {
+    let text = std::fs::read_to_string(format!("/proc/{}/syscall", thread.id)).ok()?;
+    let (number, rest) = text.split_once(" 0x")?;
+    let mut arguments = rest.split(" 0x").map_while(|argument| u64::from_str_radix(argument, 16).ok());
+    let (orig_rax, rdi, rsi, rdx) =
+        (number.parse().ok()?, arguments.next()?, arguments.next()?, arguments.next()?);
+    Some(Thread {
+        registers: libc::user_regs_struct { orig_rax, rdi, rsi, rdx, ..thread.registers },
+        ..thread.with(State::AtCall)
+    })
+}
+
+/// Returns true if a thread sleeps while it opens a regular file. It then waits for something outside of its program, such as the
+/// holder of a lease, which ends by itself in real time.
+fn waits_for_lease(thread: &Thread) -> bool {
+    let file = || paths::find(thread.id, &paths::opened(&sleeping(thread)?)?.0)?.metadata().ok();
+    file().is_some_and(|file| file.is_file())
 }
 
 /// Returns the memory that a process uses.

@@ -287,6 +287,10 @@ fn fill_run_folder(unfinished: &Path, folder: &Path, run: &StoredRun<'_>) -> Res
     write_new(&unfinished.join("history.jsonl"), run.outcome.history_jsonl().as_bytes())?;
     write_new(&unfinished.join("history.txt"), run.outcome.history_text().as_bytes())?;
     write_new(&unfinished.join("report.html"), (run.report)(&record.run.replay).as_bytes())?;
+    let log = log_text(run.outcome);
+    if !log.is_empty() {
+        write_new(&unfinished.join("log.txt"), log.as_bytes())?;
+    }
     if let Some(text) = run.rust_test {
         write_new(&unfinished.join("replay.rs"), text.as_bytes())?;
     }
@@ -296,6 +300,16 @@ fn fill_run_folder(unfinished: &Path, folder: &Path, run: &StoredRun<'_>) -> Res
     write_new(&unfinished.join("run.json"), record_text(&record).as_bytes())?;
     sync_folder(unfinished)?;
     Ok(record)
+}
+
+/// Returns what the nodes of a run have logged, each line with its simulated time and its node.
+fn log_text(outcome: &Outcome) -> String {
+    let lines = outcome.node_events.iter().filter(|event| event.kind == "log");
+    lines
+        .map(|event| {
+            format!("{:>7} ms {} {}\n", event.time.0 / 1_000, outcome.nodes[event.server], event.detail)
+        })
+        .collect()
 }
 
 /// Returns a copy of a run's record that names its folder and the command that replays it.

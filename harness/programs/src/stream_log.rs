@@ -1,0 +1,53 @@
+//! The output streams of a program as lines in the log of its node, which a stored run and its report keep.
+//!
+//! The log is no part of the digest. `SQUALL_LOG=trace` adds every system call to it.
+
+/// The longest line, in bytes. A longer one continues in the next.
+const LINE_BYTES_MAX: usize = 2_000;
+
+/// The log of one program.
+#[derive(Debug)]
+pub(crate) struct StreamLog {
+    /// The name of the program on its node, such as `server`.
+    name: String,
+    /// The unfinished last line of the standard output, and that of the standard error.
+    unfinished: [Vec<u8>; 2],
+}
+
+impl StreamLog {
+    pub(crate) fn new(name: String) -> Self {
+        Self { name, unfinished: Default::default() }
+    }
+
+    /// Logs what the program has written to its two streams. With `is_last`, that includes lines without an end.
+    pub(crate) fn add(&mut self, streams: [&[u8]; 2], is_last: bool) {
+        for ((unfinished, bytes), stream) in self.unfinished.iter_mut().zip(streams).zip(["stdout", "stderr"])
+        {
+            unfinished.extend(bytes);
+            let finished = unfinished.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
+            let end = if is_last || unfinished.len() - finished > LINE_BYTES_MAX {
+                unfinished.len()
+            } else {
+                finished
+            };
+            for line in
+                unfinished[..end].split(|byte| *byte == b'\n').flat_map(|line| line.chunks(LINE_BYTES_MAX))
+            {
+                tracing::info!(target: "output", "{} {stream}: {}", self.name, String::from_utf8_lossy(line));
+            }
+            unfinished.drain(..end);
+        }
+    }
+
+    /// Returns true if the log takes system calls.
+    pub(crate) fn wants_calls() -> bool {
+        tracing::enabled!(target: "call", tracing::Level::TRACE)
+    }
+
+    /// Logs system calls of a program with this name.
+    pub(crate) fn add_calls(log: Option<&Self>, calls: &[String]) {
+        for call in calls {
+            tracing::trace!(target: "call", "{} {call}", log.map_or("node", |log| &log.name));
+        }
+    }
+}
