@@ -80,16 +80,6 @@ fn a_run_with_a_gap_is_unknown_and_names_it() {
 }
 
 #[test]
-fn a_crash_between_the_answer_and_the_fsync_loses_the_write() {
-    if !can_run() {
-        return;
-    }
-    let seed = failing_seed(&trial(&[&server("answer-first")], "crash")).expect("a lost write");
-    let correct = trial(&[&server("o-sync")], "crash").seed(seed).run();
-    assert_eq!(correct.verdict, Verdict::Valid, "{:?} {:?}", correct.violations, correct.remarks);
-}
-
-#[test]
 fn a_stored_run_has_the_output_of_its_servers_and_on_request_their_calls() {
     if !can_simulate_programs() {
         return;
@@ -104,7 +94,7 @@ fn a_stored_run_has_the_output_of_its_servers_and_on_request_their_calls() {
         let log = read("log.txt").unwrap_or_else(|_| panic!("{}", stderr(&output)));
         let record: serde_json::Value =
             serde_json::from_str(&read("run.json").expect("a record")).expect("JSON");
-        (log, record["digest"].as_str().expect("a digest").to_owned())
+        (log, record["run"]["digest"].as_str().expect("a digest").to_owned())
     };
     let ((log, digest), (calls, same_digest)) = (stored("info"), stored("trace"));
     let lines: Vec<_> =

@@ -1,11 +1,9 @@
 """Registers over HTTP: `server.py MODE CLIENT-PORT NUMBER`.
 
 n1 has the registers. The others ask it by the link that MODE names, and answer from their cache if it is silent, which is wrong.
-In the modes `o-sync` and `answer-first`, n1 keeps a log.
 """
 
 import contextlib
-import os
 import select
 import socket
 import sys
@@ -15,18 +13,13 @@ family, kind, address = {
     "udp": (socket.AF_INET, socket.SOCK_DGRAM, ("127.0.0.1", 7000)),
     "unix": (socket.AF_UNIX, socket.SOCK_STREAM, "/tmp/link"),
 }.get(mode, (socket.AF_INET, socket.SOCK_STREAM, ("127.0.0.2", 7000)))
-log = os.open("log", os.O_RDWR | os.O_CREAT | os.O_APPEND | (os.O_SYNC if mode == "o-sync" else 0))
-os.fsync(log)
-lines = os.read(log, 1 << 20).decode().split("\n")[:-1]
-os.ftruncate(log, sum(len(line) + 1 for line in lines))
-values = dict(line.split("/") for line in lines)
+values = {}
 
 
 def execute(request):
     key, _, value = request.partition("/")
     if value:
         values[key] = value
-        os.write(log, f"{request}\n".encode())
     return values.get(key, "-")
 
 
@@ -52,8 +45,6 @@ def serve(listener):
             return
         body = (execute if number == 1 else ask_first)(request.split()[1][1:])
         client.send(f"HTTP/1.0 {404 if body == '-' else 200} x\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
-        if mode == "answer-first":
-            os.fsync(log)
 
 
 listeners = [socket.create_server(("127.0.0.1", port))]

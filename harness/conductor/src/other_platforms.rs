@@ -97,7 +97,11 @@ impl SealedMachine {
     /// # Errors
     ///
     /// Never, because there is no such machine on this platform.
-    pub fn lose_power(&self, _seed: u64) -> io::Result<Option<PathBuf>> {
+    pub fn lose_power(
+        &self,
+        _seed: u64,
+        _surviving: &dyn Fn(&Path, u64) -> Option<u64>,
+    ) -> io::Result<Option<PathBuf>> {
         match self.0 {}
     }
 

@@ -90,7 +90,9 @@ fn after_losses(script: &str, names: &[&'static str]) -> BTreeMap<&'static str, 
     for seed in 0..LOSSES {
         let machine = SealedMachine::new("n1", &files).expect("a machine");
         run(&machine, &command);
-        machine.lose_power(seed).expect("files in memory");
+        machine
+            .lose_power(seed, &|_, appended| (seed % 4 != 0).then_some(appended))
+            .expect("files in memory");
         for name in names {
             let content = fs::read_to_string(machine.path(&Path::new(DATA_DIRECTORY).join(name)));
             contents
@@ -107,7 +109,8 @@ fn a_power_loss_leaves_what_ext4_may_leave() {
     if !can_run() {
         return;
     }
-    let script = "mkdir d; for name in appended overwritten replaced renamed truncated; do printf a >$name; done; sync
+    let script =
+        "mkdir d; for name in appended overwritten replaced renamed truncated; do printf a >$name; done; sync
         printf b >>appended; printf b 1<>overwritten; printf b >new; mv new replaced; printf b >truncated
         printf b | dd of=d/through oflag=dsync bs=1 seek=5000; printf b >new; sync new
         printf b >created; mv new renamed";
@@ -139,7 +142,27 @@ fn a_sync_takes_time_and_large_files_lose_data_too() {
     );
     let machine = machine_for(&command);
     assert_eq!(run(&machine, &command).1 / (5 * MS), 3, "fallocate syncs, too");
-    machine.lose_power(1).expect("files in memory");
+    machine.lose_power(1, &|_, _| None).expect("files in memory");
     let look = shell("stat -c '%s %h' d/link; head -c 1 soft | tr '\\0' 0");
     assert_eq!(run(&machine, &look).0, "1073741824 2\n0");
+}
+
+#[test]
+fn a_power_loss_during_a_sync_may_leave_a_rewritten_file_incomplete() {
+    if !can_run() {
+        return;
+    }
+    let is_incomplete = |seed| {
+        let machine = SealedMachine::new("n1", &HostFiles::new(&[])).expect("a machine");
+        run(&machine, &shell("printf old >file; sync"));
+        let mut program =
+            Program::launch_on(&machine, &shell("printf new >file; sync file"), 1, 0).expect("it starts");
+        program.follow_disk(100 * MS..=100 * MS);
+        (0..10).for_each(|now_ms| program.run(now_ms * MS));
+        assert_eq!(program.end(), None, "the sync has not ended");
+        drop(program);
+        machine.lose_power(seed, &|_, _| None).expect("files in memory");
+        fs::read(machine.path(&Path::new(DATA_DIRECTORY).join("file"))).expect("a file").len() < 3
+    };
+    assert!((0..LOSSES).any(is_incomplete));
 }

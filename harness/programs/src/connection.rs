@@ -13,7 +13,7 @@ use squall_conductor::widen;
 const READ_BYTES_MAX: usize = 1 << 20;
 const PIECE_BYTES: usize = 1 << 14;
 /// The real time after which a connection counts as refused. On a loopback, one that can begin does so within the call.
-const CONNECT_MAX: Duration = Duration::from_millis(20);
+const CONNECT_MAX: Duration = Duration::from_secs(1);
 /// The most connections that wait at a listener.
 const BACKLOG: i32 = 4_096;
 

@@ -241,8 +241,17 @@ impl Machine {
     /// Makes the disk of the server what the last crash has left.
     fn lose_power(&self, machine: &SealedMachine) {
         let (number, gaps) = (self.number, &self.run.programs.gaps);
-        match machine.lose_power(self.run.decide.at("server.surviving", &[number.into(), self.restarts]).u64()) {
-            Ok(None) => {}
+        let surviving = |name: &Path, appended: u64| {
+            let letters = name.to_string_lossy().into_owned().into_bytes();
+            let name =
+                letters.iter().fold(0, |hash: u64, byte| hash.wrapping_mul(257).wrapping_add((*byte).into()));
+            let mut draw = self.run.decide.at("server.surviving", &[number.into(), self.restarts, name]);
+            // Mostly, nothing was on its way to the disk.
+            (draw.below(3) == 0).then(|| draw.below(appended + 1))
+        };
+        let seed = self.run.decide.at("server.journal", &[number.into(), self.restarts]).u64();
+        match machine.lose_power(seed, &surviving) {
+Ok(None) => {}
             Ok(Some(file)) => gaps.remark(format!(
                 "n{number} has synced {}, but a power loss only reaches the files in {{dir}}; keep its data there",
                 file.display()

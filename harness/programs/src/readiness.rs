@@ -9,7 +9,8 @@ use squall_checker::{Verdict, Violation};
 use squall_engine::trial::Outcome;
 use squall_workloads::OpError;
 
-/// The number of requests from which a server that has answered none counts as silent. Faults may take a few answers away.
+/// The number of requests from which a server that has answered none counts as silent, in a run with faults. Without faults, one
+/// is enough.
 const SILENT_REQUESTS_MIN: u64 = 8;
 
 /// What the servers of a run have shown, by their numbers.
@@ -47,10 +48,12 @@ impl Signs {
     }
 
     /// Returns the reason why the server does not count as ready.
-    fn lack(&self) -> Option<String> {
+    fn lack(&self, has_faults: bool) -> Option<String> {
         match &self.missing {
             Some(missing) => Some(format!("it has not {missing}")),
-            None if !self.has_answered && self.requests >= SILENT_REQUESTS_MIN => {
+            None if !self.has_answered
+                && self.requests >= if has_faults { SILENT_REQUESTS_MIN } else { 1 } =>
+            {
                 Some(format!("it has answered none of {} requests", self.requests))
             }
             None => None,
@@ -78,7 +81,7 @@ impl Readiness {
         }
         let mut sentences = Vec::new();
         for (node, signs) in self.0.lock().expect("no panic while the signs are in use").iter() {
-            if let Some(lack) = signs.lack() {
+            if let Some(lack) = signs.lack(!outcome.faults.is_empty()) {
                 (outcome.verdict, outcome.violations) = (Verdict::Unknown, Vec::new());
                 sentences.push(format!("n{node} never became ready: {lack}{}", signs.last_words));
             } else if let Some(error) = signs.last_error.as_ref().filter(|_| !signs.has_served) {

@@ -9,6 +9,10 @@ use libc::{c_int, sockaddr, socklen_t};
 
 /// The longest address of a socket.
 pub(super) const ADDRESS_BYTES_MAX: u64 = 128;
+/// The connections that may wait at every listener. With a full queue, the kernel would try again in real time.
+const BACKLOG: c_int = 4_096;
+/// The most ticks of the conductor that may interrupt a call. A program must never see one.
+const TICKS_MAX: usize = 200;
 
 /// Returns the address of IPv4 or IPv6 that these bytes stand for.
 pub(super) fn internet(bytes: &[u8]) -> Option<SocketAddr> {
@@ -47,8 +51,18 @@ pub(super) fn apply(
     socket: &File,
     address: &[u8],
 ) -> c_int {
-    // SAFETY: the address has this length, and both calls only read it.
-    let result = unsafe { call(socket.as_raw_fd(), address.as_ptr().cast(), address.len() as socklen_t) };
+    let mut errors = (0..TICKS_MAX).map(|_| {
+        // SAFETY: the address has this length, and both calls only read it.
+        let result = unsafe { call(socket.as_raw_fd(), address.as_ptr().cast(), address.len() as socklen_t) };
+        if result == 0 { 0 } else { io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO) }
+    });
+    errors.find(|error| *error != libc::EINTR).unwrap_or(libc::ETIMEDOUT)
+}
+
+/// Lets a socket listen. Returns the error; 0 for none.
+pub(super) fn listen(socket: &File) -> c_int {
+    // SAFETY: the call has no pointers.
+    let result = unsafe { libc::listen(socket.as_raw_fd(), BACKLOG) };
     if result == 0 { 0 } else { io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO) }
 }
 

@@ -25,6 +25,10 @@ const JOURNAL_MAX: usize = 10_000;
 /// All bytes of a file.
 pub(super) const WHOLE: Range<u64> = 0..u64::MAX;
 
+/// The decision about the unsynced writes to a file, from its name and the number of bytes that they append: how many of those
+/// survive a power loss. With `None`, no overwritten page does either.
+pub(super) type Surviving<'a> = dyn Fn(&Path, u64) -> Option<u64> + 'a;
+
 /// The disk of a machine.
 #[derive(Debug)]
 pub(super) struct Disk {
@@ -224,24 +228,34 @@ impl Disk {
     }
 
     /// Gives the files the state that a power loss leaves. Returns the new inode of each file that is left, by its old one.
-    pub(super) fn lose_power(&mut self, random: &mut Random) -> io::Result<BTreeMap<u64, u64>> {
-        // Mostly, nothing was on its way to the disk.
-        let kept =
-            if random.next().is_multiple_of(2) { 0 } else { random.next() % (self.journal.len() as u64 + 1) };
+    pub(super) fn lose_power(
+        &mut self,
+        random: &mut Random,
+        surviving: &Surviving<'_>,
+    ) -> io::Result<BTreeMap<u64, u64>> {
+        // Half of the time, the journal ends with the data that were on their way to the disk. Without any, nothing of it is left.
+        let in_flight =
+            self.journal.iter().position(|(_, change)| matches!(change, Change::Data(_))).unwrap_or(0);
+        let kept = if random.next().is_multiple_of(2) {
+            in_flight as u64
+        } else {
+            random.next() % (self.journal.len() as u64 + 1)
+        };
         self.journal.drain(..kept as usize).for_each(|(_, change)| drop(self.image.apply(change)));
         for (number, path) in self.files()? {
             self.image.describe(&path, &fs::symlink_metadata(&path)?);
             // Pages that were written after a lost change belong to a file that never existed.
-            if self.unsynced.contains_key(&number)
-                && !self.is_in_journal(number)
-                && random.next().is_multiple_of(3)
-            {
-                let data = self.take_data(&File::open(path)?, &WHOLE)?;
-                self.keep_part(data, random);
+            if self.unsynced.contains_key(&number) && !self.is_in_journal(number) {
+                let data = self.take_data(&File::open(&path)?, &WHOLE)?;
+                let appended = data.length.saturating_sub(self.image.inode(number).length);
+                if let Some(kept) = surviving(path.strip_prefix(&self.path).unwrap_or(&path), appended) {
+                    self.keep_part(data, kept, random);
+                }
             }
         }
         if let Some((_, Change::Data(data))) = self.journal.pop_front() {
-            self.keep_part(data, random);
+            let appended = data.length.saturating_sub(self.image.inode(data.file).length);
+            self.keep_part(data, random.next() % (appended + 1), random);
         }
         (self.journal, self.unsynced) = Default::default();
         for entry in fs::read_dir(&self.path)?.collect::<io::Result<Vec<_>>>()? {
@@ -256,10 +270,10 @@ impl Disk {
         Ok(numbers)
     }
 
-    /// Makes a part of some data durable: a beginning of what it appends, and any of the pages that it overwrites.
-    fn keep_part(&mut self, mut data: Data, random: &mut Random) {
+    /// Makes a part of some data durable: so many of the bytes that it appends, and any of the pages that it overwrites.
+    fn keep_part(&mut self, mut data: Data, appended: u64, random: &mut Random) {
         let before = self.image.inode(data.file).length;
-        data.length = before + random.next() % (data.length.saturating_sub(before) + 1);
+        data.length = data.length.min(before + appended);
         let is_appended = |page: u64| data.length > before && (page + 1) * PAGE_BYTES > before;
         data.pages.retain(|page, _| is_appended(*page) || random.next().is_multiple_of(2));
         self.image.apply(Change::Data(data));

@@ -11,7 +11,7 @@ use libc::{c_int, pid_t};
 
 use crate::LaunchError;
 
-use super::disk::Disk;
+use super::disk::{Disk, Surviving};
 use super::file_times::FileTimes;
 use super::host_files::HostFiles;
 use super::launch::{self, Failure};
@@ -117,14 +117,17 @@ impl SealedMachine {
     }
 
     /// Gives the files of the disk a state that a power loss may leave, as `seed` decides. No program may run on the machine.
+    /// `surviving` gets the name of each file with unsynced writes and the number of bytes that they append. It returns how many of
+    /// those are left, or `None` if nothing of these writes is.
+    ///
     /// Returns a file outside of the disk that a program has synced, and that therefore should have suffered, too.
     ///
     /// # Errors
     ///
     /// If the files cannot be read or written.
-    pub fn lose_power(&self, seed: u64) -> io::Result<Option<PathBuf>> {
+    pub fn lose_power(&self, seed: u64, surviving: &Surviving<'_>) -> io::Result<Option<PathBuf>> {
         let mut disk = self.disk();
-        let inodes = disk.lose_power(&mut Random::new(seed))?;
+        let inodes = disk.lose_power(&mut Random::new(seed), surviving)?;
         self.0.times.lock().expect("no panic while the times are in use").renumber(disk.device, &inodes);
         Ok(disk.synced_elsewhere.clone())
     }

@@ -88,7 +88,7 @@ impl Program {
                 (libc::SYS_listen, protocol) => {
                     member.give_port(&socket, protocol?);
                     member.routes.note_bound(member.node, protocol?, &socket, true);
-                    None
+                    Some(thread.fail(addresses::listen(&socket)))
                 }
                 (libc::SYS_bind, Some(protocol)) => {
                     Some(thread.fail(member.bind(&socket, protocol, &address())))
