@@ -73,8 +73,8 @@ const LAYERS: [(&str, &[&str]); 10] = [
     (
         "harness/programs",
         &[
-            "assertion_file assertions connection figures messages ports real_program services",
-            "client_protocol",
+            "assertion_file assertions connection figures gaps messages ports readiness real_program sealed_machines services stream_log",
+            "client_protocol site",
             "cluster_file real_time",
             "program_run",
             "node_program",

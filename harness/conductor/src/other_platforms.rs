@@ -2,10 +2,11 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::path::Path;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::{Command, End, LaunchError};
+use crate::{Command, End, LaunchError, Traffic};
 
 /// The files of a program. There is none on this platform.
 #[derive(Clone, Debug)]
@@ -31,6 +32,85 @@ impl SyncedFiles {
     }
 }
 
+/// The path of a machine's disk.
+pub const DATA_DIRECTORY: &str = "/squall/data";
+
+/// The files of the host that sealed machines show.
+#[derive(Clone, Debug)]
+pub struct HostFiles(());
+
+impl HostFiles {
+    /// Finds nothing on this platform.
+    pub fn new(_commands: &[Command]) -> Self {
+        Self(())
+    }
+}
+
+/// The addresses of the nodes that share a network. There are none on this platform.
+#[derive(Clone, Debug, Default)]
+pub struct Routes(());
+
+impl Routes {
+    /// Does nothing on this platform.
+    pub fn reserve(&self, _node: u32, _port: u16) {}
+
+    /// Returns false, because no program runs in simulated time on this platform.
+    pub fn has_listened(&self, _node: u32, _port: Option<u16>) -> bool {
+        false
+    }
+
+    /// Fails.
+    ///
+    /// # Errors
+    ///
+    /// Always, because this platform is not supported.
+    pub fn deliver(_from: SocketAddr, _to: SocketAddr, _bytes: &[u8]) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+/// A sealed machine. There is none on this platform.
+#[derive(Clone, Debug)]
+pub struct SealedMachine(Infallible);
+
+impl SealedMachine {
+    /// Fails.
+    ///
+    /// # Errors
+    ///
+    /// Always, because this platform is not supported.
+    pub fn new(_name: &str, _files: &HostFiles) -> Result<Self, LaunchError> {
+        Err(LaunchError::Untraceable("it needs Linux on x86-64".into()))
+    }
+
+    /// Fails.
+    ///
+    /// # Errors
+    ///
+    /// Always, because this platform is not supported.
+    pub fn in_current_network(name: &str, files: &HostFiles) -> Result<Self, LaunchError> {
+        Self::new(name, files)
+    }
+
+    /// Gives the files of the disk a state that a power loss may leave.
+    ///
+    /// # Errors
+    ///
+    /// Never, because there is no such machine on this platform.
+    pub fn lose_power(
+        &self,
+        _seed: u64,
+        _surviving: &dyn Fn(&Path, u64) -> Option<u64>,
+    ) -> io::Result<Option<PathBuf>> {
+        match self.0 {}
+    }
+
+    /// Returns the path by which this process reaches a file of the machine.
+    pub fn path(&self, _inside: &Path) -> PathBuf {
+        match self.0 {}
+    }
+}
+
 /// A program in simulated time. There is none on this platform.
 #[derive(Debug)]
 pub struct Program(Infallible);
@@ -43,6 +123,20 @@ impl Program {
     /// Always, because this platform is not supported.
     pub fn launch(_: &Command, _seed: u64, _now_ns: u64) -> Result<Self, LaunchError> {
         Err(LaunchError::Untraceable("it needs Linux on x86-64".into()))
+    }
+
+    /// Starts a program on a sealed machine.
+    ///
+    /// # Errors
+    ///
+    /// Never, because there is no such machine on this platform.
+    pub fn launch_on(
+        machine: &SealedMachine,
+        _: &Command,
+        _seed: u64,
+        _now_ns: u64,
+    ) -> Result<Self, LaunchError> {
+        match machine.0 {}
     }
 
     /// Lets the program run until it waits.
@@ -80,8 +174,33 @@ impl Program {
         match self.0 {}
     }
 
+    /// Makes the program a part of a node.
+    pub fn join_network(&mut self, _routes: &Routes, _node: u32, _relay: u16) {
+        match self.0 {}
+    }
+
+    /// Returns the traffic to other nodes.
+    pub fn take_traffic(&mut self) -> Vec<Traffic> {
+        match self.0 {}
+    }
+
     /// Leads connections of the program to another port.
     pub fn redirect_connections(&mut self, _ports: Vec<u16>, _to: u16) {
+        match self.0 {}
+    }
+
+    /// Lets the disk of the program's machine follow what it writes.
+    pub fn follow_disk(&mut self, _sync_ns: std::ops::RangeInclusive<u64>) {
+        match self.0 {}
+    }
+
+    /// Logs all system calls from now on.
+    pub fn log_calls(&mut self) {
+        match self.0 {}
+    }
+
+    /// Returns a line for each logged system call.
+    pub fn take_logged_calls(&mut self) -> Vec<String> {
         match self.0 {}
     }
 
@@ -97,6 +216,11 @@ impl Program {
 
     /// Returns true if the program was interrupted while it computed.
     pub fn was_interrupted(&self) -> bool {
+        match self.0 {}
+    }
+
+    /// Returns what the program has used that the conductor cannot simulate.
+    pub fn unsupported(&self) -> Option<&str> {
         match self.0 {}
     }
 

@@ -4,10 +4,12 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use squall_conductor::{Command, WriterFiles};
+use squall_conductor::WriterFiles;
 
+/// The name of the file in its directory.
+pub(crate) const FILE_NAME: &str = "sdk.jsonl";
 /// The longest line that is read as an assertion, in bytes.
 const LINE_BYTES_MAX: u64 = 64 << 20;
 /// The number of files from which even those that have not grown are examined, to find the complete ones.
@@ -16,7 +18,6 @@ const IDLE_FILES_MAX: usize = 16;
 /// The file of a program's assertions.
 #[derive(Debug)]
 pub(crate) struct AssertionFile {
-    path: PathBuf,
     files: WriterFiles,
     /// The number of files that are known.
     known: u64,
@@ -27,16 +28,10 @@ pub(crate) struct AssertionFile {
 impl AssertionFile {
     /// Creates a directory with the file.
     pub(crate) fn new(folder: &Path) -> Result<Self, String> {
-        let path = folder.join("sdk.jsonl");
+        let path = folder.join(FILE_NAME);
         let files = fs::create_dir_all(folder).and_then(|()| WriterFiles::create(&path));
         let files = files.map_err(|error| format!("has no file for its assertions: {error}"))?;
-        Ok(Self { path, files, known: 0, open: Vec::new() })
-    }
-
-    /// Names the file in the environment of a command, as the libraries and scripts for Antithesis expect it.
-    pub(crate) fn offer_to(&self, command: Command) -> Command {
-        let folder = self.path.parent().expect("it is in a directory");
-        command.env("ANTITHESIS_OUTPUT_DIR", folder).env("ANTITHESIS_SDK_LOCAL_OUTPUT", &self.path)
+        Ok(Self { files, known: 0, open: Vec::new() })
     }
 
     /// Returns the lines for Antithesis that were completed since the last call. The end of a writer completes its last line.
@@ -91,10 +86,11 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let mut file = AssertionFile::new(folder.path()).expect("a file");
         assert!(file.take_lines().is_empty());
-        let mut first = File::create(&file.path).expect("a file");
+        let path = folder.path().join(FILE_NAME);
+        let mut first = File::create(&path).expect("a file");
         first.write_all(b"\"antithesis_1\nan event\n\"antithesis_").expect("space");
-        fs::write(&file.path, "\"antithesis_2\n").expect("space");
-        fs::write(&file.path, "\"antithesis_3 without a line break").expect("space");
+        fs::write(&path, "\"antithesis_2\n").expect("space");
+        fs::write(&path, "\"antithesis_3 without a line break").expect("space");
         assert_eq!(
             file.take_lines(),
             ["\"antithesis_1", "\"antithesis_2", "\"antithesis_3 without a line break"]

@@ -16,6 +16,7 @@ mod command_clients;
 mod command_run;
 mod connection;
 mod figures;
+mod gaps;
 mod machine;
 mod maelstrom_tests;
 mod messages;
@@ -23,13 +24,17 @@ mod node;
 mod node_program;
 mod ports;
 mod program_run;
+mod readiness;
 mod real_program;
 mod real_time;
+mod sealed_machines;
 mod server_node;
 mod services;
+mod site;
+mod stream_log;
 
 use std::fmt;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use squall_conductor::{Command, self_check};
 use squall_engine::driven::{Boot, driven};
@@ -49,6 +54,7 @@ use machine::ServerRun;
 pub use maelstrom_tests::MaelstromTestSystem;
 use ports::Ports;
 use program_run::ProgramRun;
+use readiness::Readiness;
 use server_node::ServerNode;
 
 /// A cluster of programs that speak Maelstrom's protocol.
@@ -156,22 +162,31 @@ impl ServerSystem {
         options: RunOptions,
         clients: impl Fn(&Arc<ProgramRun>) -> C + Send + Sync + 'static,
     ) -> Outcome {
-        let data = tempfile::Builder::new().prefix("squall-servers-").tempdir();
+        let data = self
+            .is_in_real_time
+            .then(|| tempfile::Builder::new().prefix("squall-servers-").tempdir())
+            .transpose();
         let data = data.unwrap_or_else(|error| panic!("the servers have no folder for their data: {error}"));
         let nodes = self.cluster.nodes;
         let ports = if self.is_in_real_time { Ports::free(nodes) } else { Ok(Ports::fixed(nodes)) };
+        let ports = ports.unwrap_or_else(|error| panic!("the servers have no ports: {error}"));
+        let readiness =
+            Arc::new(Readiness::new((1..=nodes).map(|node| (node, self.cluster.duty(node, &ports)))));
         let programs = ProgramRun::new(self.is_in_real_time);
         let run = Arc::new(ServerRun {
             cluster: Arc::clone(&self.cluster),
             programs: Arc::clone(&programs),
-            ports: ports.unwrap_or_else(|error| panic!("the servers have no ports: {error}")),
-            folder: data.path().to_owned(),
+            routes: ports.routes(),
+            ports,
+            readiness: Arc::clone(&readiness),
+            folder: data.as_ref().map(|data| data.path().to_owned()),
             decide: Decide::new(plan.key),
-            files: Mutex::default(),
+            sync_ns: plan.config.sync_min_ms * 1_000_000..=plan.config.sync_max_ms * 1_000_000,
         });
         let start = move |boot: Boot<u64>| ServerNode::new(&boot, &run, clients(&run.programs));
         let options = program_options(options, self.is_in_real_time);
-        programs.complete(driven(nodes, start).ordered_links().run(workload, plan, options))
+        readiness
+            .complete(programs.complete(driven(nodes, start).ordered_links().run(workload, plan, options)))
     }
 }
 

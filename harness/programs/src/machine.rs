@@ -3,22 +3,25 @@
 //! When a program connects to another server, the connection ends here. In simulated time, the conductor leads it to one listener. In
 //! real time, there is a listener for each port of the others, and the programs get these ports.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::time::Duration;
 
-use squall_conductor::{Command, SyncedFiles, isolate_network, widen};
+use squall_conductor::{Command, Routes, SealedMachine, Traffic, isolate_network, widen};
 use squall_workloads::Decide;
 
 use crate::assertion_file::AssertionFile;
 use crate::cluster_file::ClusterFile;
-use crate::connection::Connection;
+use crate::connection::{Connection, relay};
 use crate::node_program::{NodeProgram, NodeTime};
-use crate::ports::{PortKind, Ports};
+use crate::ports::{PortKind, Ports, Target};
 use crate::program_run::ProgramRun;
+use crate::readiness::{Readiness, Signs};
+use crate::site::Site;
 
 /// The first port of the listeners for redirected connections, one for each node.
 const LISTENERS: u16 = 23_000;
@@ -27,6 +30,12 @@ const LISTENERS: u16 = 23_000;
 const SOURCES: u16 = 10_000;
 const SOURCES_PER_NODE: u16 = 1_000;
 
+/// The time between two attempts to reach a server in real time that has shown no sign of life.
+const PROBE: Duration = Duration::from_millis(500);
+
+/// The name of the machine that all clients of a run have in common.
+const CLIENTS: &str = "clients";
+
 /// What the servers of a run have in common.
 #[derive(Debug)]
 pub(crate) struct ServerRun {
@@ -34,11 +43,14 @@ pub(crate) struct ServerRun {
     pub(crate) programs: Arc<ProgramRun>,
     /// The ports at which the servers listen.
     pub(crate) ports: Ports,
-    /// The folder with the data of all servers.
-    pub(crate) folder: PathBuf,
+    /// The addresses that they have bound, in simulated time.
+    pub(crate) routes: Routes,
+    pub(crate) readiness: Arc<Readiness>,
+    /// The folder with the data of all servers, in real time. In simulated time, each machine has its own.
+    pub(crate) folder: Option<PathBuf>,
     pub(crate) decide: Decide,
-    /// The files of each server, as they were synced last.
-    pub(crate) files: Mutex<BTreeMap<u32, SyncedFiles>>,
+    /// The time that a sync takes.
+    pub(crate) sync_ns: RangeInclusive<u64>,
 }
 
 /// A program on the machine of a server, with its assertions.
@@ -48,11 +60,19 @@ pub(crate) struct MachineProgram {
     assertions: AssertionFile,
 }
 
-/// A connection that a program has opened to another server.
+/// Something that a program has begun to send to another server, with the number of that server.
 #[derive(Debug)]
-pub(crate) struct Opened {
-    pub(crate) connection: Connection,
-    pub(crate) to: (u32, PortKind),
+pub(crate) enum Outgoing {
+    Connection(u32, Target, Connection),
+    Datagram(u32, Datagram),
+}
+
+/// A datagram between two servers.
+#[derive(Clone, Debug)]
+pub(crate) struct Datagram {
+    pub(crate) from: SocketAddr,
+    pub(crate) to: SocketAddr,
+    pub(crate) bytes: Arc<[u8]>,
 }
 
 /// The machine of a server.
@@ -67,7 +87,9 @@ pub(crate) struct Machine {
     ports: Ports,
     /// The listeners for connections to others. In real time, each is for one port.
     listeners: Vec<(TcpListener, Option<(u32, PortKind)>)>,
-    opened: Vec<Opened>,
+    outgoing: Vec<Outgoing>,
+    /// The time of the last attempt to reach the server, in real time.
+    probed: Duration,
     /// The number of connections that were opened to the server.
     sources: u16,
     /// The number of programs that were started.
@@ -89,7 +111,8 @@ impl Machine {
             has_lost_files,
             ports: run.ports.clone(),
             listeners: Vec::new(),
-            opened: Vec::new(),
+            outgoing: Vec::new(),
+            probed: Duration::ZERO,
             sources: 0,
             started: 0,
             now: NodeTime::default(),
@@ -115,38 +138,53 @@ impl Machine {
     /// Starts the server in its folder.
     pub(crate) fn start_server(&mut self) -> Result<MachineProgram, String> {
         self.listen().map_err(|error| format!("has no network: {error}"))?;
-        let folder = self.run.folder.join(format!("n{}", self.number));
-        let files =
-            self.open_files(&folder).map_err(|error| format!("has no folder for its data: {error}"))?;
-        let command = self.run.cluster.server(self.number, &folder, &self.ports);
-        let mut server = self.start(command)?;
-        if let (Some(program), Some(files)) = (server.program.simulated(), files) {
-            program.watch_files(files);
+        let site = self.site(&format!("n{}", self.number))?;
+        if let Some(machine) = site.machine.as_ref().filter(|_| std::mem::take(&mut self.has_lost_files)) {
+            self.lose_power(machine);
+        }
+        let mut server =
+            self.start_at(&site, self.run.cluster.server(self.number, &site.data, &self.ports))?;
+        if let Some(program) = server.program.simulated() {
+            program.follow_disk(self.run.sync_ns.clone());
         }
         Ok(server)
     }
 
     /// Returns the command of a client's program: these words, with the names and addresses of this server.
     pub(crate) fn client_command(&self, words: &[String]) -> Result<Command, String> {
-        // All clients of a run have one folder in common, as on a machine of their own.
-        let folder = self.run.folder.join("clients");
-        fs::create_dir_all(&folder).map_err(|error| format!("clients have no folder: {error}"))?;
-        Ok(self.run.cluster.command(words, self.number, &folder, &self.ports))
+        Ok(self.run.cluster.command(words, self.number, &self.site(CLIENTS)?.data, &self.ports))
     }
 
-    /// Starts a program.
+    /// Returns the site with this name, and creates it if it is new.
+    fn site(&self, name: &str) -> Result<Site, String> {
+        let ServerRun { cluster, programs, ports, folder, .. } = &*self.run;
+        if let Some(folder) = folder {
+            let data = folder.join(name);
+            fs::create_dir_all(&data).map_err(|error| format!("has no folder for its data: {error}"))?;
+            return Ok(Site::on_host(data, folder.join("assertions")));
+        }
+        let machine =
+            programs.machines.get(name, || cluster.all_commands(ports), SealedMachine::in_current_network);
+        let machine = machine.map_err(|error| programs.gaps.note_launch(self.number.into(), &error))?;
+        Ok(Site::sealed(machine))
+    }
+
+    /// Starts the program of a client.
     pub(crate) fn start(&mut self, command: Command) -> Result<MachineProgram, String> {
+        self.start_at(&self.site(CLIENTS)?, command)
+    }
+
+    fn start_at(&mut self, site: &Site, command: Command) -> Result<MachineProgram, String> {
         self.started += 1;
-        let name = format!("assertions/n{}-{}-{}", self.number, self.restarts, self.started);
-        let assertions = AssertionFile::new(&self.run.folder.join(name))?;
-        let command = assertions.offer_to(command);
+        let name = format!("n{}-{}-{}", self.number, self.restarts, self.started);
+        let (command, assertions) = site.with_assertions(&name, command)?;
         let key = [self.number.into(), self.restarts, self.started];
         let seed = self.run.decide.at("server.program", &key).u64();
-        let mut program = NodeProgram::new(&self.run.programs);
-        program.start(&command, seed, self.number.into(), self.now)?;
+        let mut program =
+            NodeProgram::new(&self.run.programs).logged((self.started > 1).then(|| self.started - 1));
+        program.start_on(site.machine.as_ref(), &command, seed, self.number.into(), self.now)?;
         if let Some(program) = program.simulated() {
-            let others = self.ports.of_others(self.number).map(|(_, port)| port).collect();
-            program.redirect_connections(others, self.listener_port());
+            program.join_network(&self.run.routes, self.number, self.listener_port());
         }
         Ok(MachineProgram { program, assertions })
     }
@@ -157,15 +195,14 @@ impl Machine {
 
     /// Opens the listeners for connections to other servers.
     fn listen(&mut self) -> io::Result<()> {
-        let listen = |port| {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+        let listen = |listener: TcpListener| {
             listener.set_nonblocking(true)?;
             widen(&listener);
             io::Result::Ok(listener)
         };
         if !self.is_in_real_time() {
             isolate_network().map_err(io::Error::other)?;
-            self.listeners = vec![(listen(self.listener_port())?, None)];
+            self.listeners = vec![(listen(relay(self.listener_port())?)?, None)];
             return Ok(());
         }
         if self.run.cluster.is_direct {
@@ -173,39 +210,33 @@ impl Machine {
         }
         let others: Vec<_> = self.ports.of_others(self.number).map(|(place, _)| place).collect();
         for place in others {
-            let listener = listen(0)?;
+            let listener = listen(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?)?;
             self.ports.replace(place, listener.local_addr()?.port());
             self.listeners.push((listener, Some(place)));
         }
         Ok(())
     }
 
-    /// Creates the folder of the server, or makes it what the last crash has left. In real time, a crash loses nothing.
-    fn open_files(&mut self, folder: &Path) -> io::Result<Option<SyncedFiles>> {
-        fs::create_dir_all(folder)?;
-        if self.is_in_real_time() {
-            return Ok(None);
-        }
-        let mut all = self.run.files.lock().expect("no panic while they are in use");
-        let Some(files) = all.get(&self.number) else {
-            let files = SyncedFiles::new(folder)?;
-            all.insert(self.number, files.clone());
-            return Ok(Some(files));
+    /// Makes the disk of the server what the last crash has left.
+    fn lose_power(&self, machine: &SealedMachine) {
+        let (number, gaps) = (self.number, &self.run.programs.gaps);
+        let surviving = |name: &Path, appended: u64| {
+            let letters = name.to_string_lossy().into_owned().into_bytes();
+            let name =
+                letters.iter().fold(0, |hash: u64, byte| hash.wrapping_mul(257).wrapping_add((*byte).into()));
+            let mut draw = self.run.decide.at("server.surviving", &[number.into(), self.restarts, name]);
+            // Mostly, nothing was on its way to the disk.
+            (draw.below(3) == 0).then(|| draw.below(appended + 1))
         };
-        if std::mem::take(&mut self.has_lost_files) {
-            let surviving = |name: &Path, appended: u64| {
-                let letters = name.to_string_lossy().into_owned().into_bytes();
-                let name = letters
-                    .iter()
-                    .fold(0, |hash: u64, byte| hash.wrapping_mul(257).wrapping_add((*byte).into()));
-                let mut draw =
-                    self.run.decide.at("server.surviving", &[self.number.into(), self.restarts, name]);
-                // Mostly, nothing was on its way to the disk.
-                if draw.below(3) == 0 { draw.below(appended + 1) } else { 0 }
-            };
-            files.restore(&surviving)?;
+        let seed = self.run.decide.at("server.journal", &[number.into(), self.restarts]).u64();
+        match machine.lose_power(seed, &surviving) {
+Ok(None) => {}
+            Ok(Some(file)) => gaps.remark(format!(
+                "n{number} has synced {}, but a power loss only reaches the files in {{dir}}; keep its data there",
+                file.display()
+            )),
+            Err(error) => gaps.note(format!("the power loss of n{number} was not simulated: {error}")),
         }
-        Ok(Some(files.clone()))
     }
 
     /// Lets a program run until it waits. Returns what it has written to its standard output, and whether it has done anything.
@@ -223,29 +254,73 @@ impl Machine {
         (output, has_acted)
     }
 
-    /// Accepts the connections that a program has opened to other servers.
+    /// Takes the connections and the datagrams of a program to other servers.
     fn accept(&mut self, program: &mut NodeProgram) {
         let connection =
             |accepted: io::Result<(TcpStream, _)>| accepted.and_then(|(socket, _)| Connection::new(socket));
         if let Some(program) = program.simulated() {
-            for port in program.take_connections() {
-                let to = self.ports.owner(port).expect("only connections to servers are redirected");
-                // Without a connection, the program has given up already.
-                let accepted = connection(self.listeners[0].0.accept()).ok();
-                self.opened.extend(accepted.map(|connection| Opened { connection, to }));
+            for traffic in program.take_traffic() {
+                self.outgoing.extend(match traffic {
+                    // Without a connection, the program has given up already.
+                    Traffic::Connection { node, to } => {
+                        connection(self.listeners[0].0.accept()).ok().map(|connection| {
+                            Outgoing::Connection(node, self.ports.target(node, to), connection)
+                        })
+                    }
+                    Traffic::Datagram { node, from, to, bytes } => {
+                        Some(Outgoing::Datagram(node, Datagram { from, to, bytes: bytes.into() }))
+                    }
+                });
             }
             return;
         }
         for (listener, to) in &self.listeners {
-            let to = to.expect("in real time, each listener is for one port");
+            let (node, kind) = to.expect("in real time, each listener is for one port");
             let accepted = std::iter::from_fn(|| connection(listener.accept()).ok());
-            self.opened.extend(accepted.map(|connection| Opened { connection, to }));
+            self.outgoing.extend(
+                accepted.map(|connection| Outgoing::Connection(node, Target::Port(kind), connection)),
+            );
         }
     }
 
-    /// Returns the connections that programs have opened to other servers since the last call.
-    pub(crate) fn take_opened(&mut self) -> Vec<Opened> {
-        std::mem::take(&mut self.opened)
+    /// Returns what programs have begun to send to other servers since the last call.
+    pub(crate) fn take_outgoing(&mut self) -> Vec<Outgoing> {
+        std::mem::take(&mut self.outgoing)
+    }
+
+    /// Delivers a datagram of another server.
+    pub(crate) fn deliver(&self, Datagram { from, to, bytes }: &Datagram) {
+        if let Err(error) = Routes::deliver(*from, *to, bytes) {
+            let text = format!(
+                "UDP to n{} was not delivered: {error}; Squall needs the capability NET_RAW",
+                self.number
+            );
+            self.run.programs.gaps.note(text);
+        }
+    }
+
+    /// Reads or changes the signs of life of the server.
+    pub(crate) fn signs<R: Default>(&self, act: impl FnOnce(&mut Signs) -> R) -> R {
+        self.run.readiness.with(self.number, act).unwrap_or_default()
+    }
+
+    /// Notes that the server is ready, if it has done its duty now.
+    pub(crate) fn check_readiness(&mut self) {
+        if !self.signs(|signs| signs.missing.is_some()) {
+            return;
+        }
+        let port = self
+            .cluster()
+            .serves_clients(self.number)
+            .then(|| self.run.ports.of(self.number, PortKind::Client));
+        let mut is_ready =
+            self.run.routes.has_listened(self.number, port) || port.is_none() && !self.outgoing.is_empty();
+        if self.is_in_real_time() && self.now.steady >= self.probed + PROBE {
+            self.probed = self.now.steady;
+            is_ready |= self.connect(PortKind::Client).is_ok()
+                || port.is_none() && self.connect(PortKind::Peer).is_ok();
+        }
+        self.signs(|signs| signs.missing.take_if(|_| is_ready));
     }
 
     /// Returns the failure of a program that still runs.
@@ -258,11 +333,28 @@ impl Machine {
         self.failure.get_or_insert((kind, text));
     }
 
-    /// Opens a connection to the server, from a port that no other connection has.
+    /// Opens a connection to one of the server's two ports.
     pub(crate) fn connect(&mut self, kind: PortKind) -> io::Result<Connection> {
-        let port = self.run.ports.of(self.number, kind);
+        self.connect_to(Target::Port(kind))
+    }
+
+    /// Opens a connection to the server.
+    pub(crate) fn connect_to(&mut self, target: Target) -> io::Result<Connection> {
+        let usual = |port| (Ipv4Addr::LOCALHOST, port).into();
+        match target {
+            Target::Port(kind) => self.open(usual(self.run.ports.of(self.number, kind))),
+            // The sender was not refused, so it does not try IPv4 by itself.
+            Target::Address(address) if address.is_ipv6() => {
+                self.open(address).or_else(|_| self.open(usual(address.port())))
+            }
+            Target::Address(address) => self.open(address),
+        }
+    }
+
+    /// Opens a connection from a port that no other connection has.
+    fn open(&mut self, to: SocketAddr) -> io::Result<Connection> {
         if self.is_in_real_time() {
-            return Connection::open(port, 0);
+            return Connection::open(to, 0);
         }
         let node = u16::try_from(self.number).expect("few nodes");
         let mut source = || {
@@ -273,7 +365,7 @@ impl Machine {
         let is_taken = |result: &io::Result<_>| {
             result.as_ref().is_err_and(|error: &io::Error| error.kind() == io::ErrorKind::AddrInUse)
         };
-        let mut opened = (0..SOURCES_PER_NODE).map(|_| Connection::open(port, source()));
+        let mut opened = (0..SOURCES_PER_NODE).map(|_| Connection::open(to, source()));
         opened.find(|result| !is_taken(result)).unwrap_or_else(|| Err(io::ErrorKind::AddrInUse.into()))
     }
 }

@@ -13,6 +13,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
+use squall_conductor::SealedMachine;
 use squall_engine::driven::{Boot, DrivenNode, Io, RequestId};
 use squall_workloads::OpError;
 use squall_workloads::maelstrom::{MaelstromOp, MaelstromSpec, Pace, READY};
@@ -20,6 +21,7 @@ use squall_workloads::maelstrom::{MaelstromOp, MaelstromSpec, Pace, READY};
 use crate::assertion_file::AssertionFile;
 use crate::messages::request;
 use crate::node_program::{NodeProgram, NodeTime};
+use crate::site::Site;
 
 pub(crate) use names::Names;
 use routing::Transit;
@@ -127,11 +129,21 @@ impl ProgramNode {
 
     /// Starts the program and sends it `init`.
     fn start(&mut self) -> Result<(), String> {
-        let folder = self.run.folder.join(format!("{}-{}", self.number, self.restarts));
-        let assertions = AssertionFile::new(&folder)?;
-        let command = assertions.offer_to(self.run.command.clone());
+        let NodeRun { command, programs, folder, .. } = &*self.run;
+        let site = if programs.real_time.is_some() {
+            Site::on_host(folder.clone(), folder.clone())
+        } else {
+            let machine = programs.machines.get(
+                &format!("n{}", self.number),
+                || vec![command.clone()],
+                SealedMachine::new,
+            );
+            Site::sealed(machine.map_err(|error| programs.gaps.note_launch(self.number, &error))?)
+        };
+        let (command, assertions) =
+            site.with_assertions(&format!("{}-{}", self.number, self.restarts), command.clone())?;
         let seed = self.run.decide.at("maelstrom.program", &[self.number, self.restarts]).u64();
-        self.program.start(&command, seed, self.number, self.now)?;
+        self.program.start_on(site.machine.as_ref(), &command, seed, self.number, self.now)?;
         self.assertions = Some(assertions);
         self.stage = Stage::Initializing(self.now.steady);
         self.prepare(json!({"type": "init", "node_id": self.name(), "node_ids": self.run.names.all()}));

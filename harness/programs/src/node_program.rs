@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_conductor::{Command, End, Program};
+use squall_conductor::{Command, End, Program, SealedMachine};
 use squall_engine::driven::{DrivenNode, Io};
 
 use crate::program_run::ProgramRun;
 use crate::real_program::RealProgram;
 use crate::real_time::TURN;
+use crate::stream_log::StreamLog;
 
 /// The last characters of a program's standard error that a failure shows.
 const SHOWN_ERRORS_MAX: usize = 600;
@@ -37,8 +38,13 @@ impl NodeTime {
 #[derive(Debug)]
 pub(crate) struct NodeProgram {
     run: Arc<ProgramRun>,
+    node: u64,
+    /// The log of its streams, unless they have a meaning for the caller.
+    log: Option<StreamLog>,
+    /// True if its standard output is a log like its standard error.
+    is_server: bool,
     running: Option<Running>,
-    /// The end of what the program has written to its standard error.
+    /// The end of what the program has written to its standard error, and a server to both streams.
     errors: String,
     /// What it has written there in its last turn.
     pub(crate) new_errors: Vec<u8>,
@@ -52,30 +58,53 @@ enum Running {
 
 impl NodeProgram {
     pub(crate) fn new(run: &Arc<ProgramRun>) -> Self {
-        Self { run: Arc::clone(run), running: None, errors: String::new(), new_errors: Vec::new() }
+        Self {
+            run: Arc::clone(run),
+            node: 0,
+            log: None,
+            is_server: false,
+            running: None,
+            errors: String::new(),
+            new_errors: Vec::new(),
+        }
     }
 
-    /// Starts the program of this node. `seed` decides its random numbers.
+    /// Logs the streams of a server, or of the client with a number.
+    pub(crate) fn logged(mut self, client: Option<u64>) -> Self {
+        self.log =
+            Some(StreamLog::new(client.map_or_else(|| "server".into(), |number| format!("client {number}"))));
+        self.is_server = client.is_none();
+        self
+    }
+
+    /// Starts a program of this node on a machine, which it has in simulated time only.
     ///
     /// # Errors
     ///
     /// The reason why it does not start.
-    pub(crate) fn start(
+    pub(crate) fn start_on(
         &mut self,
+        machine: Option<&SealedMachine>,
         command: &Command,
         seed: u64,
         node: u64,
         now: NodeTime,
     ) -> Result<(), String> {
-        let running = match &self.run.real_time {
-            None => Program::launch(command, seed, now.steady_ns())
+        self.node = node;
+        let running = match (machine, &self.run.real_time) {
+            (Some(machine), _) => Program::launch_on(machine, command, seed, now.steady_ns())
                 .map(|program| Running::Simulated(program.into())),
-            Some(time) => RealProgram::launch(command).map(|program| {
-                time.join(node, program.signals(), now.steady);
+            (None, time) => RealProgram::launch(command).map(|program| {
+                time.as_ref().expect("simulated time needs a machine").join(
+                    node,
+                    program.signals(),
+                    now.steady,
+                );
                 Running::Real(program)
             }),
         };
-        self.running = Some(running.map_err(|error| error.to_string())?);
+        self.running = Some(running.map_err(|error| self.run.gaps.note_launch(node, &error))?);
+        self.simulated().filter(|_| StreamLog::wants_calls()).into_iter().for_each(Program::log_calls);
         Ok(())
     }
 
@@ -104,11 +133,20 @@ impl NodeProgram {
             Some(Running::Simulated(program)) => {
                 program.set_wall_offset_ns(now.wall_ahead_ns);
                 program.run(now.steady_ns());
+                if let Some(what) = program.unsupported() {
+                    self.run.gaps.note_unsupported(self.node, what);
+                }
+                StreamLog::add_calls(self.log.as_ref(), &program.take_logged_calls());
                 [program.take_output(), program.take_errors()]
             }
             Some(Running::Real(program)) => program.take_output(),
             None => return Vec::new(),
         };
+        let has_ended = self.end().is_some();
+        self.log.iter_mut().for_each(|log| log.add([&output, &errors], has_ended));
+        if self.is_server {
+            self.errors.push_str(&String::from_utf8_lossy(&output));
+        }
         self.errors.push_str(&String::from_utf8_lossy(&errors));
         self.new_errors = errors;
         let excess = self.errors.chars().count().saturating_sub(SHOWN_ERRORS_MAX);
@@ -151,6 +189,11 @@ impl NodeProgram {
     /// Ends the program after a failure. Returns what it wrote last, to follow the description of the failure.
     pub(crate) fn stop(&mut self) -> String {
         self.running = None;
+        self.last_words()
+    }
+
+    /// Returns what the program wrote last, to follow a sentence about it.
+    pub(crate) fn last_words(&self) -> String {
         let errors = self.errors.trim();
         if errors.is_empty() { String::new() } else { format!("; it wrote last: {errors}") }
     }

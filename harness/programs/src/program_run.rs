@@ -9,7 +9,9 @@ use squall_conductor::take_processor_time;
 use squall_engine::trial::Outcome;
 
 use crate::assertions::Assertions;
+use crate::gaps::Gaps;
 use crate::real_time::RealTime;
+use crate::sealed_machines::SealedMachines;
 
 /// The name of the failure of a client that writes something else than answers.
 pub(crate) const CLIENT_OUTPUT: &str = "client-output";
@@ -19,6 +21,8 @@ pub(crate) const CLIENT_OUTPUT: &str = "client-output";
 pub(crate) struct ProgramRun {
     /// The time of the world; `None` if the programs have simulated time.
     pub(crate) real_time: Option<RealTime>,
+    pub(crate) gaps: Gaps,
+    pub(crate) machines: SealedMachines,
     was_interrupted: AtomicBool,
     processor_us: AtomicU64,
     calls_digest: AtomicU64,
@@ -29,6 +33,8 @@ impl ProgramRun {
     pub(crate) fn new(is_in_real_time: bool) -> Arc<Self> {
         Arc::new(Self {
             real_time: is_in_real_time.then(RealTime::new),
+            gaps: Gaps::default(),
+            machines: SealedMachines::default(),
             was_interrupted: AtomicBool::new(false),
             processor_us: AtomicU64::new(0),
             calls_digest: AtomicU64::new(0),
@@ -78,6 +84,7 @@ impl ProgramRun {
             outcome.remarks.insert(0, text);
             (outcome.verdict, outcome.violations) = (Verdict::Unknown, Vec::new());
         }
+        self.gaps.complete(&mut outcome);
         outcome
     }
 }

@@ -1,101 +1,32 @@
-//! The network of programs: one for each run, which reaches nothing else, and connections that end at the conductor.
+//! The network of programs: one for each run, which reaches nothing else.
 //!
-//! All programs of a run share the loopback interface of a namespace, so they can have the same ports in every run. When a program
-//! connects to another one, the conductor exchanges the port in the address: the connection then ends at a listener of the test,
-//! which decides what arrives, and when.
+//! All programs of a run share the loopback interface of a namespace, so they can have the same ports in every run.
 
 use std::cell::Cell;
 use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
-use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::AsFd;
 use std::time::Duration;
 
-use libc::{c_int, user_regs_struct};
+use libc::c_int;
 
 use crate::LaunchError;
 
-use super::thread::{Handled, Thread};
-use super::time_page::SCRATCH;
-use super::{Program, ptrace};
+use super::{Program, addresses};
 
 /// The bytes that a connection holds for the test, so that programs seldom wait for it.
 const RECEIVED_BYTES_MAX: c_int = 8 << 20;
-/// The longest address of a socket: one of IPv6.
-const ADDRESS_BYTES_MAX: u64 = 28;
+/// The port of the socket that waits for packets. One that the kernel chooses might be one that a program gets.
+const PROBE_PORT: u16 = 23_000;
 /// The longest time that a packet may take on this machine.
 const ARRIVAL_MAX: Duration = Duration::from_secs(1);
 
-/// The ports for which connections are led to another port, and that port.
-#[derive(Debug, Default)]
-pub(super) struct Redirection {
-    ports: Vec<u16>,
-    to: u16,
-    /// The ports to which the program has connected since they were taken last.
-    connected: Vec<u16>,
-}
-
 impl Program {
-    /// Leads the connections that the program makes to one of `ports` to the port `to`, where the caller listens.
-    pub fn redirect_connections(&mut self, ports: Vec<u16>, to: u16) {
-        self.redirection = Redirection { ports, to, connected: Vec::new() };
-    }
-
     /// Waits until everything that was sent to the program, and by it, has arrived.
     pub(super) fn settle_network(&self) {
-        if !self.redirection.ports.is_empty() {
+        if self.membership.is_some() {
             settle();
         }
-    }
-
-    /// Returns the ports that the program wanted to reach by its redirected connections since the last call, in the order in which
-    /// the listener gets the connections.
-    pub fn take_connections(&mut self) -> Vec<u16> {
-        std::mem::take(&mut self.redirection.connected)
-    }
-
-    /// Handles a call of `listen`.
-    pub(super) fn listen(&mut self, thread: &Thread) -> Handled {
-        // The connections that are accepted have the options of this socket.
-        self.send_at_once(thread);
-        Handled::Continues
-    }
-
-    /// Lets the socket of a thread's call send everything at once. Otherwise the kernel may hold back what follows a short piece until
-    /// the other end has confirmed it, which it does at a time of its own.
-    fn send_at_once(&mut self, thread: &Thread) {
-        let Some(socket) = self.copy_descriptor(thread.process, thread.registers.rdi as c_int) else {
-            return;
-        };
-        let (enabled, length): (c_int, _) = (1, size_of::<c_int>() as libc::socklen_t);
-        let value = (&raw const enabled).cast();
-        // SAFETY: the value is a number of this length. Other sockets than those of TCP refuse the option.
-        unsafe { libc::setsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, libc::TCP_NODELAY, value, length) };
-    }
-
-    /// Handles a call of `connect`.
-    pub(super) fn connect(&mut self, thread: &mut Thread) -> Handled {
-        self.send_at_once(thread);
-        let before = thread.registers;
-        let length = usize::try_from(before.rdx.min(ADDRESS_BYTES_MAX)).expect("a short address");
-        let mut address = vec![0; length];
-        ptrace::read(thread.process, before.rsi, &mut address);
-        let [family, _, high, low, ..] = address[..] else { return Handled::Continues };
-        let port = u16::from_be_bytes([high, low]);
-        let is_internet = [libc::AF_INET, libc::AF_INET6].contains(&family.into());
-        if !is_internet || !self.redirection.ports.contains(&port) {
-            return Handled::Continues;
-        }
-        address[2..4].copy_from_slice(&self.redirection.to.to_be_bytes());
-        ptrace::write(thread.process, SCRATCH, &address);
-        ptrace::set_registers(thread.id, &user_regs_struct { rsi: SCRATCH, ..before });
-        ptrace::finish_call(thread.id);
-        // Programs expect that a call changes no argument.
-        let after = user_regs_struct { rsi: before.rsi, ..ptrace::registers(thread.id) };
-        ptrace::set_registers(thread.id, &after);
-        if [0, -i64::from(libc::EINPROGRESS)].contains(&after.rax.cast_signed()) {
-            self.redirection.connected.push(port);
-        }
-        Handled::Continues
     }
 }
 
@@ -114,29 +45,31 @@ pub fn isolate_network() -> Result<(), LaunchError> {
     if IS_ISOLATED.get() {
         return Ok(());
     }
-    // SAFETY: the calls get values and a structure that is valid with zeros; the descriptor is new.
-    let result = unsafe {
-        if libc::unshare(libc::CLONE_NEWNET) != 0 {
-            Err(io::Error::last_os_error())
-        } else {
-            let socket = OwnedFd::from_raw_fd(libc::socket(libc::AF_INET, libc::SOCK_DGRAM, 0));
-            let mut interface: libc::ifreq = std::mem::zeroed();
-            for (place, letter) in interface.ifr_name.iter_mut().zip(b"lo") {
-                *place = letter.cast_signed();
-            }
-            interface.ifr_ifru.ifru_flags = (libc::IFF_UP | libc::IFF_RUNNING) as libc::c_short;
-            if libc::ioctl(socket.as_raw_fd(), libc::SIOCSIFFLAGS, &raw const interface) == 0 {
-                Ok(())
-            } else {
-                Err(io::Error::last_os_error())
-            }
-        }
-    };
-    result.map_err(|error| LaunchError::Untraceable(format!("it allows no network namespaces: {error}")))?;
+    // SAFETY: the call has no pointers.
+    if unsafe { libc::unshare(libc::CLONE_NEWNET) } != 0 || !raise_loopback() {
+        let error = io::Error::last_os_error();
+        return Err(LaunchError::Untraceable(format!("it allows no network namespaces: {error}")));
+    }
+    // The user of a sealed machine has no privileges. An error only keeps servers from the ports below 1024.
+    let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     // SAFETY: the call has no pointers. It closes only this thread's copies, which the thread does not use.
     unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, libc::CLOSE_RANGE_UNSHARE) };
     IS_ISOLATED.set(true);
     Ok(())
+}
+
+/// Switches on the loopback interface of a new network. Returns false if that fails. Allocates no memory.
+pub(super) fn raise_loopback() -> bool {
+    // SAFETY: the calls get values and a structure that is valid with zeros; the descriptor is new.
+    unsafe {
+        let socket = libc::socket(libc::AF_INET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, 0);
+        let mut interface: libc::ifreq = std::mem::zeroed();
+        interface.ifr_name[..2].copy_from_slice(&b"lo".map(u8::cast_signed));
+        interface.ifr_ifru.ifru_flags = (libc::IFF_UP | libc::IFF_RUNNING) as libc::c_short;
+        socket >= 0
+            && libc::ioctl(socket, libc::SIOCSIFFLAGS, &raw const interface) == 0
+            && libc::close(socket) == 0
+    }
 }
 
 /// Gives this process the right to [isolate networks](isolate_network), if its user does not have it. Only a process with one thread
@@ -159,13 +92,8 @@ pub fn gain_network_rights() {
 
 /// Lets a socket hold many bytes that were not read yet. Connections inherit this from their listener.
 pub fn widen(socket: &impl AsFd) {
-    let size = RECEIVED_BYTES_MAX;
-    let (level, length) = (libc::SOL_SOCKET, size_of::<c_int>() as libc::socklen_t);
-    // SAFETY: the value is a number of this length. If it is refused, programs only wait sooner.
-    unsafe {
-        let socket = socket.as_fd().as_raw_fd();
-        libc::setsockopt(socket, level, libc::SO_RCVBUFFORCE, (&raw const size).cast(), length);
-    }
+    // If it is refused, programs only wait sooner.
+    addresses::set_option(&socket.as_fd(), libc::SOL_SOCKET, libc::SO_RCVBUFFORCE, RECEIVED_BYTES_MAX);
 }
 
 /// Waits until everything that was sent on this machine by the current processor has arrived.
@@ -178,14 +106,14 @@ fn settle() {
         if let Ok(probe) = probe
             && probe.send(&[0]).is_ok()
         {
-            let _ = probe.recv(&mut [0]);
+            while probe.recv(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {}
         }
     });
 }
 
 /// Returns a socket that sends to itself.
 fn probe() -> io::Result<UdpSocket> {
-    let probe = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let probe = UdpSocket::bind([PROBE_PORT, 0].map(|port| (Ipv4Addr::LOCALHOST, port).into()).as_slice())?;
     probe.connect(probe.local_addr()?)?;
     probe.set_read_timeout(Some(ARRIVAL_MAX))?;
     Ok(probe)

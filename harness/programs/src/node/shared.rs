@@ -29,7 +29,7 @@ pub(crate) struct NodeRun {
     pub(crate) names: Names,
     pub(crate) clients: u32,
     pub(crate) decide: Decide,
-    /// The directory in which the programs write their assertions.
+    /// The directory in which the programs write their assertions, in real time.
     pub(crate) folder: PathBuf,
     pub(crate) shared: Mutex<Shared>,
 }

@@ -129,7 +129,7 @@ fn model(text: &str) -> Result<OrAuto<Model>, String> {
 }
 
 fn level(text: &str) -> Result<ConsistencyLevel, String> {
-    text.parse().map_err(|unknown: UnknownName| unknown.to_string())
+    text.parse().map_err(|unknown: squall_checker::format::UnknownName| unknown.to_string())
 }
 
 fn or_auto<T: std::str::FromStr>(
