@@ -355,6 +355,7 @@ mod methods {
     #[doc(hidden)]
     impl Queue {
         #[deprecated(note = "use `fifo`")]
+        #[expect(clippy::self_named_constructors, reason = "its released name")]
         pub fn queue() -> Self {
             Self::fifo()
         }
