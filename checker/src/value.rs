@@ -43,15 +43,17 @@ impl Value {
     }
 
     /// Returns a value that is a number. A whole number is the same with and without a fraction. `None` if the number is
-    /// not finite.
+    /// not finite, or may be a whole number of 64 to 128 bits: JSON gives those as floats, so different ones would be equal.
     pub fn number(number: f64) -> Option<Self> {
         /// From here on, a float may stand for several whole numbers.
         const WHOLE_MAX: f64 = 9_007_199_254_740_992.0;
+        const BITS_64_TO_128: std::ops::Range<f64> = 9.2e18..3.5e38;
         if number.fract() == 0.0 && number.abs() < WHOLE_MAX {
             #[expect(clippy::cast_possible_truncation, reason = "it is a whole number of 53 bits")]
             return Some(Self::Int(number as i64));
         }
-        number.is_finite().then(|| Self::Literal(format!("{number:?}").into()))
+        let is_kept = number.is_finite() && !BITS_64_TO_128.contains(&number.abs());
+        is_kept.then(|| Self::Literal(format!("{number:?}").into()))
     }
 
     /// Returns a set: the sorted list of its elements, without repetitions.
@@ -164,7 +166,8 @@ impl<'de> Deserialize<'de> for Value {
                 Ok(Value::unsigned(number))
             }
             fn visit_f64<E: serde::de::Error>(self, number: f64) -> Result<Value, E> {
-                Value::number(number).ok_or_else(|| E::custom("the number is not finite"))
+                Value::number(number)
+                    .ok_or_else(|| E::custom("the number has more than 64 bits; write it as a text"))
             }
             fn visit_str<E>(self, text: &str) -> Result<Value, E> {
                 Ok(Value::text(text))

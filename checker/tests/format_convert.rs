@@ -108,9 +108,10 @@ proptest! {
         let first = match read("h.jsonl", text.as_bytes(), None, Limits::default()) {
             Ok(first) => first,
             // If all values happen to be pairs, they are read as keys and values, and a completion may have another
-            // key.
+            // key. If only some are, the keys are in doubt.
             Err(error) => {
-                prop_assert!(error.message.contains(" completes "), "{}", error);
+                let is_about_keys = [" completes ", "is no pair"].iter().any(|text| error.message.contains(text));
+                prop_assert!(is_about_keys, "{}", error);
                 return Ok(());
             }
         };

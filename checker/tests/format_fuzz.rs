@@ -227,6 +227,7 @@ fn mutated_samples_give_a_history_or_an_error() {
 }
 
 #[test]
+#[ignore = "slow: .ci/long histories"]
 fn long_and_deeply_nested_input_takes_little_time_and_memory() {
     if !is_alone("format_fuzz::long_and_deeply_nested_input_takes_little_time_and_memory") {
         return;

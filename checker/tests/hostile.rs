@@ -58,6 +58,7 @@ fn a_single_operation_is_judged() {
 }
 
 #[test]
+#[ignore = "slow: .ci/long histories"]
 fn a_million_operations_of_one_client_on_one_key_are_judged() {
     let mut text = String::new();
     for number in 0..500_000u64 {
@@ -97,6 +98,7 @@ fn the_operations_of_ten_thousand_clients_are_judged() {
 }
 
 #[test]
+#[ignore = "slow: .ci/long histories"]
 fn thousands_of_concurrent_operations_are_judged() {
     let mut text = String::new();
     for client in 0..20_000u64 {

@@ -86,7 +86,9 @@ fn is_wrong(raw: &RawOperation) -> bool {
     let (Some(request), Some(reply)) = (&raw.input, &raw.output) else { return false };
     let Some(asked) = steps(request).filter(|asked| !asked.is_empty()) else {
         let stores = matches!(Signature::from_name(&raw.function), Signature::Store | Signature::Cas);
-        return (stores || &*raw.function == "add") && *reply != Value::Nil && reply != request;
+        // A reply such as [value version] repeats the request, and says more.
+        let repeats = reply == request || reply.as_list().is_some_and(|items| items.contains(request));
+        return (stores || &*raw.function == "add") && *reply != Value::Nil && !repeats;
     };
     let is_answer = |(asked, answered): (&(&str, &Value, &Value), &(&str, &Value, &Value))| {
         asked.0 == answered.0

@@ -52,6 +52,8 @@ pub(crate) enum Fact {
     FailureWord,
     /// It is a word for a success, in a record without a status.
     SuccessWord,
+    /// It is a negative `errno`, in a record without a status.
+    ErrorNumber,
     /// It is another word, or true, in a record without a status.
     OtherWord,
     /// It says that a compare-and-set saw another value, which its record does not say otherwise.
@@ -204,7 +206,7 @@ fn note_words(facts: &mut Facts, datum: &Datum<'_>, context: &Context<'_>) {
             facts.note(Fact::SuccessWord, true)
         }
         (_, Some(StatusWord::Ended(_) | StatusWord::Error(_))) => facts.note(Fact::FailureWord, true),
-        (Datum::Value(Value::Int(_)), _) => {}
+        (Datum::Value(Value::Int(number)), _) => facts.note(Fact::ErrorNumber, (-4095..0).contains(number)),
         _ => facts.note(Fact::OtherWord, flag != Some(false) && Moment::parse(datum).is_none()),
     }
 }

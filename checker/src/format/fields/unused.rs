@@ -103,7 +103,8 @@ impl FieldUsage {
         }
         let is_error = self.lacks(Part::Error) && field.records < self.tally.records;
         let has_words = is(Fact::FailureWord) || (is(Fact::SuccessWord) && is(Fact::Varies));
-        has_words.then_some(if is_error { Part::Error } else { Part::Status })
+        let has_codes = is(Fact::ErrorNumber) && is(Fact::Denial);
+        (has_words || has_codes).then_some(if is_error { Part::Error } else { Part::Status })
     }
 
     /// Returns the part if a field is filled where an argument or a result is missing.

@@ -86,9 +86,7 @@ impl<'de> Visitor<'de> for DatumSeed<'_> {
     }
 
     fn visit_f64<E>(self, number: f64) -> Result<Datum<'de>, E> {
-        // Whole numbers of more than 64 bits arrive as floats. Different ones would become the same value.
-        const BITS_64_TO_128: std::ops::Range<f64> = 9.2e18..3.5e38;
-        Ok(Datum::from_value(Value::number(number).filter(|_| !BITS_64_TO_128.contains(&number.abs()))))
+        Ok(Datum::from_value(Value::number(number)))
     }
 
     fn visit_i64<E>(self, number: i64) -> Result<Datum<'de>, E> {
