@@ -210,25 +210,25 @@ fn no_history_exceeds_the_limits() {
 fn the_histories_after_a_limit_are_checked() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path();
-    fs::write(path.join("a.tsv"), "0\t0\t10\tw\tx\t1\n").expect("written");
+    fs::write(path.join("a.tsv"), "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t1\n").expect("written");
     fs::write(path.join("c.tsv"), "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t2\n").expect("written");
     assert!(Command::new("mkfifo").arg(path.join("b.tsv")).status().expect("it runs").success());
     let output = done(path, "check none a.tsv b.tsv c.tsv --timeout 2s");
     insta::assert_snapshot!(stderr(&output), @"
     error: cannot read none; give the file of a recorded history: No such file or directory (os error 2)
-    valid: register, a.tsv (1 operation, 1 key, format tsv, model register, guessed)
+    valid: register, a.tsv (2 operations, 1 key, format tsv, model register, guessed)
     unknown: b.tsv
       the time limit of 2s was reached
     invalid: register is not linearizable, c.tsv (2 operations, 1 key, format tsv, model register, guessed)
       read x -> 2 by process 1 returned 2, which no operation wrote (lines 2)
-    4 histories, 3 operations: 1 invalid, 1 unreadable, 1 unknown, 1 valid
+    4 histories, 4 operations: 1 invalid, 1 unreadable, 1 unknown, 1 valid
     ");
     assert_eq!(output.status.code(), Some(1));
     let output = squall(path, "check a.tsv b.tsv --timeout 2s --json -q").output().expect("it runs");
     let data = String::from_utf8_lossy(&output.stdout).into_owned();
     insta::assert_snapshot!(data.lines().skip(1).collect::<Vec<_>>().join("\n"), @r#"
     {"schema":1,"verdict":"unknown","file":"b.tsv","reason":"the time limit of 2s was reached"}
-    {"schema":1,"verdict":"unknown","files":2,"operations":1,"valid":1,"vacuous":0,"unknown":1,"invalid":0,"unreadable":0}
+    {"schema":1,"verdict":"unknown","files":2,"operations":2,"valid":1,"vacuous":0,"unknown":1,"invalid":0,"unreadable":0}
     "#);
     assert_eq!(output.status.code(), Some(3));
 }

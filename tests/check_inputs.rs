@@ -47,6 +47,15 @@ fn the_columns_of_a_table_can_be_named() {
 }
 
 #[test]
+fn a_column_of_return_codes_is_not_ignored() {
+    let folder = folder();
+    let rows = "client,op,value,start,end,rc\n1,write,1,0,10,0\n1,write,2,20,30,-110\n2,read,1,40,50,0\n";
+    put(folder.path(), "h.csv", rows);
+    let text = result(folder.path(), "check h.csv");
+    assert!(text.contains("--map status=rc") && text.ends_with("exit 2"), "{text}");
+}
+
+#[test]
 fn a_table_in_utf16_is_read_and_its_unused_fields_are_named() {
     let folder = folder();
     let folder = folder.path();

@@ -152,10 +152,9 @@ fn assertions_that_no_seed_meets_are_listed_and_fail_under_a_flag() {
 fn commands_wait_for_setup_complete() {
     if can_run() {
         let signal = format!(r#"echo '{{"antithesis_setup":{{"status":"complete"}}}}' >{OUTPUT}"#);
-        let setup = format!(
-            "sleep 2; touch ../clients/ready 2>&- || (mkdir ../clients; touch ../clients/ready); {signal}; sleep 999"
-        );
-        let scripts = [("helper_setup", &*setup), ("first_a", "test -f ready"), IDLE];
+        let setup = format!("sleep 2; {signal}; sleep 999");
+        // The simulated clock starts at 1,700,000,000 seconds.
+        let scripts = [("helper_setup", &*setup), ("first_a", "test $(date +%s) -ge 1700000002"), IDLE];
         Project::new("test_machine = 'tests/helper_setup'", &scripts).expect(RUN, 0, "valid: commands");
     }
 }

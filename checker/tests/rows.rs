@@ -65,7 +65,12 @@ fn rows_are_judged_like_their_operations() {
             .and_then(|recording| recording.key_value())
             .unwrap_or_else(|error| panic!("{error} in {text}"));
         let bounds = Bounds { steps_max: 50_000, certificates: true, ..Bounds::default() };
-        let expected = judge_history(&history, &bounds);
+        let mut expected = judge_history(&history, &bounds);
+        let observes = |line: &str| matches!(line.split('\t').collect::<Vec<_>>()[..], [_, _, end, "r" | "g" | "c", ..] if end != "-1");
+        if expected.verdict == Verdict::Valid && !text.lines().any(observes) {
+            expected.verdict = Verdict::Vacuous;
+            expected.reason = Some("no read completed, so nothing was observed: nothing to judge".to_owned());
+        }
         for threads in [1, 3] {
             let bounds = Bounds { threads, ..bounds.clone() };
             let options = JudgeOptions { format: Some(Format::COMPACT_TSV), ..JudgeOptions::default() };
