@@ -84,14 +84,15 @@ fn a_program_that_hangs_gets_an_error() {
 fn a_model_of_porcupine_judges_through_the_adapter() {
     let directory = folder();
     let program = directory.path().join("kv-model");
-    // The build writes the sums of Porcupine beside this copy. `SQUALL_PORCUPINE` names a checkout to use instead of a download.
-    let mut module = fs::read_to_string(format!("{MODELS}/go/go.mod")).expect("the module");
-    if let Ok(checkout) = std::env::var("SQUALL_PORCUPINE") {
-        module += &format!("replace github.com/anishathalye/porcupine => {checkout}\n");
-    }
+    // Nothing is downloaded: the adapter needs only Porcupine's types. `SQUALL_PORCUPINE` names a checkout to use instead.
+    let porcupine =
+        std::env::var("SQUALL_PORCUPINE").unwrap_or(format!("{MODELS}/../../tests/porcupine_types"));
+    let module = fs::read_to_string(format!("{MODELS}/go/go.mod")).expect("the module")
+        + &format!("replace github.com/anishathalye/porcupine => {porcupine}\n");
     let file = directory.path().join("go.mod");
     fs::write(&file, module).expect("a file");
     let mut build = Command::new("go");
+    build.env("GOPROXY", "off");
     build.current_dir(format!("{MODELS}/go")).args(["build", "-mod=mod", "-modfile"]).arg(file);
     assert!(build.arg("-o").arg(&program).arg("./kv").status().expect("Go is installed").success());
     let history = r#"{"Input":{"Op":"store","Key":"a","Value":"1"},"Call":0,"Output":null,"Return":1}
