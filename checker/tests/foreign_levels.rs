@@ -40,7 +40,10 @@ fn levels_of_foreign_transactions_are_those_of_the_manifest() {
             flate2::read::GzDecoder::new(packed.as_slice()).read_to_end(&mut bytes).unwrap();
         }
         let found = verdict(file.trim_end_matches(".gz"), &bytes, model, level);
-        if found != if holds { Verdict::Valid } else { Verdict::Invalid } {
+        // No transaction of this file reads. Other checkers have no word for that but "valid".
+        let without_violation =
+            if file.ends_with("writes-2000.jsonl.gz") { Verdict::Vacuous } else { Verdict::Valid };
+        if found != if holds { without_violation } else { Verdict::Invalid } {
             wrong.push(format!("{file} at {level}: {found}"));
         }
     };
