@@ -96,7 +96,10 @@ pub(crate) fn is_alone(test: &str) -> bool {
         return true;
     }
     let program = std::env::current_exe().expect("a test program has a path");
-    let output = std::process::Command::new(program).args(["--exact", test]).env(ALONE, "1").output();
+    let output = std::process::Command::new(program)
+        .args(["--include-ignored", "--exact", test])
+        .env(ALONE, "1")
+        .output();
     let output = output.expect("the test program runs again");
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && text.contains("1 passed"), "{text}");

@@ -1,6 +1,6 @@
 //! Formats the summary of a soak for browsers and for continuous integration.
 //!
-//! [`index`] returns an HTML page, [`junit`] the file for test reporters, and [`annotations`] and [`step_summary`] the texts
+//! [`index`] returns an HTML page, [`junit()`] the file for test reporters, and [`annotations`] and [`step_summary`] the texts
 //! for GitHub Actions. All of them are pure functions of the summary.
 
 mod github;
