@@ -7,10 +7,10 @@ use std::borrow::Cow;
 use memchr::{memchr, memchr_iter};
 
 /// Converts a history in UTF-16 or Latin-1 to UTF-8, and ends lines that end in a carriage return with a line feed. Returns
-/// other bytes as they are, without a copy.
+/// other bytes as they are, without a copy. A byte order mark stays, and the readers skip it.
 ///
 /// ```
-/// assert_eq!(*squall_checker::format::to_utf8(b"\xff\xfea\0\r\0b\0".into()), *b"a\nb");
+/// assert_eq!(*squall_checker::format::to_utf8(b"\xff\xfea\0\r\0b\0".into()), *"\u{feff}a\nb".as_bytes());
 /// ```
 pub fn to_utf8(bytes: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
     let mut bytes = match from_utf16(&bytes).or_else(|| from_latin1(&bytes)) {
