@@ -73,7 +73,7 @@ impl Spec for VersionedRegister {
     ) -> Option<(Value, i64)> {
         let is_legal = match (&op.action, ret) {
             (VersionedAction::Put { value, version }, _) if *version == state.1 => {
-                let next = (value.clone(), version + 1);
+                let next = (value.clone(), *version + 1);
                 return match ret {
                     Some(VersionedRet::Done(new)) => new.is_none_or(|new| new == next.1).then_some(next),
                     None | Some(VersionedRet::Maybe) => Some(next),

@@ -36,7 +36,7 @@ pub(super) fn find(history: &LogHistory, keys: &UsesByKey<'_>) -> Option<Violati
             (depths[reader], path[depth].1) = (Some(depth), followed + 1);
             if let Some(depth) = depths[sender.index()] {
                 let link =
-                    |(reader, followed): &(usize, usize)| (op_id(*reader), sources[*reader][followed - 1]);
+                    |(reader, followed): &(usize, usize)| (op_id(*reader), sources[*reader][*followed - 1]);
                 return Some(explain(history, &path[depth..].iter().rev().map(link).collect::<Vec<_>>()));
             }
             path.push((sender.index(), 0));
