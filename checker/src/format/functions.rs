@@ -44,7 +44,7 @@ pub(crate) fn is_nemesis(name: &str) -> bool {
     ["nemesis", "monitor"].iter().any(|known| name.trim_start_matches(':').eq_ignore_ascii_case(known))
 }
 
-/// What an operation takes and returns.
+/// The kind of an operation, by its arguments and its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Signature {
     /// Takes nothing and returns what it saw, as `read` and `dequeue` do.

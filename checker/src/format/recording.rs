@@ -28,7 +28,7 @@ pub struct Recording<'a> {
     pub(crate) remarks: Remarks,
 }
 
-/// What a reader has left out, assumed or noticed.
+/// A reader's omissions, assumptions and observations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Remarks {
     pub(crate) log_messages: usize,

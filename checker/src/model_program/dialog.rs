@@ -23,7 +23,7 @@ pub(super) fn call_text(input: &str, output: Option<&str>) -> String {
     }
 }
 
-/// What the program says of a call, whatever the state is.
+/// The program's description of a call. It holds in every state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CallKind {
     pub(super) key: Arc<str>,

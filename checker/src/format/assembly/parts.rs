@@ -24,7 +24,7 @@ pub(crate) fn split_lines(text: &str, threads: usize) -> Vec<Range<usize>> {
     (0..count).map(|number| begin(number)..begin(number + 1)).collect()
 }
 
-/// What has been read from a part of a source. It counts lines from the beginning of the part.
+/// The result of reading one part of a source. Its lines are counted from the beginning of the part.
 pub(crate) trait Piece: Send {
     /// Adds the number of lines before the part to every line.
     fn add_lines(&mut self, lines: u64);

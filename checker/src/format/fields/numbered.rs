@@ -39,7 +39,7 @@ pub(crate) fn unsettled(number: &str, example: &str, given: &Columns) -> String 
     )
 }
 
-/// What the operations with one number have.
+/// The facts about all operations that share a number.
 #[derive(Default)]
 struct Evidence<'d> {
     offset: usize,

@@ -107,7 +107,7 @@ pub(crate) fn first_word<'d>(datum: &'d Datum<'_>) -> Option<&'d str> {
     }
 }
 
-/// What the fields of a record say about the end of its operation.
+/// The signs in a record that tell how its operation ended.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Signals {
     /// The ending that the type or the status names. It counts more than an error.

@@ -113,7 +113,7 @@ pub(crate) struct Context<'c> {
     pub(crate) outcome: Option<Outcome>,
 }
 
-/// What is known of a field that holds no part.
+/// The facts about a field that the reader does not use.
 #[derive(Debug, Default)]
 pub(crate) struct Profile {
     /// The byte offset of the first record in which the field has a content that is not used.

@@ -23,7 +23,7 @@ const SAMPLE_MAX: (usize, usize) = (200, 1 << 16);
 /// Returns the records of a part of a source.
 pub(crate) type Opener<'o, 'a> = &'o (dyn Fn(Range<usize>) -> Box<dyn Records<'a> + 'a> + Sync);
 
-/// What the first records of a file show.
+/// A summary of the first records of a file.
 #[derive(Default)]
 pub(crate) struct Survey<'a> {
     names: FieldNames<'a>,

@@ -114,7 +114,7 @@ pub(crate) struct View<'r, 'a> {
     used: Cell<u32>,
 }
 
-/// What the type and the status of a record say.
+/// The meaning of the type and the status of a record.
 #[derive(Default)]
 pub(crate) struct Phase<'a> {
     /// True for an invocation, false for a completion. `None` if the record has neither a type nor a status.

@@ -10,7 +10,7 @@ use crate::value::Value;
 const ABSENT: [&str; 8] = ["", "nil", "null", "none", "<nil>", "<null>", "(nil)", "\\N"];
 /// The ways in which R, pandas and spreadsheets print it.
 const NOT_AVAILABLE: [&str; 3] = ["NA", "N/A", "NaN"];
-/// What a spreadsheet shows in place of a formula that has failed.
+/// The texts that a spreadsheet shows for a failed formula.
 const FORMULA_ERRORS: [&str; 7] = ["#DIV/0!", "#N/A", "#NAME?", "#NULL!", "#NUM!", "#REF!", "#VALUE!"];
 
 /// Parses a cell without blanks around it: nothing, a number, a boolean, a collection in JSON or EDN, or else a text.
