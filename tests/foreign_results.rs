@@ -8,7 +8,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::common::command::{done, folder, squall, stderr};
+use crate::common::command::{done, folder, squall, stderr, wrapped};
 
 const SECRET: &str = "the key of the vault";
 const RUN: &str = "run --nodes 3 --duration 500ms --clients 4 --nemesis none";
@@ -40,10 +40,7 @@ fn run(folder: &TempDir) -> PathBuf {
 
 /// Runs the command, which must end with exit code 2 and this message within half a minute.
 fn assert_refused(folder: &TempDir, arguments: &str, message: &str) {
-    let command = squall(folder.path(), arguments);
-    let mut limited = Command::new("timeout");
-    limited.arg("30").arg(command.get_program()).args(command.get_args()).current_dir(folder.path());
-    let output = limited.output().expect("it runs");
+    let output = wrapped(&["timeout", "30"], &squall(folder.path(), arguments)).output().expect("it runs");
     let text = stderr(&output);
     assert_eq!(output.status.code(), Some(2), "{arguments}: {text}");
     assert!(text.contains(message) && !text.contains("panicked"), "{arguments}: {text}");
@@ -175,9 +172,8 @@ fn a_report_survives_a_full_disk() {
     let run = run(&folder);
     let before = files(&run);
     // Larger files cannot be written under this limit, and the signal that would end the process is ignored.
-    let script = format!("trap '' XFSZ; ulimit -f 2; exec {} report run", env!("CARGO_BIN_EXE_squall"));
-    let output =
-        Command::new("bash").args(["-c", &script]).current_dir(folder.path()).output().expect("it runs");
+    let limited = ["bash", "-c", r#"trap '' XFSZ; ulimit -f 2; exec "$0" "$@""#];
+    let output = wrapped(&limited, &squall(folder.path(), "report run")).output().expect("it runs");
     assert_eq!(output.status.code(), Some(2), "{}", stderr(&output));
     assert!(stderr(&output).contains("cannot write run/report.html"), "{}", stderr(&output));
     assert!(files(&run) == before, "the report is still there, and nothing else is");

@@ -15,6 +15,20 @@ pub(crate) fn squall(folder: &Path, arguments: &str) -> Command {
     command
 }
 
+/// Returns `command` as the last arguments of the program `wrapper`, with the same folder and variables.
+pub(crate) fn wrapped(wrapper: &[&str], command: &Command) -> Command {
+    let mut outer = Command::new(wrapper[0]);
+    outer.args(&wrapper[1..]).arg(command.get_program()).args(command.get_args()).stdin(Stdio::null());
+    outer.current_dir(command.get_current_dir().unwrap_or(Path::new(".")));
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => outer.env(name, value),
+            None => outer.env_remove(name),
+        };
+    }
+    outer
+}
+
 /// Runs the command to its end.
 pub(crate) fn done(folder: &Path, arguments: &str) -> Output {
     squall(folder, arguments).output().expect("it runs")
