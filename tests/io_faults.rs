@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tempfile::TempDir;
 
-use crate::common::command::{done, folder, squall, stderr};
+use crate::common::command::{done, folder, squall, stderr, wrapped};
 
 /// The system calls that fail, where this machine has them.
 const CALLS: &str = "?open,openat,read,write,fsync,?rename,?renameat,renameat2,?mkdir,mkdirat,?unlink,unlinkat,?symlink,symlinkat,\
@@ -83,9 +83,8 @@ fn stored() -> Files {
 /// Runs a command under strace with these options.
 fn traced(folder: &TempDir, command: &str, options: &[&str]) -> Output {
     let command = squall(folder.path(), &command.replace("DIR", &folder.path().display().to_string()));
-    let mut strace = Command::new("strace");
-    strace.args(["-f", "--seccomp-bpf", "-qq", "-y", "-o", "trace"]).args(options).current_dir(folder.path());
-    strace.arg(command.get_program()).args(command.get_args()).output().expect("strace is installed")
+    let strace = [&["strace", "-f", "--seccomp-bpf", "-qq", "-y", "-o", "trace"], options].concat();
+    wrapped(&strace, &command).output().expect("strace is installed")
 }
 
 /// Returns the names and numbers of the calls of a healthy command that concern the folder, its exit code, and the number of
