@@ -69,7 +69,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
         ],
     ),
     ("harness/host", &["disk links wakeups", "kernel", "fs hosts net"]),
-    ("harness/conductor", &["command writers", "linux other_platforms"]),
+    ("harness/conductor", &["command disk_faults writers", "linux other_platforms"]),
     (
         "harness/programs",
         &[

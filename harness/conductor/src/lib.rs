@@ -36,6 +36,7 @@
 //! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
 mod command;
+mod disk_faults;
 mod writers;
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
@@ -50,8 +51,12 @@ mod platform;
 pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};
 #[doc(hidden)]
+pub use disk_faults::{DiskActivity, DiskConditions, FileDamage};
+#[doc(hidden)]
 pub use platform::{DATA_DIRECTORY, HostFiles, Routes, SealedMachine};
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_processor_time, widen};
+#[doc(hidden)]
+pub use squall_durability::{Rules as DiskRules, Tearing};
 #[doc(hidden)]
 pub use writers::WriterFiles;
 

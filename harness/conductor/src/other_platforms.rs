@@ -6,7 +6,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::{Command, End, LaunchError, Traffic};
+use crate::{
+    Command, DiskActivity, DiskConditions, DiskRules, End, FileDamage, LaunchError, Tearing, Traffic,
+};
 
 /// The files of a program. There is none on this platform.
 #[derive(Clone, Debug)]
@@ -97,11 +99,35 @@ impl SealedMachine {
     /// # Errors
     ///
     /// Never, because there is no such machine on this platform.
-    pub fn lose_power(
-        &self,
-        _seed: u64,
-        _surviving: &dyn Fn(&Path, u64) -> Option<u64>,
-    ) -> io::Result<Option<PathBuf>> {
+    pub fn lose_power(&self, _seed: u64, _tearing: Tearing) -> io::Result<Option<PathBuf>> {
+        match self.0 {}
+    }
+
+    /// Makes the files of the disk durable, and sets its rules.
+    ///
+    /// # Errors
+    ///
+    /// Never, because there is no such machine on this platform.
+    pub fn settle_disk(&self, _rules: DiskRules) -> io::Result<()> {
+        match self.0 {}
+    }
+
+    /// Damages the files of the disk.
+    ///
+    /// # Errors
+    ///
+    /// Never, because there is no such machine on this platform.
+    pub fn damage_disk(&self, _seed: u64, _damage: FileDamage) -> io::Result<Option<String>> {
+        match self.0 {}
+    }
+
+    /// Sets the faults of the disk that are active.
+    pub fn set_disk_conditions(&self, _conditions: DiskConditions) {
+        match self.0 {}
+    }
+
+    /// Returns the events on the disk since the last call.
+    pub fn take_disk_activity(&self) -> DiskActivity {
         match self.0 {}
     }
 

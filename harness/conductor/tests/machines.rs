@@ -5,12 +5,12 @@ use std::fs;
 use std::path::Path;
 
 use squall_conductor::{
-    Command, DATA_DIRECTORY, EPOCH_S, End, HostFiles, Program, SealedMachine, self_check,
+    Command, DATA_DIRECTORY, EPOCH_S, End, HostFiles, Program, SealedMachine, Tearing, self_check,
 };
 
 const MS: u64 = 1_000_000;
 /// The number of power losses in which each possible state of a file must occur.
-const LOSSES: u64 = 24;
+const LOSSES: u64 = 40;
 
 /// Returns true if programs can be simulated here; prints the reason if not.
 fn can_run() -> bool {
@@ -90,9 +90,7 @@ fn after_losses(script: &str, names: &[&'static str]) -> BTreeMap<&'static str, 
     for seed in 0..LOSSES {
         let machine = SealedMachine::new("n1", &files).expect("a machine");
         run(&machine, &command);
-        machine
-            .lose_power(seed, &|_, appended| (seed % 4 != 0).then_some(appended))
-            .expect("files in memory");
+        machine.lose_power(seed, Tearing::Sectors).expect("files in memory");
         for name in names {
             let content = fs::read_to_string(machine.path(&Path::new(DATA_DIRECTORY).join(name)));
             contents
@@ -142,7 +140,7 @@ fn a_sync_takes_time_and_large_files_lose_data_too() {
     );
     let machine = machine_for(&command);
     assert_eq!(run(&machine, &command).1 / (5 * MS), 3, "fallocate syncs, too");
-    machine.lose_power(1, &|_, _| None).expect("files in memory");
+    machine.lose_power(1, Tearing::None).expect("files in memory");
     let look = shell("stat -c '%s %h' d/link; head -c 1 soft | tr '\\0' 0");
     assert_eq!(run(&machine, &look).0, "1073741824 2\n0");
 }
@@ -161,7 +159,7 @@ fn a_power_loss_during_a_sync_may_leave_a_rewritten_file_incomplete() {
         (0..10).for_each(|now_ms| program.run(now_ms * MS));
         assert_eq!(program.end(), None, "the sync has not ended");
         drop(program);
-        machine.lose_power(seed, &|_, _| None).expect("files in memory");
+        machine.lose_power(seed, Tearing::None).expect("files in memory");
         fs::read(machine.path(&Path::new(DATA_DIRECTORY).join("file"))).expect("a file").len() < 3
     };
     assert!((0..LOSSES).any(is_incomplete));

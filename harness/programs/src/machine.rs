@@ -7,7 +7,7 @@ use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -220,16 +220,8 @@ impl Machine {
     /// Makes the disk of the server what the last crash has left.
     fn lose_power(&self, machine: &SealedMachine) {
         let (number, gaps) = (self.number, &self.run.programs.gaps);
-        let surviving = |name: &Path, appended: u64| {
-            let letters = name.to_string_lossy().into_owned().into_bytes();
-            let name =
-                letters.iter().fold(0, |hash: u64, byte| hash.wrapping_mul(257).wrapping_add((*byte).into()));
-            let mut draw = self.run.decide.at("server.surviving", &[number.into(), self.restarts, name]);
-            // Mostly, nothing was on its way to the disk.
-            (draw.below(3) == 0).then(|| draw.below(appended + 1))
-        };
         let seed = self.run.decide.at("server.journal", &[number.into(), self.restarts]).u64();
-        match machine.lose_power(seed, &surviving) {
+        match machine.lose_power(seed, squall_conductor::Tearing::Sectors) {
 Ok(None) => {}
             Ok(Some(file)) => gaps.remark(format!(
                 "n{number} has synced {}, but a power loss only reaches the files in {{dir}}; keep its data there",

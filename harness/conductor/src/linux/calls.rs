@@ -137,10 +137,8 @@ impl Program {
         }
         self.threads[index].state = match wait.event {
             Event::Time => State::Returning(0),
-            Event::Sync(ticket) => {
-                self.finish_sync(ticket);
-                State::Ready(0)
-            }
+            Event::Sync(sync) if self.finish_sync(sync) => State::Ready(0),
+            Event::Sync(_) => State::Returning(-i64::from(libc::EIO)),
             Event::Pause => State::Ready(0),
             Event::Wake { .. } => State::Returning(-i64::from(libc::ETIMEDOUT)),
         };

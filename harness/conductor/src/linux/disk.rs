@@ -1,298 +1,268 @@
-//! A disk that follows the writes of programs, and loses at a power loss what ext4 may lose.
+//! A disk that follows the writes of programs. The crate `squall-durability` decides what a power loss leaves of them.
 //!
-//! Programs work on real files in memory. Changes of names and lengths enter a journal, and so do written pages when a sync begins.
-//! The end of a sync commits the journal up to there. A power loss cuts the journal somewhere, and may keep a part of what was
-//! never synced: overwritten pages singly, and of an append a beginning.
-//!
-//! ```text
-//! write(new) fsync(new) rename(new, data) | power loss    data may be the old file
-//! write(new) fsync(new) rename(new, data) fsync(any)      data is the new file
-//! ```
+//! Programs work on real files in memory, and an [image](super::image) holds what is durable. After a power loss, the files are
+//! written anew from the image.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File, Metadata};
 use std::io;
 use std::ops::Range;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use super::image::{Change, Data, Image, Name, PAGE_BYTES};
+use squall_durability::{Journal, PAGE_BYTES, Rules, SyncTicket, Tearing};
+
+use crate::{DiskActivity, DiskConditions, FileDamage};
+
+use super::disk_files::{DiskFiles, Unnoted, data_pages};
+use super::image::{Image, Name};
 use super::random::Random;
 
-/// The number of changes from which the journal commits the oldest by itself.
-const JOURNAL_MAX: usize = 10_000;
-/// All bytes of a file.
-pub(super) const WHOLE: Range<u64> = 0..u64::MAX;
-
-/// The decision about the unsynced writes to a file, from its name and the number of bytes that they append: how many of those
-/// survive a power loss. With `None`, no overwritten page does either.
-pub(super) type Surviving<'a> = dyn Fn(&Path, u64) -> Option<u64> + 'a;
+/// The number of last writes that damage can take back.
+const RECENT_WRITES_MAX: usize = 1_000;
 
 /// The disk of a machine.
 #[derive(Debug)]
 pub(super) struct Disk {
-    /// The path by which the conductor reaches the root directory, its device and its inode.
-    path: PathBuf,
     pub(super) device: u64,
     root: u64,
-    image: Image,
-    /// The changes that are not durable yet, by their numbers.
-    journal: VecDeque<(u64, Change)>,
-    changes: u64,
-    unsynced: BTreeMap<u64, Unsynced>,
+    files: DiskFiles,
+    journal: Journal<DiskFiles>,
+    pub(super) conditions: DiskConditions,
+    pub(super) activity: DiskActivity,
+    /// The last writes, each with its file.
+    recent_writes: VecDeque<(u64, Range<u64>)>,
+    /// The regular file that was synced last.
+    last_synced: u64,
     /// The first file on another file system that a program has synced.
     pub(super) synced_elsewhere: Option<PathBuf>,
 }
 
-/// The changes to a file that have not entered the journal.
-#[derive(Debug, Default)]
-pub(super) struct Unsynced {
-    pages: BTreeSet<u64>,
-    /// True if any page may have changed.
-    pub(super) is_changed_anywhere: bool,
-    /// True if a program can change pages without a call.
-    pub(super) is_mapped: bool,
-    /// True if the file was truncated to nothing. ext4 writes its new content with the next commit.
-    is_replaced: bool,
-}
-
 /// A sync that has begun.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct SyncTicket {
-    /// The number of the last change that it covers.
-    last: u64,
-    /// True if it covers only that change.
-    is_alone: bool,
+pub(super) struct PendingSync {
+    ticket: SyncTicket,
+    /// The file or directory; `None` if the call cannot report an error.
+    file: Option<u64>,
+}
+
+impl PendingSync {
+    /// Returns the same sync for a call that cannot report an error.
+    pub(super) fn infallible(self) -> Self {
+        Self { file: None, ..self }
+    }
 }
 
 impl Disk {
     /// Follows the files in an empty directory.
     pub(super) fn new(path: PathBuf) -> io::Result<Self> {
         let root = fs::metadata(&path)?;
-        let (image, journal, unsynced) = Default::default();
         Ok(Self {
-            path,
             device: root.dev(),
             root: root.ino(),
-            image,
-            journal,
-            changes: 0,
-            unsynced,
+            files: DiskFiles::new(path),
+            journal: Journal::default(),
+            conditions: DiskConditions::default(),
+            activity: DiskActivity::default(),
+            recent_writes: VecDeque::new(),
+            last_synced: 0,
             synced_elsewhere: None,
         })
     }
 
-    pub(super) fn unsynced(&mut self, file: u64) -> &mut Unsynced {
-        self.unsynced.entry(file).or_default()
+    /// Makes the files durable as they are now, and follows these rules from now on.
+    pub(super) fn settle(&mut self, rules: Rules) -> io::Result<()> {
+        self.files.begin(None);
+        self.files.image = Image::read(&self.files.path)?;
+        self.journal = Journal::new(rules);
+        Ok(())
+    }
+
+    /// Returns the reasons why pages of a file may change without [`note_write`](Self::note_write).
+    pub(super) fn unnoted(&mut self, file: u64) -> &mut Unnoted {
+        self.journal.note_write(file, &(0..0));
+        self.files.unnoted.entry(file).or_default()
     }
 
     pub(super) fn note_write(&mut self, file: u64, bytes: &Range<u64>) {
-        self.unsynced(file).pages.extend(pages_of(bytes));
+        self.journal.note_write(file, bytes);
+        if self.recent_writes.len() == RECENT_WRITES_MAX {
+            self.recent_writes.pop_front();
+        }
+        self.recent_writes.push_back((file, bytes.clone()));
     }
 
     /// Notes the new length of a file.
     pub(super) fn note_length(&mut self, file: &Metadata) {
-        if file.len() == 0 {
-            self.unsynced(file.ino()).is_replaced = true;
-        }
-        self.record(Change::Length(file.ino(), file.len()));
+        self.journal.note_length(&mut self.files, file.ino(), file.len());
     }
 
     /// Notes that names have changed in one step, each in a directory and at a path. `is_replacement` says that the first one led
-    /// to another file before: ext4 then writes the content before the name.
+    /// to another file before.
     pub(super) fn note_names(&mut self, names: &[(u64, &Path)], is_replacement: bool) -> io::Result<()> {
-        let mut changed = Vec::new();
+        let mut step = Vec::new();
         for (directory, path) in names {
             let file = fs::symlink_metadata(path).ok();
             if let Some(file) = &file {
-                self.image.describe(path, file);
+                self.files.image.describe(path, file);
                 if is_replacement && file.is_file() {
-                    self.write_back(&File::open(path)?, &WHOLE)?;
+                    self.files.begin(Some((file.ino(), File::open(path)?)));
+                    self.journal.note_replacement(&mut self.files, file.ino())?;
                 }
             }
             let name = path.file_name().unwrap_or_default().to_owned();
-            changed.push(Name { directory: *directory, name, file: file.map(|file| file.ino()) });
+            step.push(Name { directory: *directory, name, file: file.map(|file| file.ino()) });
         }
-        self.record(Change::Names(changed));
+        let directories: Vec<u64> = step.iter().map(|name| name.directory).collect();
+        let files: Vec<u64> = step.iter().filter_map(|name| name.file).collect();
+        self.journal.note_names(&mut self.files, step, &directories, &files);
         Ok(())
     }
 
-    fn record(&mut self, change: Change) {
-        self.changes += 1;
-        self.journal.push_back((self.changes, change));
-        if self.journal.len() > JOURNAL_MAX {
-            self.finish_sync(SyncTicket { last: self.changes - JOURNAL_MAX as u64 / 2, is_alone: false });
+    /// Returns true if the disk is full, and notes then that a call which needs room has failed.
+    pub(super) fn refuses_room(&mut self, call: &str) -> bool {
+        if self.conditions.is_full {
+            self.note_error(format!("{call} fails with ENOSPC"));
         }
+        self.conditions.is_full
     }
 
-    fn is_in_journal(&self, file: u64) -> bool {
-        self.journal.iter().any(|(_, change)| change.concerns(file))
+    fn note_error(&mut self, text: String) {
+        self.activity.changed_calls += 1;
+        self.activity.error.get_or_insert(text);
     }
 
-    /// Begins to sync bytes of a file, or a directory. `is_data_only` is true for `fdatasync` and its kind.
+    /// Begins to sync bytes of a file, or a directory. `is_data_only` is true for `fdatasync` and its kind. `opened` is the file
+    /// with a position of its own, if the caller has it.
     pub(super) fn begin_sync(
         &mut self,
-        file: &File,
+        file: u64,
+        opened: Option<File>,
         bytes: &Range<u64>,
         is_data_only: bool,
-    ) -> io::Result<SyncTicket> {
-        if file.metadata()?.is_file() {
-            let data = self.take_data(file, bytes)?;
-            let is_known = !self.is_in_journal(data.file);
-            let durable = self.image.inode(data.file);
-            let is_overwrite = data.length <= durable.length
-                && data.pages.keys().all(|page| durable.pages.contains_key(page));
-            self.record(Change::Data(data));
-            if is_data_only && is_known && is_overwrite {
-                return Ok(SyncTicket { last: self.changes, is_alone: true });
-            }
+    ) -> io::Result<PendingSync> {
+        if self.recent_writes.iter().rev().any(|(written, _)| *written == file) {
+            self.last_synced = file;
         }
-        self.begin_commit(|unsynced| unsynced.is_replaced)
+        self.files.begin(opened.map(|opened| (file, opened)));
+        let ticket = self.journal.begin_sync(&mut self.files, file, bytes, is_data_only)?;
+        Ok(PendingSync { ticket, file: Some(file) })
     }
 
-    /// Begins a sync of the journal, and of the files that are selected.
-    pub(super) fn begin_commit(&mut self, is_selected: impl Fn(&Unsynced) -> bool) -> io::Result<SyncTicket> {
-        let selected: Vec<u64> =
-            self.unsynced.iter().filter(|(_, own)| is_selected(own)).map(|(file, _)| *file).collect();
-        let files = if selected.is_empty() { BTreeMap::new() } else { self.files()? };
-        for file in selected {
-            match files.get(&file) {
-                Some(path) => self.write_back(&File::open(path)?, &WHOLE)?,
-                None => self.unsynced(file).is_replaced = false,
-            }
-        }
-        Ok(SyncTicket { last: self.changes, is_alone: false })
+    pub(super) fn begin_sync_of_all(&mut self) -> io::Result<PendingSync> {
+        self.files.begin(None);
+        Ok(PendingSync { ticket: self.journal.begin_sync_of_all(&mut self.files)?, file: None })
     }
 
-    pub(super) fn finish_sync(&mut self, ticket: SyncTicket) {
-        let end = self.journal.partition_point(|(number, _)| *number <= ticket.last);
-        let start = if ticket.is_alone {
-            self.journal.partition_point(|(number, _)| *number < ticket.last)
-        } else {
-            0
-        };
-        let unlinked: Vec<u64> =
-            self.journal.drain(start..end).flat_map(|(_, change)| self.image.apply(change)).collect();
-        for file in unlinked {
-            if !self.is_in_journal(file) {
-                self.image.free(file);
+    /// Ends a sync. Returns false if it has failed.
+    pub(super) fn finish_sync(&mut self, PendingSync { ticket, file }: PendingSync) -> bool {
+        if let Some(file) = file.filter(|_| self.conditions.syncs_fail) {
+            self.journal.fail_sync(ticket);
+            let name = self.files.name_of(file);
+            self.note_error(format!("the fsync of {} fails with EIO", name.display()));
+            return false;
+        }
+        if self.conditions.syncs_lie {
+            self.activity.changed_calls += 1;
+            return true;
+        }
+        let is_durable = self.journal.finish_sync(&mut self.files, ticket);
+        for file in std::mem::take(&mut self.files.unlinked) {
+            if self.journal.has_change_of(file) {
+                self.files.unlinked.push(file);
+            } else if self.files.image.free(file) {
+                self.journal.forget(file);
+                self.files.unnoted.remove(&file);
             }
         }
-    }
-
-    fn write_back(&mut self, file: &File, bytes: &Range<u64>) -> io::Result<()> {
-        self.take_data(file, bytes).map(|data| self.record(Change::Data(data)))
-    }
-
-    /// Returns the unsynced pages among some bytes of a file, which then count as written.
-    fn take_data(&mut self, file: &File, bytes: &Range<u64>) -> io::Result<Data> {
-        let metadata = file.metadata()?;
-        let (number, length, range) = (metadata.ino(), metadata.len(), pages_of(bytes));
-        let mut unsynced = self.unsynced.remove(&number).unwrap_or_default();
-        let mut written: BTreeSet<u64> = unsynced.pages.range(range.clone()).copied().collect();
-        unsynced.pages.retain(|page| !range.contains(page));
-        let is_compared = unsynced.is_changed_anywhere || unsynced.is_mapped;
-        let is_settled = is_compared && !self.is_in_journal(number);
-        let durable = &self.image.inode(number).pages;
-        if is_compared {
-            written.extend(
-                allocated_pages(file, &range).into_iter().chain(durable.range(range).map(|(page, _)| *page)),
-            );
-        }
-        let mut pages = BTreeMap::new();
-        for page in written.into_iter().take_while(|page| page * PAGE_BYTES < length) {
-            let mut content = vec![0; (length - page * PAGE_BYTES).min(PAGE_BYTES) as usize];
-            file.read_exact_at(&mut content, page * PAGE_BYTES)?;
-            if !is_settled || durable.get(&page) != Some(&content) {
-                pages.insert(page, content);
-            }
-        }
-        unsynced.is_changed_anywhere &= *bytes != WHOLE;
-        unsynced.is_replaced &= length == 0;
-        self.unsynced.insert(number, unsynced);
-        Ok(Data { file: number, length: length.min(bytes.end), pages })
-    }
-
-    /// Returns a path of each file, directory and link, by its inode.
-    pub(super) fn files(&self) -> io::Result<BTreeMap<u64, PathBuf>> {
-        let (mut files, mut directories) = (BTreeMap::new(), vec![self.path.clone()]);
-        while let Some(directory) = directories.pop() {
-            for entry in fs::read_dir(directory)? {
-                let (path, file) = entry.and_then(|entry| Ok((entry.path(), entry.metadata()?)))?;
-                directories.extend(file.is_dir().then(|| path.clone()));
-                files.insert(file.ino(), path);
-            }
-        }
-        Ok(files)
+        is_durable
     }
 
     /// Gives the files the state that a power loss leaves. Returns the new inode of each file that is left, by its old one.
     pub(super) fn lose_power(
         &mut self,
         random: &mut Random,
-        surviving: &Surviving<'_>,
+        tearing: Tearing,
     ) -> io::Result<BTreeMap<u64, u64>> {
-        // Half of the time, the journal ends with the data that were on their way to the disk. Without any, nothing of it is left.
-        let in_flight =
-            self.journal.iter().position(|(_, change)| matches!(change, Change::Data(_))).unwrap_or(0);
-        let kept = if random.next().is_multiple_of(2) {
-            in_flight as u64
-        } else {
-            random.next() % (self.journal.len() as u64 + 1)
-        };
-        self.journal.drain(..kept as usize).for_each(|(_, change)| drop(self.image.apply(change)));
-        for (number, path) in self.files()? {
-            self.image.describe(&path, &fs::symlink_metadata(&path)?);
-            // Pages that were written after a lost change belong to a file that never existed.
-            if self.unsynced.contains_key(&number) && !self.is_in_journal(number) {
-                let data = self.take_data(&File::open(&path)?, &WHOLE)?;
-                let appended = data.length.saturating_sub(self.image.inode(number).length);
-                if let Some(kept) = surviving(path.strip_prefix(&self.path).unwrap_or(&path), appended) {
-                    self.keep_part(data, kept, random);
-                }
-            }
+        self.files.begin(None);
+        self.journal.lose_power(&mut self.files, tearing, &mut |bound| random.below(bound))?;
+        for path in self.files.all()?.into_values() {
+            self.files.image.describe(&path, &fs::symlink_metadata(&path)?);
         }
-        if let Some((_, Change::Data(data))) = self.journal.pop_front() {
-            let appended = data.length.saturating_sub(self.image.inode(data.file).length);
-            self.keep_part(data, random.next() % (appended + 1), random);
-        }
-        (self.journal, self.unsynced) = Default::default();
-        for entry in fs::read_dir(&self.path)?.collect::<io::Result<Vec<_>>>()? {
+        self.remove_all()?;
+        let DiskFiles { image, path, .. } = std::mem::take(&mut self.files);
+        let (image, numbers) = image.write_out(self.root, &path)?;
+        self.files = DiskFiles::new(path);
+        self.files.image = image;
+        self.recent_writes.clear();
+        Ok(numbers)
+    }
+
+    fn remove_all(&self) -> io::Result<()> {
+        for entry in fs::read_dir(&self.files.path)?.collect::<io::Result<Vec<_>>>()? {
             if entry.file_type()?.is_dir() {
                 fs::remove_dir_all(entry.path())
             } else {
                 fs::remove_file(entry.path())
             }?;
         }
-        let numbers;
-        (self.image, numbers) = std::mem::take(&mut self.image).write_out(self.root, &self.path)?;
-        Ok(numbers)
+        Ok(())
     }
 
-    /// Makes a part of some data durable: so many of the bytes that it appends, and any of the pages that it overwrites.
-    fn keep_part(&mut self, mut data: Data, appended: u64, random: &mut Random) {
-        let before = self.image.inode(data.file).length;
-        data.length = data.length.min(before + appended);
-        let is_appended = |page: u64| data.length > before && (page + 1) * PAGE_BYTES > before;
-        data.pages.retain(|page, _| is_appended(*page) || random.next().is_multiple_of(2));
-        self.image.apply(Change::Data(data));
+    /// Damages the files, which are durable afterwards. Returns the damage in words; `None` if there was nothing to damage.
+    pub(super) fn damage(&mut self, random: &mut Random, damage: FileDamage) -> io::Result<Option<String>> {
+        self.files.begin(None);
+        let words = match damage {
+            FileDamage::BitFlip => self.flip_bit(random)?,
+            FileDamage::LostWrites(count) => self.take_back(count as usize)?,
+            FileDamage::Wipe => self.remove_all().map(|()| Some("all files are gone".into()))?,
+        };
+        self.settle(self.journal.rules())?;
+        Ok(words)
     }
-}
 
-fn pages_of(bytes: &Range<u64>) -> Range<u64> {
-    bytes.start / PAGE_BYTES..bytes.end.div_ceil(PAGE_BYTES)
-}
-
-/// Returns the pages of a file, within a range, that are no holes.
-fn allocated_pages(file: &File, range: &Range<u64>) -> Vec<u64> {
-    // SAFETY: the call has no pointers. The conductor has opened the file itself, so its position is no program's.
-    let seek =
-        |from: u64, what| u64::try_from(unsafe { libc::lseek(file.as_raw_fd(), from as i64, what) }).ok();
-    let (mut pages, mut next) = (Vec::new(), range.start * PAGE_BYTES);
-    while let Some(start) = seek(next, libc::SEEK_DATA).filter(|start| start / PAGE_BYTES < range.end) {
-        next = seek(start, libc::SEEK_HOLE).unwrap_or(u64::MAX);
-        pages.extend(start / PAGE_BYTES..next.div_ceil(PAGE_BYTES).min(range.end));
+    /// Flips a bit in a page that has more than zeros, and before the zeros at its end.
+    fn flip_bit(&mut self, random: &mut Random) -> io::Result<Option<String>> {
+        let mut files: Vec<(u64, PathBuf)> = self.files.all()?.into_iter().collect();
+        while !files.is_empty() {
+            let (number, path) = files.swap_remove(random.below(files.len() as u64) as usize);
+            if !fs::symlink_metadata(&path)?.is_file() {
+                continue;
+            }
+            let Ok(file) = File::options().read(true).write(true).open(&path) else { continue };
+            let mut pages = data_pages(&file, &(0..u64::MAX));
+            while !pages.is_empty() {
+                let start = pages.swap_remove(random.below(pages.len() as u64) as usize) * PAGE_BYTES;
+                let mut page = [0; PAGE_BYTES as usize];
+                let count = file.read_at(&mut page, start)?;
+                let Some(last) = page[..count].iter().rposition(|byte| *byte != 0) else { continue };
+                let at = random.below(last as u64 + 1);
+                file.write_all_at(&[page[at as usize] ^ 1 << random.below(8)], start + at)?;
+                let name = self.files.name_of(number);
+                return Ok(Some(format!("a bit flips in byte {} of {}", start + at, name.display())));
+            }
+        }
+        Ok(None)
     }
-    pages
+
+    /// Takes back the last writes to the file that was synced last.
+    fn take_back(&mut self, count: usize) -> io::Result<Option<String>> {
+        let Some(path) = self.files.all()?.remove(&self.last_synced) else { return Ok(None) };
+        let (file, mut lost_bytes) = (File::options().write(true).open(path)?, 0);
+        let own = self.recent_writes.iter().rev().filter(|(file, _)| *file == self.last_synced);
+        for (_, bytes) in own.take(count) {
+            let length = file.metadata()?.len();
+            let (start, end) = (bytes.start.min(length), bytes.end.min(length));
+            if end == length {
+                file.set_len(start)?;
+            } else {
+                file.write_all_at(&vec![0; (end - start) as usize], start)?;
+            }
+            lost_bytes += end - start;
+        }
+        self.recent_writes.clear();
+        let name = self.files.name_of(self.last_synced);
+        Ok((lost_bytes > 0)
+            .then(|| format!("{} loses the last {lost_bytes} bytes written to it", name.display())))
+    }
 }

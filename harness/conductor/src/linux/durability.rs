@@ -9,9 +9,11 @@ use std::os::unix::fs::MetadataExt;
 use std::sync::MutexGuard;
 
 use libc::c_int;
+use squall_durability::{PAGE_BYTES, WHOLE};
 
+use super::classes::name_of;
 use super::descriptors::open_flags;
-use super::disk::{Disk, SyncTicket, WHOLE};
+use super::disk::{Disk, PendingSync};
 use super::mappings::shared_place;
 use super::paths::path_of;
 use super::thread::{Event, Handled, Thread};
@@ -29,6 +31,14 @@ const WRITE_VECTOR: u16 = 8;
 
 /// A sync that a call includes: the bytes, and whether it is one of data only.
 type IncludedSync = (Range<u64>, bool);
+
+/// A write to a file of the disk.
+struct FileWrite {
+    bytes: Range<u64>,
+    /// True if the write includes an `fdatasync` of its bytes, and an `fsync`.
+    syncs_data: bool,
+    syncs_all: bool,
+}
 
 impl Program {
     /// Lets the disk of the program's machine follow what it writes. Each sync then takes a time in this range.
@@ -54,11 +64,14 @@ impl Program {
         let is_placed = !matches!(thread.call(), libc::SYS_write | libc::SYS_writev) && offset != u64::MAX;
         let flags = if thread.call() == libc::SYS_pwritev2 { flags as c_int } else { 0 };
         let buffers = transfers::buffers(thread.id, &thread.registers);
-        let Some((bytes, is_data_only)) =
-            self.note_write(file, metadata, is_placed.then_some(offset), &buffers, flags)
+        let Some(write) = self.place_write(file, metadata, is_placed.then_some(offset), &buffers, flags)
         else {
             return Handled::Continues;
         };
+        if write.bytes.end > metadata.len() && self.refuses_room(thread, || Some(metadata.clone())) {
+            return thread.fail(libc::ENOSPC);
+        }
+        let Some((bytes, is_data_only)) = self.note_write(metadata, write) else { return Handled::Continues };
         if let Err(handled) = self.execute(thread) {
             return handled;
         }
@@ -66,32 +79,54 @@ impl Program {
         self.await_sync(thread, ticket)
     }
 
-    /// Notes a write that is about to happen, with the flags of `pwritev2`. Returns the sync that it includes.
-    fn note_write(
+    /// Returns true if a file is on the disk and that is full, so that the call of a thread must fail.
+    pub(super) fn refuses_room(&self, thread: &Thread, file: impl FnOnce() -> Option<Metadata>) -> bool {
+        self.disk().is_some_and(|disk| disk.conditions.is_full)
+            && file()
+                .and_then(|file| self.disk_of(&file))
+                .is_some_and(|mut disk| disk.refuses_room(name_of(thread.registers.orig_rax)))
+    }
+
+    /// Returns the place and the flags of a write that is about to happen, from the flags of `pwritev2`. `None` if the disk does
+    /// not follow it.
+    fn place_write(
         &self,
         mut file: &File,
         metadata: &Metadata,
         offset: Option<u64>,
         buffers: &[(u64, u64)],
         flags: c_int,
-    ) -> Option<IncludedSync> {
+    ) -> Option<FileWrite> {
         self.touch(metadata);
-        let (mut disk, opened) = (self.disk_of(metadata)?, open_flags(file));
+        drop(self.disk_of(metadata)?);
+        let opened = open_flags(file);
         let is_appended = opened & libc::O_APPEND != 0 || flags & libc::RWF_APPEND != 0;
         let start =
             if is_appended { metadata.len() } else { offset.or_else(|| file.stream_position().ok())? };
         let length = buffers.iter().fold(0, |sum: u64, (_, length)| sum.saturating_add(*length));
-        let bytes = start..start.saturating_add(length.min(WRITTEN_BYTES_MAX));
-        disk.note_write(metadata.ino(), &bytes);
-        let is_full = opened & libc::O_SYNC == libc::O_SYNC || flags & libc::RWF_SYNC != 0;
-        (is_full || opened & libc::O_DSYNC != 0 || flags & libc::RWF_DSYNC != 0).then_some((bytes, !is_full))
+        let syncs_all = opened & libc::O_SYNC == libc::O_SYNC || flags & libc::RWF_SYNC != 0;
+        let syncs_data = syncs_all || opened & libc::O_DSYNC != 0 || flags & libc::RWF_DSYNC != 0;
+        Some(FileWrite {
+            bytes: start..start.saturating_add(length.min(WRITTEN_BYTES_MAX)),
+            syncs_all,
+            syncs_data,
+        })
+    }
+
+    /// Notes a write that is about to happen. Returns the sync that it includes.
+    fn note_write(&self, metadata: &Metadata, write: FileWrite) -> Option<IncludedSync> {
+        self.disk()?.note_write(metadata.ino(), &write.bytes);
+        write.syncs_data.then_some((write.bytes, !write.syncs_all))
     }
 
     /// Handles a call that copies bytes into a regular file from another descriptor.
     pub(super) fn copy_to_file(&mut self, thread: &mut Thread, file: &File, metadata: &Metadata) -> Handled {
+        if self.refuses_room(thread, || Some(metadata.clone())) {
+            return thread.fail(libc::ENOSPC);
+        }
         self.touch(metadata);
         let is_followed =
-            self.disk_of(metadata).map(|mut disk| disk.unsynced(metadata.ino()).is_changed_anywhere = true);
+            self.disk_of(metadata).map(|mut disk| disk.unnoted(metadata.ino()).is_changed_anywhere = true);
         if is_followed.is_none() || open_flags(file) & libc::O_DSYNC == 0 {
             return Handled::Continues;
         }
@@ -110,7 +145,7 @@ impl Program {
                 self.copy_descriptor(thread.process, descriptor).map(|file| file.metadata())
             && let Some(mut disk) = self.disk_of(&file)
         {
-            disk.unsynced(file.ino()).is_mapped = true;
+            disk.unnoted(file.ino()).is_mapped = true;
         }
         Handled::Continues
     }
@@ -123,7 +158,7 @@ impl Program {
         let [first, length, flags, ..] = thread.arguments();
         let ticket = match thread.call() {
             libc::SYS_sync | libc::SYS_syncfs => {
-                self.disk().map(|mut disk| disk.begin_commit(|_| true)).transpose()
+                self.disk().map(|mut disk| disk.begin_sync_of_all()).transpose()
             }
             libc::SYS_msync if flags as c_int & libc::MS_SYNC != 0 => self.sync_memory(thread, first, length),
             libc::SYS_fsync | libc::SYS_fdatasync => match self.copy_descriptor(thread.process, first) {
@@ -145,10 +180,12 @@ impl Program {
         file: &File,
         bytes: &Range<u64>,
         is_data_only: bool,
-    ) -> io::Result<Option<SyncTicket>> {
+    ) -> io::Result<Option<PendingSync>> {
         let (Some(mut disk), metadata) = (self.disk(), file.metadata()?) else { return Ok(None) };
         if metadata.dev() == disk.device {
-            return disk.begin_sync(&File::open(path_of(file))?, bytes, is_data_only).map(Some);
+            return disk
+                .begin_sync(metadata.ino(), Some(File::open(path_of(file))?), bytes, is_data_only)
+                .map(Some);
         }
         if metadata.is_file() && disk.synced_elsewhere.is_none() {
             disk.synced_elsewhere = fs::read_link(path_of(file)).ok();
@@ -156,23 +193,23 @@ impl Program {
         Ok(None)
     }
 
-    fn sync_memory(&self, thread: &Thread, address: u64, length: u64) -> io::Result<Option<SyncTicket>> {
+    fn sync_memory(&self, thread: &Thread, address: u64, length: u64) -> io::Result<Option<PendingSync>> {
         let (Some(mut disk), Some(place)) = (self.disk(), shared_place(thread.id, address)) else {
             return Ok(None);
         };
-        let Some(path) = disk.files()?.remove(&place.inode).filter(|_| place.device == disk.device) else {
+        if place.device != disk.device {
             return Ok(None);
-        };
-        disk.unsynced(place.inode).is_mapped = true;
-        let end = place.offset.saturating_add(length).next_multiple_of(super::image::PAGE_BYTES);
-        disk.begin_sync(&File::open(path)?, &(place.offset..end), true).map(Some)
+        }
+        disk.unnoted(place.inode).is_mapped = true;
+        let end = place.offset.saturating_add(length).next_multiple_of(PAGE_BYTES);
+        disk.begin_sync(place.inode, None, &(place.offset..end), true).map(Some)
     }
 
     /// Lets a thread wait for the end of its sync.
-    fn await_sync(&mut self, thread: &Thread, ticket: io::Result<Option<SyncTicket>>) -> Handled {
+    fn await_sync(&mut self, thread: &Thread, ticket: io::Result<Option<PendingSync>>) -> Handled {
         match (ticket, self.sync_ns.clone().map(RangeInclusive::into_inner)) {
             (Ok(Some(ticket)), Some((least_ns, most_ns))) => {
-                let length_ns = least_ns + self.random.next() % (most_ns - least_ns + 1);
+                let length_ns = least_ns + self.random.below(most_ns - least_ns + 1) + self.sync_delay_ns();
                 Event::Sync(ticket).until(self.time.now_ns() + length_ns)
             }
             (Err(error), _) => self.lose_track(thread, &error),
@@ -180,12 +217,19 @@ impl Program {
         }
     }
 
+    /// Returns the time by which faults delay a sync that begins now.
+    fn sync_delay_ns(&self) -> u64 {
+        let mut disk = self.disk().expect("only a disk has syncs");
+        disk.activity.changed_calls += u64::from(disk.conditions.sync_delay_ns > 0);
+        disk.conditions.sync_delay_ns
+    }
+
     /// Ends a program whose change the disk cannot follow.
     pub(super) fn lose_track(&mut self, thread: &Thread, error: &io::Error) -> Handled {
         self.end_unsupported(thread, &format!("a file that the disk cannot follow ({error})"))
     }
 
-    /// Handles a call of `io_submit`. Its requests are complete when it returns, so its syncs take no time.
+    /// Handles a call of `io_submit`. Its requests are complete when it returns, so its syncs take no time and never fail.
     pub(super) fn submit(&mut self, thread: &mut Thread) -> Handled {
         let [_, count, requests, ..] = thread.arguments();
         let (mut syncs, mut replaced) = (Vec::new(), Vec::new());
@@ -197,7 +241,8 @@ impl Program {
                 continue;
             };
             let write = |buffers: &[_]| {
-                self.note_write(&file, &metadata, Some(offset), buffers, (flags >> 32) as c_int)
+                let write = self.place_write(&file, &metadata, Some(offset), buffers, (flags >> 32) as c_int);
+                self.note_write(&metadata, write?)
             };
             let sync = match operation as u16 {
                 WRITE => write(&[(buffer, length)]),
@@ -220,14 +265,15 @@ impl Program {
         replaced.iter().for_each(|(place, kind, _)| ptrace::write(thread.id, *place, &kind.to_ne_bytes()));
         for (file, (bytes, is_data_only)) in syncs {
             match self.begin_sync(&file, &bytes, is_data_only) {
-                Ok(ticket) => ticket.into_iter().for_each(|ticket| self.finish_sync(ticket)),
+                Ok(sync) => sync.into_iter().for_each(|sync| _ = self.finish_sync(sync.infallible())),
                 Err(error) => return self.lose_track(thread, &error),
             }
         }
         Handled::Continues
     }
 
-    pub(super) fn finish_sync(&self, ticket: SyncTicket) {
-        self.disk().expect("only a disk gives tickets").finish_sync(ticket);
+    /// Ends a sync. Returns false if it has failed.
+    pub(super) fn finish_sync(&self, sync: PendingSync) -> bool {
+        self.disk().expect("only a disk has syncs").finish_sync(sync)
     }
 }

@@ -9,19 +9,10 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
+use squall_durability::PAGE_BYTES;
+
+use super::disk_files::{data_pages, read_page};
 use super::steps::text;
-
-/// The unit in which written bytes reach the disk.
-pub(super) const PAGE_BYTES: u64 = 4_096;
-
-/// One step in which a disk changes.
-#[derive(Debug)]
-pub(super) enum Change {
-    Names(Vec<Name>),
-    /// A file, and its new length.
-    Length(u64, u64),
-    Data(Data),
-}
 
 /// A name in a directory, and the file that it now leads to.
 #[derive(Debug)]
@@ -29,23 +20,6 @@ pub(super) struct Name {
     pub(super) directory: u64,
     pub(super) name: OsString,
     pub(super) file: Option<u64>,
-}
-
-/// Pages of a file by their numbers, and the length that it has at least.
-#[derive(Debug)]
-pub(super) struct Data {
-    pub(super) file: u64,
-    pub(super) length: u64,
-    pub(super) pages: BTreeMap<u64, Vec<u8>>,
-}
-
-impl Change {
-    pub(super) fn concerns(&self, file: u64) -> bool {
-        match self {
-            Self::Names(names) => names.iter().any(|name| name.file == Some(file)),
-            Self::Length(own, _) | Self::Data(Data { file: own, .. }) => *own == file,
-        }
-    }
 }
 
 /// The durable state of a file of any kind.
@@ -71,6 +45,10 @@ impl Image {
         self.0.entry(file).or_default()
     }
 
+    pub(super) fn find(&self, file: u64) -> Option<&Inode> {
+        self.0.get(&file)
+    }
+
     /// Notes the kind and the permissions of the file at a path. They need no sync.
     pub(super) fn describe(&mut self, path: &Path, file: &Metadata) {
         let inode = self.inode(file.ino());
@@ -80,37 +58,49 @@ impl Image {
         }
     }
 
-    /// Makes a change durable. Returns the files that have lost a name.
-    pub(super) fn apply(&mut self, change: Change) -> Vec<u64> {
+    /// Makes a step of names durable. Returns the files that have lost a name.
+    pub(super) fn rename(&mut self, names: Vec<Name>) -> Vec<u64> {
         let mut unlinked = Vec::new();
-        match change {
-            Change::Names(names) => {
-                for Name { directory, name, file } in names {
-                    file.iter().for_each(|file| self.inode(*file).links += 1);
-                    let entries = &mut self.inode(directory).entries;
-                    unlinked.extend(if let Some(file) = file {
-                        entries.insert(name, file)
-                    } else {
-                        entries.remove(&name)
-                    });
-                }
-                unlinked.iter().for_each(|file| self.inode(*file).links -= 1);
-            }
-            Change::Length(file, length) => self.inode(file).resize(length),
-            Change::Data(Data { file, length, pages }) => {
-                let inode = self.inode(file);
-                inode.pages.extend(pages);
-                inode.resize(length.max(inode.length));
-            }
+        for Name { directory, name, file } in names {
+            file.iter().for_each(|file| self.inode(*file).links += 1);
+            let entries = &mut self.inode(directory).entries;
+            unlinked.extend(if let Some(file) = file {
+                entries.insert(name, file)
+            } else {
+                entries.remove(&name)
+            });
         }
+        unlinked.iter().for_each(|file| self.inode(*file).links -= 1);
         unlinked
     }
 
-    /// Frees a file if it has no name.
-    pub(super) fn free(&mut self, file: u64) {
-        if self.inode(file).links == 0 {
-            self.0.remove(&file);
+    /// Frees a file if it has no name. Returns true if so.
+    pub(super) fn free(&mut self, file: u64) -> bool {
+        self.inode(file).links == 0 && self.0.remove(&file).is_some()
+    }
+
+    /// Returns the image of the files below a directory, as they are now.
+    pub(super) fn read(root: &Path) -> io::Result<Self> {
+        let (mut image, mut directories) =
+            (Self::default(), vec![(fs::metadata(root)?.ino(), root.to_owned())]);
+        while let Some((directory, path)) = directories.pop() {
+            for entry in fs::read_dir(path)? {
+                let (name, path, file) =
+                    entry.and_then(|entry| Ok((entry.file_name(), entry.path(), entry.metadata()?)))?;
+                image.describe(&path, &file);
+                image.rename(vec![Name { directory, name, file: Some(file.ino()) }]);
+                if file.is_dir() {
+                    directories.push((file.ino(), path));
+                } else if file.is_file() {
+                    let (opened, inode) = (File::open(path)?, image.inode(file.ino()));
+                    inode.length = file.len();
+                    for page in data_pages(&opened, &(0..u64::MAX)) {
+                        inode.pages.insert(page, read_page(&opened, page)?);
+                    }
+                }
+            }
         }
+        Ok(image)
     }
 
     /// Writes the files below the inode `root` into an empty directory. Returns the image of the new files, and the new number of
@@ -140,7 +130,7 @@ impl Image {
 }
 
 impl Inode {
-    fn resize(&mut self, length: u64) {
+    pub(super) fn resize(&mut self, length: u64) {
         self.length = length;
         self.pages.split_off(&length.div_ceil(PAGE_BYTES));
         if let Some(last) = self.pages.get_mut(&(length / PAGE_BYTES)) {

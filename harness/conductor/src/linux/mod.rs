@@ -17,6 +17,7 @@ mod calls;
 mod classes;
 mod descriptors;
 mod disk;
+mod disk_files;
 mod durability;
 mod file_times;
 mod filter;

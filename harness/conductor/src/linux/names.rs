@@ -23,6 +23,10 @@ impl Program {
         {
             return Handled::Continues;
         }
+        let directory = || paths::find(thread.id, path.parent()?)?.metadata().ok();
+        if before.is_none() && flags & libc::O_CREAT != 0 && self.refuses_room(thread, directory) {
+            return thread.fail(libc::ENOSPC);
+        }
         let descriptor = match self.execute(thread) {
             Ok(descriptor) => descriptor,
             Err(handled) => return handled,
@@ -101,13 +105,17 @@ impl Program {
             return Handled::Continues;
         };
         let is_allocation = thread.call() == libc::SYS_fallocate;
+        let is_growing = is_allocation && mode == 0 && start.saturating_add(length) > before.len();
+        if is_growing && self.refuses_room(thread, || Some(before.clone())) {
+            return thread.fail(libc::ENOSPC);
+        }
         if is_allocation && reserve(&file, mode as c_int, start.saturating_add(length)) {
             thread.skip(0);
         } else if let Err(handled) = self.execute(thread) {
             return handled;
         } else if let Some(mut disk) = self.disk_of(&before).filter(|_| is_allocation && before.is_file()) {
             // The other modes make holes.
-            disk.unsynced(before.ino()).is_changed_anywhere = true;
+            disk.unnoted(before.ino()).is_changed_anywhere = true;
         }
         self.note_length(&file, Some(before.len()));
         Handled::Continues

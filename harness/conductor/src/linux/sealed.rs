@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use libc::{c_int, pid_t};
 
-use crate::LaunchError;
+use crate::{DiskActivity, DiskConditions, DiskRules, FileDamage, LaunchError, Tearing};
 
-use super::disk::{Disk, Surviving};
+use super::disk::Disk;
 use super::file_times::FileTimes;
 use super::host_files::HostFiles;
 use super::launch::{self, Failure};
@@ -117,19 +117,47 @@ impl SealedMachine {
     }
 
     /// Gives the files of the disk a state that a power loss may leave, as `seed` decides. No program may run on the machine.
-    /// `surviving` gets the name of each file with unsynced writes and the number of bytes that they append. It returns how many of
-    /// those are left, or `None` if nothing of these writes is.
     ///
     /// Returns a file outside of the disk that a program has synced, and that therefore should have suffered, too.
     ///
     /// # Errors
     ///
     /// If the files cannot be read or written.
-    pub fn lose_power(&self, seed: u64, surviving: &Surviving<'_>) -> io::Result<Option<PathBuf>> {
+    pub fn lose_power(&self, seed: u64, tearing: Tearing) -> io::Result<Option<PathBuf>> {
         let mut disk = self.disk();
-        let inodes = disk.lose_power(&mut Random::new(seed), surviving)?;
+        let inodes = disk.lose_power(&mut Random::new(seed), tearing)?;
         self.0.times.lock().expect("no panic while the times are in use").renumber(disk.device, &inodes);
         Ok(disk.synced_elsewhere.clone())
+    }
+
+    /// Makes the files of the disk durable as they are now, also those that it has not followed, and sets its rules. No program
+    /// may run on the machine.
+    ///
+    /// # Errors
+    ///
+    /// If the files cannot be read.
+    pub fn settle_disk(&self, rules: DiskRules) -> io::Result<()> {
+        self.disk().settle(rules)
+    }
+
+    /// Damages the files of the disk, as `seed` decides. No program may run on the machine. Returns the damage in words; `None`
+    /// if there was nothing to damage.
+    ///
+    /// # Errors
+    ///
+    /// If the files cannot be read or written.
+    pub fn damage_disk(&self, seed: u64, damage: FileDamage) -> io::Result<Option<String>> {
+        self.disk().damage(&mut Random::new(seed), damage)
+    }
+
+    /// Sets the faults of the disk that are active.
+    pub fn set_disk_conditions(&self, conditions: DiskConditions) {
+        self.disk().conditions = conditions;
+    }
+
+    /// Returns the events on the disk since the last call.
+    pub fn take_disk_activity(&self) -> DiskActivity {
+        std::mem::take(&mut self.disk().activity)
     }
 
     pub(super) fn disk(&self) -> MutexGuard<'_, Disk> {

@@ -3,7 +3,7 @@
 use libc::{c_int, c_long, pid_t, user_regs_struct};
 
 use super::blocking::Blocked;
-use super::disk::SyncTicket;
+use super::disk::PendingSync;
 use super::futex::FutexKey;
 use super::ptrace::{self, Stop};
 
@@ -60,7 +60,7 @@ pub(super) enum Event {
     /// Nothing but time, for a thread that was interrupted while it computed.
     Pause,
     /// The end of a sync, behind the call that has begun it.
-    Sync(SyncTicket),
+    Sync(PendingSync),
     /// Another thread wakes the waiters of this futex, if they have one of the bits in common.
     Wake { key: FutexKey, address: u64, expected: u32, bits: u32 },
 }

@@ -1,0 +1,158 @@
+//! The files of a disk as the rules of durability reach them: the real ones by their inodes, and their durable image.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::ops::Range;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{DirEntryExt, FileExt};
+use std::path::{Path, PathBuf};
+
+use squall_durability::{PAGE_BYTES, Store};
+
+use super::image::{Image, Name};
+
+/// The files of a disk.
+#[derive(Debug, Default)]
+pub(super) struct DiskFiles {
+    /// The path by which the conductor reaches the root directory.
+    pub(super) path: PathBuf,
+    pub(super) image: Image,
+    pub(super) unnoted: BTreeMap<u64, Unnoted>,
+    /// The files that have lost a durable name.
+    pub(super) unlinked: Vec<u64>,
+    /// The file that was used last.
+    opened: Option<(u64, File)>,
+    /// A path of each file, if they were looked up since programs last ran.
+    paths: Option<BTreeMap<u64, PathBuf>>,
+}
+
+/// The reasons why a file is compared with its image to find the written pages.
+#[derive(Debug, Default)]
+pub(super) struct Unnoted {
+    /// True if any page may have changed since the last sync.
+    pub(super) is_changed_anywhere: bool,
+    /// True if a program can change pages without a call.
+    pub(super) is_mapped: bool,
+}
+
+impl DiskFiles {
+    pub(super) fn new(path: PathBuf) -> Self {
+        Self { path, ..Self::default() }
+    }
+
+    /// Forgets the paths, which programs may have changed. With the file that is needed next, they are seldom looked up again.
+    pub(super) fn begin(&mut self, opened: Option<(u64, File)>) {
+        (self.opened, self.paths) = (opened, None);
+    }
+
+    /// Returns a path of each file, directory and link, by its inode.
+    pub(super) fn all(&self) -> io::Result<BTreeMap<u64, PathBuf>> {
+        let (mut files, mut directories) = (BTreeMap::new(), vec![self.path.clone()]);
+        while let Some(directory) = directories.pop() {
+            for entry in fs::read_dir(directory)? {
+                let entry = entry?;
+                directories.extend(entry.file_type()?.is_dir().then(|| entry.path()));
+                files.insert(entry.ino(), entry.path());
+            }
+        }
+        Ok(files)
+    }
+
+    /// Returns the name of a file below the root directory, for messages.
+    pub(super) fn name_of(&self, file: u64) -> PathBuf {
+        let path = self.all().ok().and_then(|mut all| all.remove(&file));
+        let name = path.as_ref().and_then(|path| path.strip_prefix(&self.path).ok());
+        name.unwrap_or(Path::new("the data directory")).to_owned()
+    }
+
+    /// Opens a file. `None` if it has no name, or is no regular file.
+    fn open(&mut self, file: u64) -> io::Result<Option<&File>> {
+        if self.opened.as_ref().is_none_or(|(opened, _)| *opened != file) {
+            let paths = match self.paths.take() {
+                Some(paths) => paths,
+                None => self.all()?,
+            };
+            let path = self.paths.insert(paths).get(&file);
+            let path = path.filter(|path| fs::symlink_metadata(path).is_ok_and(|file| file.is_file()));
+            self.opened = path.map(File::open).transpose()?.map(|opened| (file, opened));
+        }
+        Ok(self.opened.as_ref().map(|(_, opened)| opened))
+    }
+}
+
+impl Store for DiskFiles {
+    type Names = Vec<Name>;
+    type Page = Vec<u8>;
+
+    fn length(&mut self, file: u64) -> io::Result<Option<u64>> {
+        let metadata = self.open(file)?.map(File::metadata).transpose()?;
+        Ok(metadata.filter(fs::Metadata::is_file).map(|file| file.len()))
+    }
+
+    fn read_page(&mut self, file: u64, page: u64) -> io::Result<Vec<u8>> {
+        read_page(self.open(file)?.ok_or(io::ErrorKind::NotFound)?, page)
+    }
+
+    fn unnoted_pages(&mut self, file: u64, range: Range<u64>, is_settled: bool) -> io::Result<Vec<u64>> {
+        let Some(unnoted) =
+            self.unnoted.get_mut(&file).filter(|own| own.is_changed_anywhere || own.is_mapped)
+        else {
+            return Ok(Vec::new());
+        };
+        unnoted.is_changed_anywhere &= range.start > 0 || range.end < u64::MAX / PAGE_BYTES;
+        let Some(opened) = self.open(file)? else { return Ok(Vec::new()) };
+        let (mut pages, opened) = (data_pages(opened, &range), opened.try_clone()?);
+        let durable = &self.image.inode(file).pages;
+        pages.extend(durable.range(range).map(|(page, _)| *page));
+        pages.sort_unstable();
+        pages.dedup();
+        pages.retain(|page| !is_settled || read_page(&opened, *page).ok().as_ref() != durable.get(page));
+        Ok(pages)
+    }
+
+    fn durable_length(&self, file: u64) -> u64 {
+        self.image.find(file).map_or(0, |inode| inode.length)
+    }
+
+    fn is_allocated(&self, file: u64, page: u64) -> bool {
+        self.image.find(file).is_some_and(|inode| inode.pages.contains_key(&page))
+    }
+
+    fn keep_names(&mut self, names: Vec<Name>) {
+        self.unlinked.extend(self.image.rename(names));
+    }
+
+    fn keep_page(&mut self, file: u64, page: u64, mut copy: Vec<u8>, bytes: u64) {
+        let durable = self.image.inode(file).pages.entry(page).or_default();
+        copy.truncate(bytes as usize);
+        copy.extend(durable.get(copy.len()..).unwrap_or_default());
+        *durable = copy;
+    }
+
+    fn keep_length(&mut self, file: u64, length: u64) {
+        self.image.inode(file).resize(length);
+    }
+}
+
+/// Reads a page of a file. The last one may be short.
+pub(super) fn read_page(file: &File, page: u64) -> io::Result<Vec<u8>> {
+    let mut content = vec![0; PAGE_BYTES as usize];
+    // A file in memory returns all that it has.
+    let count = file.read_at(&mut content, page * PAGE_BYTES)?;
+    content.truncate(count);
+    Ok(content)
+}
+
+/// Returns the pages of a file, within a range, that are no holes.
+pub(super) fn data_pages(file: &File, range: &Range<u64>) -> Vec<u64> {
+    // SAFETY: the call has no pointers. The conductor has opened the file itself, so its position is no program's.
+    let seek =
+        |from: u64, what| u64::try_from(unsafe { libc::lseek(file.as_raw_fd(), from as i64, what) }).ok();
+    let (mut pages, mut next) = (Vec::new(), range.start * PAGE_BYTES);
+    while let Some(start) = seek(next, libc::SEEK_DATA).filter(|start| start / PAGE_BYTES < range.end) {
+        next = seek(start, libc::SEEK_HOLE).unwrap_or(u64::MAX);
+        pages.extend(start / PAGE_BYTES..next.div_ceil(PAGE_BYTES).min(range.end));
+    }
+    pages
+}
