@@ -24,6 +24,7 @@ mod guide;
 #[cfg(feature = "io-faults")]
 mod io_faults;
 mod layers;
+mod life_cycle;
 mod machines;
 mod maelstrom;
 mod manual;

@@ -53,12 +53,23 @@ pub use command::{Command, EPOCH_S, End, LaunchError};
 #[doc(hidden)]
 pub use disk_faults::{DiskActivity, DiskConditions, FileDamage};
 #[doc(hidden)]
-pub use platform::{DATA_DIRECTORY, HostFiles, Routes, SealedMachine};
+pub use platform::{DATA_DIRECTORY, HostFiles, NetworkCard, Routes, SealedMachine};
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_processor_time, widen};
 #[doc(hidden)]
 pub use squall_durability::{Rules as DiskRules, Tearing};
 #[doc(hidden)]
 pub use writers::WriterFiles;
+
+/// Checks that this machine can give nodes addresses of their own.
+///
+/// # Errors
+///
+/// The reason why it cannot.
+#[doc(hidden)]
+pub fn check_own_addresses() -> Result<(), LaunchError> {
+    let check = std::thread::spawn(|| NetworkCard::new([10, 0, 0, 1].into()).map(drop));
+    check.join().expect("the check does not panic")
+}
 
 /// Checks that this machine can run programs in simulated time and on sealed machines, by running one.
 ///

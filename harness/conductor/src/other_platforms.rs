@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -61,6 +61,11 @@ impl Routes {
         false
     }
 
+    /// Returns false, because no program runs in simulated time on this platform.
+    pub fn is_only_local(&self, _port: u16) -> bool {
+        false
+    }
+
     /// Fails.
     ///
     /// # Errors
@@ -68,6 +73,44 @@ impl Routes {
     /// Always, because this platform is not supported.
     pub fn deliver(_from: SocketAddr, _to: SocketAddr, _bytes: &[u8]) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+/// The network device of a machine. There is none on this platform.
+#[derive(Clone, Debug)]
+pub struct NetworkCard(Infallible);
+
+impl NetworkCard {
+    /// Fails.
+    ///
+    /// # Errors
+    ///
+    /// Always, because this platform is not supported.
+    pub fn new(_address: Ipv4Addr) -> Result<Self, LaunchError> {
+        Err(LaunchError::Untraceable("it needs Linux on x86-64".into()))
+    }
+
+    /// Calls a function in the machine's network.
+    pub fn enter<R>(&self, _act: impl FnOnce() -> R) -> R {
+        match self.0 {}
+    }
+
+    /// Passes a packet to the machine.
+    ///
+    /// # Errors
+    ///
+    /// Never, because there is no such device on this platform.
+    pub fn send(&self, _packet: &[u8]) -> io::Result<()> {
+        match self.0 {}
+    }
+
+    /// Returns the packets that the machine has sent.
+    ///
+    /// # Errors
+    ///
+    /// Never, because there is no such device on this platform.
+    pub fn receive(&self) -> io::Result<Vec<Vec<u8>>> {
+        match self.0 {}
     }
 }
 
@@ -128,6 +171,15 @@ impl SealedMachine {
 
     /// Returns the events on the disk since the last call.
     pub fn take_disk_activity(&self) -> DiskActivity {
+        match self.0 {}
+    }
+
+    /// Replaces the machine's `/etc/hosts`.
+    ///
+    /// # Errors
+    ///
+    /// Never, because there is no such machine on this platform.
+    pub fn name_hosts(&self, _hosts: &str) -> io::Result<()> {
         match self.0 {}
     }
 
@@ -202,6 +254,11 @@ impl Program {
 
     /// Makes the program a part of a node.
     pub fn join_network(&mut self, _routes: &Routes, _node: u32, _relay: u16) {
+        match self.0 {}
+    }
+
+    /// Makes the program a part of a node that has a network to itself.
+    pub fn join_own_network(&mut self, _routes: &Routes, _node: u32, _card: &NetworkCard) {
         match self.0 {}
     }
 

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::num::{NonZeroU16, NonZeroU32};
+use std::path::{Component, Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -12,19 +13,30 @@ use squall_conductor::Command;
 use squall_workloads::test_commands::{CommandKind, TestCommands, test_commands};
 
 use crate::client_protocol::{ClientProtocol, Words};
+use crate::life_cycle::LifeCycle;
+use crate::placeholders::{Mistake, Placeholders};
 use crate::ports::{PortKind, Ports};
 
 /// The most nodes of a cluster.
 const NODES_MAX: u32 = 9;
 /// The simulated time after which a test command is ended, in seconds, unless the file names another one.
 const COMMAND_TIMEOUT_S: u32 = 600;
+/// The simulated time in which a cluster must be ready, in seconds, unless the file names another one.
+const READY_TIMEOUT_S: u32 = 60;
+
+const CHECKED: &str = "the places were checked when the file was read";
 
 /// A cluster of servers, as its file describes it.
 #[derive(Clone, Debug)]
 pub struct ClusterFile {
+    /// The number of servers, and that of all nodes. Monitors follow the servers.
+    pub(crate) servers: u32,
     pub(crate) nodes: u32,
     /// The command of each node, with places for names and addresses.
     commands: Vec<Words>,
+    /// The port for clients, if each machine has an address of its own.
+    port: Option<u16>,
+    pub(crate) life_cycle: LifeCycle,
     environment: BTreeMap<String, String>,
     client: Option<ClientProtocol>,
     /// The folder with the test commands, and their names.
@@ -37,6 +49,7 @@ pub struct ClusterFile {
     pub(crate) is_direct: bool,
     /// The folder of the file.
     folder: PathBuf,
+    path: PathBuf,
 }
 
 /// The reason why the file of a cluster cannot be used.
@@ -60,10 +73,116 @@ struct Description {
     client: Option<ClientProtocol>,
     tests: Option<PathBuf>,
     test_machine: Option<Words>,
-    command_timeout_s: Option<std::num::NonZeroU32>,
+    command_timeout_s: Option<NonZeroU32>,
     setup_complete: Option<bool>,
     #[serde(default)]
     direct: bool,
+    port: Option<NonZeroU16>,
+    #[serde(default)]
+    files: BTreeMap<String, Template>,
+    setup: Option<Words>,
+    #[serde(default)]
+    sidecars: Vec<Words>,
+    monitors: Option<Monitors>,
+    ready: Option<Words>,
+    ready_timeout_s: Option<NonZeroU32>,
+    after_start: Option<Words>,
+    #[serde(default)]
+    restart: bool,
+}
+
+/// The nodes that serve no clients.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Monitors {
+    nodes: u32,
+    command: Words,
+}
+
+/// The content of a file, with placeholders.
+#[derive(Debug, Deserialize)]
+#[serde(untagged, deny_unknown_fields, expecting = "a text, or { template = \"FILE\" }")]
+enum Template {
+    Text(String),
+    File { template: PathBuf },
+}
+
+impl Description {
+    /// Takes the keys of the life cycle. Templates are read from a folder.
+    fn take_life_cycle(&mut self, folder: &Path) -> Result<LifeCycle, Mistake> {
+        let read = |(name, template): (String, Template)| {
+            if name.is_empty()
+                || !Path::new(&name).components().all(|part| matches!(part, Component::Normal(_)))
+            {
+                return Err(Mistake(
+                    name.clone(),
+                    format!("the file {name:?} is not below {{dir}}; give it a relative path"),
+                ));
+            }
+            match template {
+                Template::Text(text) => Ok((name, text)),
+                Template::File { template } => match fs::read_to_string(folder.join(&template)) {
+                    Ok(text) => Ok((name, text)),
+                    Err(error) => Err(Mistake(
+                        name,
+                        format!(
+                            "cannot read {}: {error}; the path is relative to this file",
+                            template.display()
+                        ),
+                    )),
+                },
+            }
+        };
+        let is_awaited = self.port.is_some() || self.ready.is_some() || self.after_start.is_some();
+        let timeout_s = self.ready_timeout_s.map(u32::from).or(is_awaited.then_some(READY_TIMEOUT_S));
+        Ok(LifeCycle {
+            files: std::mem::take(&mut self.files).into_iter().map(read).collect::<Result<_, _>>()?,
+            setup: self.setup.take(),
+            sidecars: std::mem::take(&mut self.sidecars),
+            ready: self.ready.take(),
+            after_start: self.after_start.take(),
+            ready_timeout: timeout_s.map(|seconds| Duration::from_secs(seconds.into())),
+            restarts: self.restart,
+        })
+    }
+
+    /// Takes the commands of the servers, and then those of the monitors.
+    fn take_commands(&mut self) -> Result<Vec<Words>, Mistake> {
+        let (nodes, mistake) = (self.nodes, |key: &str, words: &str| Err(Mistake(key.into(), words.into())));
+        if !(1..=NODES_MAX).contains(&nodes) {
+            return mistake("nodes", &format!("nodes is {nodes}; it must be between 1 and {NODES_MAX}"));
+        }
+        let mut commands = match (self.command.take(), self.commands.len()) {
+            (Some(command), 0) => vec![command; nodes as usize],
+            (None, count) if count == nodes as usize => std::mem::take(&mut self.commands),
+            (None, 0) => return mistake("", "it needs a command, which starts each node"),
+            (None, count) => {
+                return mistake(
+                    "commands",
+                    &format!("it has {count} commands for {nodes} nodes; give each node one"),
+                );
+            }
+            (Some(_), _) => return mistake("commands", "it has both `command` and `commands`; remove one"),
+        };
+        if let Some(Monitors { nodes: count, command }) = self.monitors.take() {
+            if count > NODES_MAX - nodes {
+                return mistake(
+                    "[monitors]",
+                    &format!("{nodes} servers and {count} monitors are more than {NODES_MAX} nodes"),
+                );
+            }
+            commands.extend(vec![command; count as usize]);
+        }
+        Ok(commands)
+    }
+}
+
+/// Returns a mistake as a sentence with its line: the first one that has its text outside of a comment.
+fn locate(text: &str, Mistake(part, words): Mistake) -> String {
+    let line = text
+        .lines()
+        .position(|line| !part.is_empty() && !line.trim_start().starts_with('#') && line.contains(&part));
+    line.map_or_else(|| words.clone(), |line| format!("line {}: {words}", line + 1))
 }
 
 impl ClusterFile {
@@ -77,36 +196,45 @@ impl ClusterFile {
         let text = fs::read_to_string(path).map_err(|reason| error(reason.to_string()))?;
         let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let folder = fs::canonicalize(folder).map_err(|reason| error(reason.to_string()))?;
-        Self::parse(&text, folder).map_err(error)
+        Ok(Self { path: path.to_owned(), ..Self::parse(&text, folder).map_err(error)? })
+    }
+
+    /// Returns an error about this file.
+    pub(crate) fn error(&self, reason: String) -> ClusterFileError {
+        ClusterFileError { path: self.path.display().to_string(), reason }
     }
 
     fn parse(text: &str, folder: PathBuf) -> Result<Self, String> {
         let description: Description = toml::from_str(text).map_err(|error| error.to_string())?;
-        let Description { nodes, command, commands, environment, client, tests, direct, .. } = description;
-        if !(1..=NODES_MAX).contains(&nodes) {
-            return Err(format!("nodes is {nodes}; it must be between 1 and {NODES_MAX}"));
-        }
-        let mut commands = match (command, commands.len()) {
-            (Some(command), 0) => vec![command; nodes as usize],
-            (None, count) if count == nodes as usize => commands,
-            (None, 0) => return Err("it needs a command, which starts each node".into()),
-            (None, count) => return Err(format!("it has {count} commands for {nodes} nodes")),
-            (Some(_), _) => return Err("it has both `command` and `commands`".into()),
-        };
+        Self::described(description, folder).map_err(|mistake| locate(text, mistake))
+    }
+
+    fn described(mut description: Description, folder: PathBuf) -> Result<Self, Mistake> {
+        let (mut commands, life_cycle) =
+            (description.take_commands()?, description.take_life_cycle(&folder)?);
+        let Description { nodes: servers, environment, client, tests, direct, .. } = description;
+        let nodes = u32::try_from(commands.len()).expect("few nodes");
         if client.is_none() && tests.is_none() {
-            return Err("it needs a [client], or `tests`, the folder of test commands".into());
+            return Err(Mistake(
+                String::new(),
+                "it needs a [client], or `tests`, the folder of test commands".into(),
+            ));
         }
         if let Some(mistake) = client.as_ref().and_then(ClientProtocol::mistake) {
-            return Err(mistake);
+            return Err(Mistake("[client]".into(), mistake));
         }
-        let tests = tests.map(|tests| list_commands(folder.join(tests))).transpose()?;
+        let tests = tests.map(|tests| list_commands(folder.join(tests))).transpose();
+        let tests = tests.map_err(|words| Mistake("tests".into(), words))?;
         commands.extend(description.test_machine);
         let command_timeout =
             Duration::from_secs(description.command_timeout_s.map_or(COMMAND_TIMEOUT_S, Into::into).into());
         let signals_setup = description.setup_complete.map_or_else(OnceLock::new, OnceLock::from);
         let cluster = Self {
+            servers,
             nodes,
             commands,
+            port: description.port.map(u16::from),
+            life_cycle,
             environment,
             client,
             tests,
@@ -114,23 +242,54 @@ impl ClusterFile {
             signals_setup,
             is_direct: direct,
             folder,
+            path: PathBuf::new(),
         };
         cluster.check_places()?;
         Ok(cluster)
     }
 
-    /// Checks that every place in a text has a name that is known.
-    fn check_places(&self) -> Result<(), String> {
-        let ports = Ports::fixed(self.nodes);
-        let client =
-            if let Some(ClientProtocol::Command { command }) = &self.client { command.words() } else { &[] };
+    /// Checks that every place in a text has a name that is known, and that every command keeps a word.
+    fn check_places(&self) -> Result<(), Mistake> {
+        let ports = self.simulated_ports();
         for (number, command) in (1..).zip(&self.commands) {
-            let texts = command.words().iter().chain(client).chain(self.environment.values());
-            for text in texts {
-                self.fill(text, number, &ports)?;
+            let places = self.places(number, &ports);
+            for command in self.life_cycle.commands().chain(self.client_command()).chain([command]) {
+                if places.fill_words(command.words())?.is_empty() {
+                    let first = &command.words()[0];
+                    return Err(Mistake(
+                        first.clone(),
+                        format!("a command is empty on n{number}; `true` does nothing"),
+                    ));
+                }
+            }
+            for text in self.environment.values() {
+                places.fill(text)?;
+            }
+            for (name, text) in &self.life_cycle.files {
+                places.fill(text).map_err(|Mistake(_, words)| {
+                    Mistake(name.clone(), format!("the file {name}: {words}"))
+                })?;
             }
         }
         Ok(())
+    }
+
+    fn places<'a>(&self, node: u32, ports: &'a Ports) -> Placeholders<'a> {
+        Placeholders { node, servers: self.servers, nodes: self.nodes, ports }
+    }
+
+    fn client_command(&self) -> Option<&Words> {
+        if let Some(ClientProtocol::Command { command }) = &self.client { Some(command) } else { None }
+    }
+
+    /// Returns the ports and addresses that the nodes have in simulated time.
+    pub(crate) fn simulated_ports(&self) -> Ports {
+        self.port.map_or_else(|| Ports::fixed(self.nodes), |port| Ports::addressed(self.nodes, port))
+    }
+
+    /// Returns the number of nodes, with the machine of test commands.
+    pub(crate) fn machines(&self) -> u32 {
+        u32::try_from(self.commands.len()).expect("few nodes")
     }
 
     /// Returns the protocol by which clients read and write registers.
@@ -163,13 +322,32 @@ impl ClusterFile {
         folder.join(name)
     }
 
-    /// Returns the command that starts a server in its folder. `ports` are those of all servers, as this one reaches them.
-    pub(crate) fn server(&self, node: u32, folder: &Path, ports: &Ports) -> Command {
-        self.command(self.commands[node as usize - 1].words(), node, folder, ports)
+    /// Returns the commands of the processes that run on a node all the time: the server, then its sidecars.
+    pub(crate) fn services(&self, node: u32) -> Vec<&Words> {
+        let sidecars = self.life_cycle.sidecars.iter().filter(|_| node <= self.servers);
+        [&self.commands[node as usize - 1]].into_iter().chain(sidecars).collect()
     }
 
-    /// Returns true if the command of a server names its own port for clients.
+    /// Returns the command that sets up the disk of a node in a folder. Only servers have one.
+    pub(crate) fn setup(&self, node: u32, folder: &Path, ports: &Ports) -> Option<Command> {
+        let setup = self.life_cycle.setup.as_ref().filter(|_| node <= self.servers)?;
+        Some(self.command(setup.words(), node, folder, ports))
+    }
+
+    /// Returns the names and contents of the files with which the disk of a node begins. One that becomes blank is left out.
+    pub(crate) fn first_files(&self, node: u32, ports: &Ports) -> Vec<(String, String)> {
+        let file = |(name, template): (&String, &String)| {
+            let text = self.places(node, ports).fill(template).expect(CHECKED);
+            (!text.trim().is_empty() || text == *template).then(|| (name.clone(), text))
+        };
+        self.life_cycle.files.iter().filter_map(file).collect()
+    }
+
+    /// Returns true if the file names the port at which a node serves clients.
     pub(crate) fn serves_clients(&self, node: u32) -> bool {
+        if self.port.is_some() || node > self.servers {
+            return node <= self.servers;
+        }
         let places = ["{client".to_owned(), format!("{{n{node}.client")];
         let mut own_parts =
             self.commands[node as usize - 1].words().iter().filter_map(|word| word.split("{each:").next());
@@ -186,22 +364,21 @@ impl ClusterFile {
 
     /// Returns commands that together name all files of the host that the cluster needs.
     pub(crate) fn all_commands(&self, ports: &Ports) -> Vec<Command> {
-        let client =
-            if let Some(ClientProtocol::Command { command }) = &self.client { Some(command) } else { None };
-        let servers = (1..=self.nodes).map(|node| self.server(node, &self.folder, ports));
-        let client = client.map(|command| self.command(command.words(), 1, &self.folder, ports));
-        servers.chain(client).chain(self.tests.iter().map(|(folder, _)| Command::new(folder))).collect()
+        let others = self.life_cycle.commands().chain(self.client_command()).map(|command| (1, command));
+        let commands = (1..).zip(&self.commands).chain(others);
+        let commands =
+            commands.map(|(node, command)| self.command(command.words(), node, &self.folder, ports));
+        let files = self.life_cycle.files.values().map(|text| Command::new(&self.folder).arg(text));
+        commands.chain(files).chain(self.tests.iter().map(|(folder, _)| Command::new(folder))).collect()
     }
 
     /// Returns the command with these words, filled in for a node.
     pub(crate) fn command(&self, words: &[String], node: u32, folder: &Path, ports: &Ports) -> Command {
-        let fill = |text: &String| {
-            self.fill(text, node, ports).expect("the places were checked when the file was read")
-        };
-        let mut words = words.iter().map(|word| {
-            let word = fill(word);
-            self.file(&word).map_or_else(|| word.into(), PathBuf::into_os_string)
-        });
+        let places = self.places(node, ports);
+        let fill = |text: &String| places.fill(text).expect(CHECKED);
+        let words = places.fill_words(words).expect(CHECKED).into_iter();
+        let mut words =
+            words.map(|word| self.file(&word).map_or_else(|| word.into(), PathBuf::into_os_string));
         let command = Command::new(words.next().expect("a command has words")).folder(folder);
         let path = std::env::var_os("PATH").unwrap_or_default();
         let command = words.fold(command, Command::arg).env("PATH", path).env("HOME", "/tmp");
@@ -214,76 +391,31 @@ impl ClusterFile {
     /// Returns the file beside the description that a word of a command names.
     fn file(&self, word: &str) -> Option<PathBuf> {
         let path = self.folder.join(word);
-        path.is_file().then_some(path)
+        (path.is_file() && !self.life_cycle.files.contains_key(word)).then_some(path)
     }
 
     /// Returns the files beside the description that make a build: those that commands name after their programs, and the test
     /// commands.
     pub fn files(&self) -> Vec<PathBuf> {
-        let arguments = self.commands.iter().flat_map(|command| &command.words()[1..]);
+        let arguments =
+            self.commands.iter().chain(self.life_cycle.commands()).flat_map(|command| &command.words()[1..]);
         let tests = self.tests.iter().flat_map(|(folder, names)| names.iter().map(|name| folder.join(name)));
         arguments.filter_map(|word| self.file(word)).chain(tests).collect()
     }
 
     /// Returns the programs that start the nodes, and that of clients: paths, or names that are looked up in `PATH`.
     pub fn programs(&self) -> Vec<String> {
-        let client =
-            if let Some(ClientProtocol::Command { command }) = &self.client { Some(command) } else { None };
-        let program = |command: &Words| match self.file(&command.words()[0]) {
-            Some(path) => path.to_string_lossy().into_owned(),
-            None => command.words()[0].clone(),
+        let ports = self.simulated_ports();
+        let program = |(node, command): (u32, &Words)| {
+            let word = self.places(node, &ports).fill_words(command.words()).expect(CHECKED).swap_remove(0);
+            self.file(&word).map_or(word, |path| path.to_string_lossy().into_owned())
         };
-        self.commands.iter().chain(client).map(program).collect()
-    }
-
-    /// Replaces the places of a text: `{name}`, `{client}` and the others, those of another node as `{n1.client}`, and
-    /// `{each:TEXT|SEPARATOR}`, which repeats a text for every node.
-    fn fill(&self, text: &str, node: u32, ports: &Ports) -> Result<String, String> {
-        let Some(start) = text.find('{') else { return Ok(text.to_owned()) };
-        let mut depth = 0;
-        let end = text[start..].find(|letter| {
-            depth += i32::from(letter == '{') - i32::from(letter == '}');
-            depth == 0
-        });
-        let Some(end) = end.map(|end| start + end) else { return Err(format!("a brace has no end: {text}")) };
-        let place = &text[start + 1..end];
-        let filled = match place.strip_prefix("each:").and_then(|text| text.rsplit_once('|')) {
-            Some((text, separator)) => {
-                let each: Result<Vec<_>, _> =
-                    (1..=self.nodes).map(|node| self.fill(text, node, ports)).collect();
-                each?.join(separator)
-            }
-            None => self.place(place, node, ports)?,
+        let others = self.life_cycle.commands().chain(self.client_command()).map(|command| (1, command));
+        // A program on the disk of a node does not exist yet.
+        let is_on_host = |word: &String| {
+            self.life_cycle.setup.is_none() || !word.contains('/') || Path::new(word).is_file()
         };
-        Ok(format!("{}{filled}{}", &text[..start], self.fill(&text[end + 1..], node, ports)?))
-    }
-
-    fn place(&self, place: &str, node: u32, ports: &Ports) -> Result<String, String> {
-        let (node, name) = match place.split_once('.') {
-            Some((other, name)) => {
-                let other = other.strip_prefix('n').and_then(|number| number.parse().ok());
-                let other = other.filter(|number| (1..=self.nodes).contains(number));
-                (other.ok_or_else(|| format!("{{{place}}} names no node"))?, name)
-            }
-            // The test machine has the addresses of the first server.
-            None => (if node > self.nodes { 1 } else { node }, place),
-        };
-        Ok(match name {
-            "name" => format!("n{node}"),
-            "number" => node.to_string(),
-            "dir" => ".".into(),
-            "host" => "127.0.0.1".into(),
-            "peer" => format!("127.0.0.1:{}", ports.of(node, PortKind::Peer)),
-            "client" => format!("127.0.0.1:{}", ports.of(node, PortKind::Client)),
-            "peer-port" => ports.of(node, PortKind::Peer).to_string(),
-            "client-port" => ports.of(node, PortKind::Client).to_string(),
-            _ => {
-                return Err(format!(
-                    "{{{place}}} is unknown; known are {{name}}, {{number}}, {{dir}}, {{host}}, {{client}}, {{peer}}, \
-                     {{client-port}}, {{peer-port}}, {{n1.client}}, {{each:TEXT|SEPARATOR}}"
-                ));
-            }
-        })
+        (1..).zip(&self.commands).chain(others).map(program).filter(is_on_host).collect()
     }
 }
 
@@ -319,34 +451,32 @@ mod tests {
         ClusterFile::parse(&format!("{head}\n[client]\nkind = \"redis\""), ".".into())
     }
 
-    /// Returns the command of the second node, with its places filled in.
-    fn filled(file: &ClusterFile) -> String {
-        let words = file.commands[1].words().iter();
-        let words = words.map(|word| file.fill(word, 2, &Ports::fixed(file.nodes)).expect("known places"));
-        words.collect::<Vec<_>>().join(" ")
-    }
-
     #[test]
-    fn places_are_filled_in_for_each_node() {
-        let file = parse(
-            "nodes = 2\ncommand = \"s --at {client} --me {name} '--all={each:{name}=http://{peer}|,}' --of {n1.client-port}\"",
-        );
-        assert_eq!(
-            filled(&file.expect("a cluster")),
-            "s --at 127.0.0.1:22002 --me n2 --all=n1=http://127.0.0.1:21001,n2=http://127.0.0.1:21002 --of 22001"
-        );
-    }
-
-    #[test]
-    fn mistakes_are_described() {
-        let mistake = |head| parse(head).expect_err("a mistake");
-        assert_eq!(mistake("nodes = 0\ncommand = 's'"), "nodes is 0; it must be between 1 and 9");
-        assert_eq!(mistake("nodes = 2"), "it needs a command, which starts each node");
-        assert_eq!(mistake("nodes = 2\ncommands = ['s']"), "it has 1 commands for 2 nodes");
-        assert_eq!(mistake("nodes = 2\ncommand = 's {n3.peer}'"), "{n3.peer} names no node");
-        assert!(
-            mistake("nodes = 2\ncommand = 's {port}'").starts_with("{port} is unknown; known are {name}")
-        );
-        assert!(mistake("nodes = 2\ncomand = 's'").contains("unknown field `comand`"));
+    fn mistakes_have_their_line_and_a_remedy() {
+        let cases = [
+            ("nodes = 0\ncommand = 's'", "line 1: nodes is 0; it must be between 1 and 9"),
+            ("nodes = 2", "it needs a command, which starts each node"),
+            ("nodes = 2\ncommands = ['s']", "line 2: it has 1 commands for 2 nodes; give each node one"),
+            (
+                "# {n3.peer}\nnodes = 2\ncommand = 's {n3.peer}'",
+                "line 3: {n3.peer} names no node; the last one is n2",
+            ),
+            ("nodes = 2\ncommand = 's'\nready = 'r {port}'", "line 3: {port} is unknown; known are {name}"),
+            ("nodes = 2\ncommand = '{first:s|}'", "line 2: a command is empty on n2"),
+            ("nodes = 2\ncommand = 's ${HOME'", "line 2: a brace has no end: {HOME; write {{ for a brace"),
+            ("nodes = 2\ncommand = 's'\nfiles.a = 'b { c }'", "the file a: { c } is unknown"),
+            ("nodes = 2\ncommand = 's'\nfiles.'../a' = ''", "line 3: the file \"../a\" is not below {dir}"),
+            ("nodes = 2\ncommand = 's'\nfiles.xy = { template = 'none' }", "line 3: cannot read none"),
+            ("nodes = 2\ncommand = 's'\nfiles.a = 1", "a text, or { template = \"FILE\" }"),
+            (
+                "nodes = 7\ncommand = 's'\n[monitors]\nnodes = 3\ncommand = 'm'",
+                "line 3: 7 servers and 3 monitors",
+            ),
+            ("nodes = 2\ncomand = 's'", "unknown field `comand`"),
+        ];
+        for (head, expected) in cases {
+            let mistake = parse(head).expect_err("a mistake");
+            assert!(mistake.contains(expected), "{mistake}");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! A connection between a program and the simulated network: a real socket on one side, pieces of bytes on the other.
+//! A connection between a program and the simulated network: a socket on one side, pieces of bytes on the other.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
@@ -8,6 +8,8 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::{Domain, SockRef, Socket, Type};
 use squall_conductor::widen;
+
+use crate::wire::WireStream;
 
 /// The most bytes that are read at once, and the size of the pieces.
 const READ_BYTES_MAX: usize = 1 << 20;
@@ -42,10 +44,18 @@ pub(crate) struct Sent {
     pub(crate) is_broken: bool,
 }
 
+/// The way to a program. It never blocks.
+#[derive(Debug)]
+enum Stream {
+    /// A socket in the network that nodes share.
+    Socket(TcpStream),
+    Wire(WireStream),
+}
+
 /// One end of a connection, which leads to a program.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    socket: TcpStream,
+    stream: Stream,
     /// The bytes for which the program has no room yet.
     pending: VecDeque<u8>,
     /// True if the other end sends nothing more.
@@ -54,7 +64,17 @@ pub(crate) struct Connection {
     has_ended: bool,
 }
 
+impl From<WireStream> for Connection {
+    fn from(stream: WireStream) -> Self {
+        Self::on(Stream::Wire(stream))
+    }
+}
+
 impl Connection {
+    fn on(stream: Stream) -> Self {
+        Self { stream, pending: VecDeque::new(), is_ending: false, has_ended: false }
+    }
+
     /// Connects to an address at which a program listens, from a port that the program may see.
     pub(crate) fn open(to: SocketAddr, from: u16) -> io::Result<Self> {
         let loopback: IpAddr =
@@ -74,7 +94,14 @@ impl Connection {
         socket.set_nodelay(true)?;
         // A closed connection leaves nothing behind that would block its port.
         SockRef::from(&socket).set_linger(Some(Duration::ZERO))?;
-        Ok(Self { socket, pending: VecDeque::new(), is_ending: false, has_ended: false })
+        Ok(Self::on(Stream::Socket(socket)))
+    }
+
+    /// Completes a connection that the program has asked for. In a shared network, it is complete already.
+    pub(crate) fn accept(&self) {
+        if let Stream::Wire(stream) = &self.stream {
+            stream.accept();
+        }
     }
 
     /// Passes bytes to the program, as far as it has room. Returns false if it has broken the connection off.
@@ -92,14 +119,20 @@ impl Connection {
     /// Passes on the bytes that wait.
     pub(crate) fn flush(&mut self) -> bool {
         while !self.pending.is_empty() {
-            match self.socket.write(self.pending.as_slices().0) {
+            let written = match &mut self.stream {
+                Stream::Socket(socket) => socket.write(self.pending.as_slices().0),
+                Stream::Wire(stream) => stream.write(self.pending.as_slices().0),
+            };
+            match written {
                 Ok(written) => drop(self.pending.drain(..written)),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return true,
                 Err(_) => return false,
             }
         }
-        if self.is_ending {
-            let _ = self.socket.shutdown(Shutdown::Write);
+        match &self.stream {
+            _ if !self.is_ending => {}
+            Stream::Socket(socket) => drop(socket.shutdown(Shutdown::Write)),
+            Stream::Wire(stream) => stream.end(),
         }
         true
     }
@@ -111,7 +144,11 @@ impl Connection {
         }
         let (mut sent, mut buffer) = (Sent::default(), [0; PIECE_BYTES]);
         while sent.bytes.len() < READ_BYTES_MAX {
-            match self.socket.read(&mut buffer) {
+            let read = match &mut self.stream {
+                Stream::Socket(socket) => socket.read(&mut buffer),
+                Stream::Wire(stream) => stream.read(&mut buffer),
+            };
+            match read {
                 Ok(0) => (sent.has_ended, self.has_ended) = (true, true),
                 Ok(count) => {
                     sent.bytes.extend_from_slice(&buffer[..count]);
@@ -125,16 +162,40 @@ impl Connection {
     }
 
     /// Returns for each connection whether there is something to read.
-    pub(crate) fn are_readable<'a>(connections: impl Iterator<Item = &'a Self>) -> Vec<bool> {
-        let mut polled: Vec<_> =
-            connections.map(|connection| PollFd::new(&connection.socket, PollFlags::IN)).collect();
+    pub(crate) fn are_readable<'a>(connections: impl Iterator<Item = &'a Self> + Clone) -> Vec<bool> {
+        let socket = |connection: &'a Self| match &connection.stream {
+            Stream::Socket(socket) => Some(PollFd::new(socket, PollFlags::IN)),
+            Stream::Wire(_) => None,
+        };
+        let mut polled: Vec<_> = connections.clone().filter_map(socket).collect();
         // After an error, each connection is read.
-        let is_asked = poll(&mut polled, Some(&Timespec::default())).is_ok();
-        polled.iter().map(|connection| !is_asked || !connection.revents().is_empty()).collect()
+        let is_asked = polled.is_empty() || poll(&mut polled, Some(&Timespec::default())).is_ok();
+        let mut sockets = polled.iter().map(|socket| !is_asked || !socket.revents().is_empty());
+        let is_readable = |connection: &Self| match &connection.stream {
+            Stream::Socket(_) => sockets.next() == Some(true),
+            Stream::Wire(stream) => stream.is_readable(),
+        };
+        connections.map(is_readable).collect()
+    }
+
+    /// Returns the number of bytes for which the program has no room yet.
+    pub(crate) fn pending_bytes(&self) -> u64 {
+        self.pending.len() as u64
+    }
+
+    /// Returns true if the program sends nothing more.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.has_ended
+    }
+
+    /// Returns true if the other end sends nothing more.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.is_ending
     }
 
     /// Returns true if neither side sends anything more.
     pub(crate) fn is_over(&self) -> bool {
-        self.has_ended && self.is_ending && self.pending.is_empty()
+        let is_flushed = || if let Stream::Wire(stream) = &self.stream { stream.is_flushed() } else { true };
+        self.has_ended && self.is_ending && self.pending.is_empty() && is_flushed()
     }
 }

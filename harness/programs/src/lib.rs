@@ -17,26 +17,37 @@ mod command_run;
 mod connection;
 mod figures;
 mod gaps;
+mod life_cycle;
 mod machine;
 mod maelstrom_tests;
 mod messages;
+mod network;
 mod node;
 mod node_program;
+mod own_network;
+mod packets;
+mod peers;
+mod placeholders;
 mod ports;
+mod processes;
 mod program_run;
 mod readiness;
 mod real_program;
 mod real_time;
 mod sealed_machines;
 mod server_node;
+mod server_run;
 mod services;
+mod setup;
+mod shared_network;
 mod site;
 mod stream_log;
+mod wire;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use squall_conductor::{Command, self_check};
+use squall_conductor::{Command, check_own_addresses, self_check};
 use squall_engine::driven::{Boot, driven};
 use squall_engine::trial::{
     MAELSTROM_MODE, Outcome, Plan, RunOptions, SERVERS_MODE, Simulator, SystemUnderTest,
@@ -50,12 +61,13 @@ use clients::{Clients, RegisterClients};
 pub use cluster_file::{ClusterFile, ClusterFileError};
 #[doc(hidden)]
 pub use figures::{Figures, Quantiles};
-use machine::ServerRun;
 pub use maelstrom_tests::MaelstromTestSystem;
 use ports::Ports;
 use program_run::ProgramRun;
 use readiness::Readiness;
 use server_node::ServerNode;
+use server_run::ServerRun;
+use setup::Setup;
 
 /// A cluster of programs that speak Maelstrom's protocol.
 #[derive(Clone)]
@@ -134,13 +146,14 @@ fn program_options(options: RunOptions, is_in_real_time: bool) -> RunOptions {
 #[derive(Clone, Debug)]
 pub struct ServerSystem {
     cluster: Arc<ClusterFile>,
+    setup: Arc<Setup>,
     is_in_real_time: bool,
 }
 
 impl ServerSystem {
     /// Creates the cluster that a file describes.
     pub fn new(cluster: ClusterFile) -> Self {
-        Self { cluster: Arc::new(cluster), is_in_real_time: false }
+        Self { cluster: Arc::new(cluster), setup: Arc::default(), is_in_real_time: false }
     }
 
     /// Lets the servers run in real time. Their runs are not repeatable, and a crash loses no files.
@@ -152,6 +165,25 @@ impl ServerSystem {
     /// Returns the number of servers.
     pub fn nodes(&self) -> u32 {
         self.cluster.nodes
+    }
+
+    /// Runs the setup of the cluster, which the first run would do otherwise.
+    ///
+    /// # Errors
+    ///
+    /// If the setup fails, or if the cluster cannot run in its time or on this machine.
+    #[doc(hidden)]
+    pub fn prepare(&self) -> Result<(), ClusterFileError> {
+        let has_own_addresses = self.cluster.simulated_ports().has_own_addresses();
+        let prepared = match (self.is_in_real_time, has_own_addresses) {
+            (true, true) => Err("`port` needs simulated time; for --real-time, remove it, and let the servers listen at {client} and {peer}".into()),
+            (true, false) => Ok(()),
+            (false, true) => check_own_addresses().map_err(|error| format!("{error}; see `squall doctor`")),
+            (false, false) => Ok(()),
+        };
+        let prepared = prepared
+            .and_then(|()| if self.is_in_real_time { Ok(()) } else { self.setup.prepare(&self.cluster) });
+        prepared.map_err(|reason| self.cluster.error(reason))
     }
 
     /// Runs a plan. `clients` creates the clients of a server when it starts.
@@ -168,15 +200,20 @@ impl ServerSystem {
             .transpose();
         let data = data.unwrap_or_else(|error| panic!("the servers have no folder for their data: {error}"));
         let nodes = self.cluster.nodes;
-        let ports = if self.is_in_real_time { Ports::free(nodes) } else { Ok(Ports::fixed(nodes)) };
+        if self.is_in_real_time {
+            self.prepare().unwrap_or_else(|error| panic!("{error}"));
+        }
+        let ports =
+            if self.is_in_real_time { Ports::free(nodes) } else { Ok(self.cluster.simulated_ports()) };
         let ports = ports.unwrap_or_else(|error| panic!("the servers have no ports: {error}"));
-        let readiness =
-            Arc::new(Readiness::new((1..=nodes).map(|node| (node, self.cluster.duty(node, &ports)))));
+        let duties = (1..=nodes).map(|node| (node, self.cluster.duty(node, &ports)));
+        let readiness = Arc::new(Readiness::new(duties, &self.cluster.life_cycle));
         let programs = ProgramRun::new(self.is_in_real_time);
         let run = Arc::new(ServerRun {
             cluster: Arc::clone(&self.cluster),
             programs: Arc::clone(&programs),
-            routes: ports.routes(),
+            setup: Arc::clone(&self.setup),
+            routes: ports.routes(self.cluster.machines()),
             ports,
             readiness: Arc::clone(&readiness),
             folder: data.as_ref().map(|data| data.path().to_owned()),
@@ -185,8 +222,9 @@ impl ServerSystem {
         });
         let start = move |boot: Boot<u64>| ServerNode::new(&boot, &run, clients(&run.programs));
         let options = program_options(options, self.is_in_real_time);
-        readiness
-            .complete(programs.complete(driven(nodes, start).ordered_links().run(workload, plan, options)))
+        let system = driven(nodes, start).ordered_links();
+        let system = system.serving(self.cluster.servers, self.cluster.life_cycle.ready_timeout);
+        readiness.complete(programs.complete(system.run(workload, plan, options)))
     }
 }
 

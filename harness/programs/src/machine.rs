@@ -1,78 +1,41 @@
 //! The machine of a server: its files and its network, and the start of programs there.
-//!
-//! When a program connects to another server, the connection ends here. In simulated time, the conductor leads it to one listener. In
-//! real time, there is a listener for each port of the others, and the programs get these ports.
 
 use std::fs;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
-use std::ops::RangeInclusive;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_conductor::{Command, Routes, SealedMachine, Traffic, isolate_network, widen};
-use squall_workloads::Decide;
+use squall_conductor::{Command, SealedMachine};
 
 use crate::assertion_file::AssertionFile;
 use crate::cluster_file::ClusterFile;
-use crate::connection::{Connection, relay};
+use crate::connection::Connection;
+use crate::life_cycle::Task;
+use crate::network::{Network, Outgoing, Side};
 use crate::node_program::{NodeProgram, NodeTime};
+use crate::own_network::OwnNetwork;
+use crate::packets::Datagram;
 use crate::ports::{PortKind, Ports, Target};
-use crate::program_run::ProgramRun;
-use crate::readiness::{Readiness, Signs};
+use crate::readiness::{Lack, Signs};
+use crate::server_run::ServerRun;
+use crate::setup::set_up_on_host;
+use crate::shared_network::SharedNetwork;
 use crate::site::Site;
-
-/// The first port of the listeners for redirected connections, one for each node.
-const LISTENERS: u16 = 23_000;
-/// The first port from which connections come to a server, and the number of these ports for each node. All lie below those that
-/// the kernel chooses for the connections that programs open.
-const SOURCES: u16 = 10_000;
-const SOURCES_PER_NODE: u16 = 1_000;
 
 /// The time between two attempts to reach a server in real time that has shown no sign of life.
 const PROBE: Duration = Duration::from_millis(500);
+/// One of so many connections between machines with addresses does not survive a cut of the network.
+const CONNECTIONS_PER_RESET: u64 = 4;
 
 /// The name of the machine that all clients of a run have in common.
 const CLIENTS: &str = "clients";
 
-/// What the servers of a run have in common.
-#[derive(Debug)]
-pub(crate) struct ServerRun {
-    pub(crate) cluster: Arc<ClusterFile>,
-    pub(crate) programs: Arc<ProgramRun>,
-    /// The ports at which the servers listen.
-    pub(crate) ports: Ports,
-    /// The addresses that they have bound, in simulated time.
-    pub(crate) routes: Routes,
-    pub(crate) readiness: Arc<Readiness>,
-    /// The folder with the data of all servers, in real time. In simulated time, each machine has its own.
-    pub(crate) folder: Option<PathBuf>,
-    pub(crate) decide: Decide,
-    /// The time that a sync takes.
-    pub(crate) sync_ns: RangeInclusive<u64>,
-}
-
-/// A program on the machine of a server, with its assertions.
+/// A program on the machine of a server or of its clients, with its assertions.
 #[derive(Debug)]
 pub(crate) struct MachineProgram {
     pub(crate) program: NodeProgram,
+    side: Side,
     assertions: AssertionFile,
-}
-
-/// Something that a program has begun to send to another server, with the number of that server.
-#[derive(Debug)]
-pub(crate) enum Outgoing {
-    Connection(u32, Target, Connection),
-    Datagram(u32, Datagram),
-}
-
-/// A datagram between two servers.
-#[derive(Clone, Debug)]
-pub(crate) struct Datagram {
-    pub(crate) from: SocketAddr,
-    pub(crate) to: SocketAddr,
-    pub(crate) bytes: Arc<[u8]>,
 }
 
 /// The machine of a server.
@@ -83,15 +46,12 @@ pub(crate) struct Machine {
     pub(crate) restarts: u64,
     /// True if the last crash has lost what was not synced.
     has_lost_files: bool,
-    /// The ports of the servers, as programs on this machine reach them.
-    ports: Ports,
-    /// The listeners for connections to others. In real time, each is for one port.
-    listeners: Vec<(TcpListener, Option<(u32, PortKind)>)>,
-    outgoing: Vec<Outgoing>,
+    /// The network, from the moment at which the machine [boots](Self::boot).
+    network: Option<Box<dyn Network>>,
+    /// True if a program has sent something to another node.
+    has_reached_others: bool,
     /// The time of the last attempt to reach the server, in real time.
     probed: Duration,
-    /// The number of connections that were opened to the server.
-    sources: u16,
     /// The number of programs that were started.
     started: u64,
     /// The time of the current turn.
@@ -109,11 +69,9 @@ impl Machine {
             number,
             restarts,
             has_lost_files,
-            ports: run.ports.clone(),
-            listeners: Vec::new(),
-            outgoing: Vec::new(),
+            network: None,
+            has_reached_others: false,
             probed: Duration::ZERO,
-            sources: 0,
             started: 0,
             now: NodeTime::default(),
             may_have_sent: false,
@@ -125,8 +83,12 @@ impl Machine {
         &self.run.cluster
     }
 
-    fn is_in_real_time(&self) -> bool {
-        self.run.programs.real_time.is_some()
+    fn network(&mut self) -> &mut dyn Network {
+        self.network.as_deref_mut().expect("the machine has booted")
+    }
+
+    fn ports(&self) -> &Ports {
+        self.network.as_deref().map_or(&self.run.ports, Network::ports)
     }
 
     /// Begins a turn at this time. In real time, this waits for it.
@@ -135,86 +97,97 @@ impl Machine {
         self.run.programs.begin_turn(self.number.into(), now.steady);
     }
 
-    /// Starts the server in its folder.
-    pub(crate) fn start_server(&mut self) -> Result<MachineProgram, String> {
-        self.listen().map_err(|error| format!("has no network: {error}"))?;
-        let site = self.site(&format!("n{}", self.number))?;
+    /// Gives the machine its network, and its disk what the setup or the last crash has left.
+    pub(crate) fn boot(&mut self) -> Result<(), String> {
+        let (run, number) = (Arc::clone(&self.run), self.number);
+        let network: Result<Box<dyn Network>, _> = if run.ports.has_own_addresses() {
+            OwnNetwork::new(&run, number).map(|network| Box::new(network) as _)
+        } else {
+            SharedNetwork::new(&run, number)
+                .map(|network| Box::new(network) as _)
+                .map_err(|error| error.to_string())
+        };
+        self.network = Some(network.map_err(|error| format!("has no network: {error}"))?);
+        let site = self.site(Side::Server)?;
+        let set_up = match (&site.machine, self.restarts) {
+            (Some(machine), 0) => run.setup.install(&run.cluster, number, machine),
+            (None, 0) => set_up_on_host(&run.cluster, number, self.ports(), &site.data),
+            _ => Ok(()),
+        };
+        set_up.inspect_err(|error| run.programs.gaps.note(error.clone()))?;
         if let Some(machine) = site.machine.as_ref().filter(|_| std::mem::take(&mut self.has_lost_files)) {
             self.lose_power(machine);
         }
-        let mut server =
-            self.start_at(&site, self.run.cluster.server(self.number, &site.data, &self.ports))?;
-        if let Some(program) = server.program.simulated() {
-            program.follow_disk(self.run.sync_ns.clone());
-        }
-        Ok(server)
+        Ok(())
+    }
+
+    /// Starts the server, or the sidecar with this number.
+    pub(crate) fn start_service(&mut self, index: usize) -> Result<MachineProgram, String> {
+        let name = if index == 0 { "server".into() } else { format!("sidecar {index}") };
+        let command = self.command(Side::Server, self.cluster().services(self.number)[index].words())?;
+        self.start_at(Side::Server, name, command)
+    }
+
+    /// Starts the command of a task.
+    pub(crate) fn start_task(&mut self, task: Task) -> Result<MachineProgram, String> {
+        let words = self.cluster().life_cycle.command(task).expect("a task has a command").words();
+        let command = self.command(Side::Server, words)?;
+        self.start_at(Side::Server, task.key().into(), command)
     }
 
     /// Returns the command of a client's program: these words, with the names and addresses of this server.
     pub(crate) fn client_command(&self, words: &[String]) -> Result<Command, String> {
-        Ok(self.run.cluster.command(words, self.number, &self.site(CLIENTS)?.data, &self.ports))
+        self.command(Side::Clients, words)
     }
 
-    /// Returns the site with this name, and creates it if it is new.
-    fn site(&self, name: &str) -> Result<Site, String> {
+    fn command(&self, side: Side, words: &[String]) -> Result<Command, String> {
+        Ok(self.run.cluster.command(words, self.number, &self.site(side)?.data, self.ports()))
+    }
+
+    /// Returns the site of the server or of the clients, and creates it if it is new.
+    fn site(&self, side: Side) -> Result<Site, String> {
         let ServerRun { cluster, programs, ports, folder, .. } = &*self.run;
+        let name = if side == Side::Server { format!("n{}", self.number) } else { CLIENTS.into() };
         if let Some(folder) = folder {
             let data = folder.join(name);
             fs::create_dir_all(&data).map_err(|error| format!("has no folder for its data: {error}"))?;
             return Ok(Site::on_host(data, folder.join("assertions")));
         }
-        let machine =
-            programs.machines.get(name, || cluster.all_commands(ports), SealedMachine::in_current_network);
-        let machine = machine.map_err(|error| programs.gaps.note_launch(self.number.into(), &error))?;
-        Ok(Site::sealed(machine))
+        let create = |name: &str, files: &_| {
+            let machine = SealedMachine::in_current_network(name, files)?;
+            if ports.has_own_addresses() {
+                let nodes = (1..=cluster.machines()).map(|node| format!("{} n{node}\n", ports.host(node)));
+                let hosts =
+                    format!("127.0.0.1 localhost\n127.0.1.1 {CLIENTS}\n{}", nodes.collect::<String>());
+                machine
+                    .name_hosts(&hosts)
+                    .unwrap_or_else(|error| programs.gaps.note(format!("{name} knows no names: {error}")));
+            }
+            Ok(machine)
+        };
+        let machine = programs.machines.get(&name, || cluster.all_commands(ports), create);
+        Ok(Site::sealed(machine.map_err(|error| programs.gaps.note_launch(self.number.into(), &error))?))
     }
 
     /// Starts the program of a client.
     pub(crate) fn start(&mut self, command: Command) -> Result<MachineProgram, String> {
-        self.start_at(&self.site(CLIENTS)?, command)
+        self.start_at(Side::Clients, format!("client {}", self.started), command)
     }
 
-    fn start_at(&mut self, site: &Site, command: Command) -> Result<MachineProgram, String> {
+    fn start_at(&mut self, side: Side, log_name: String, command: Command) -> Result<MachineProgram, String> {
         self.started += 1;
-        let name = format!("n{}-{}-{}", self.number, self.restarts, self.started);
+        let (site, node, now) = (self.site(side)?, self.number.into(), self.now);
+        let name = format!("n{node}-{}-{}", self.restarts, self.started);
         let (command, assertions) = site.with_assertions(&name, command)?;
-        let key = [self.number.into(), self.restarts, self.started];
-        let seed = self.run.decide.at("server.program", &key).u64();
-        let mut program =
-            NodeProgram::new(&self.run.programs).logged((self.started > 1).then(|| self.started - 1));
-        program.start_on(site.machine.as_ref(), &command, seed, self.number.into(), self.now)?;
-        if let Some(program) = program.simulated() {
-            program.join_network(&self.run.routes, self.number, self.listener_port());
+        let seed = self.run.decide.at("server.program", &[node, self.restarts, self.started]).u64();
+        let mut program = NodeProgram::new(&self.run.programs).logged(log_name, side == Side::Server);
+        let launch =
+            |program: &mut NodeProgram| program.start_on(site.machine.as_ref(), &command, seed, node, now);
+        self.network().start(side, &mut program, &launch)?;
+        if let Some(program) = program.simulated().filter(|_| side == Side::Server) {
+            program.follow_disk(self.run.sync_ns.clone());
         }
-        Ok(MachineProgram { program, assertions })
-    }
-
-    fn listener_port(&self) -> u16 {
-        LISTENERS + u16::try_from(self.number).expect("few nodes")
-    }
-
-    /// Opens the listeners for connections to other servers.
-    fn listen(&mut self) -> io::Result<()> {
-        let listen = |listener: TcpListener| {
-            listener.set_nonblocking(true)?;
-            widen(&listener);
-            io::Result::Ok(listener)
-        };
-        if !self.is_in_real_time() {
-            isolate_network().map_err(io::Error::other)?;
-            self.listeners = vec![(listen(relay(self.listener_port())?)?, None)];
-            return Ok(());
-        }
-        if self.run.cluster.is_direct {
-            return Ok(());
-        }
-        let others: Vec<_> = self.ports.of_others(self.number).map(|(place, _)| place).collect();
-        for place in others {
-            let listener = listen(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?)?;
-            self.ports.replace(place, listener.local_addr()?.port());
-            self.listeners.push((listener, Some(place)));
-        }
-        Ok(())
+        Ok(MachineProgram { program, side, assertions })
     }
 
     /// Makes the disk of the server what the last crash has left.
@@ -237,7 +210,10 @@ Ok(None) => {}
         let output = running.program.run(self.now);
         let has_acted = before.is_some() && running.program.turns() != before;
         self.may_have_sent |= has_acted || before.is_none();
-        self.accept(&mut running.program);
+        if has_acted || before.is_none() {
+            let now = self.now.steady;
+            self.network().note_turn(running.side, &mut running.program, now);
+        }
         for line in running.assertions.take_lines() {
             if let Some(broken) = self.run.programs.note_assertion(&line) {
                 self.failure.get_or_insert(("assertion", broken));
@@ -246,49 +222,29 @@ Ok(None) => {}
         (output, has_acted)
     }
 
-    /// Takes the connections and the datagrams of a program to other servers.
-    fn accept(&mut self, program: &mut NodeProgram) {
-        let connection =
-            |accepted: io::Result<(TcpStream, _)>| accepted.and_then(|(socket, _)| Connection::new(socket));
-        if let Some(program) = program.simulated() {
-            for traffic in program.take_traffic() {
-                self.outgoing.extend(match traffic {
-                    // Without a connection, the program has given up already.
-                    Traffic::Connection { node, to } => {
-                        connection(self.listeners[0].0.accept()).ok().map(|connection| {
-                            Outgoing::Connection(node, self.ports.target(node, to), connection)
-                        })
-                    }
-                    Traffic::Datagram { node, from, to, bytes } => {
-                        Some(Outgoing::Datagram(node, Datagram { from, to, bytes: bytes.into() }))
-                    }
-                });
-            }
-            return;
-        }
-        for (listener, to) in &self.listeners {
-            let (node, kind) = to.expect("in real time, each listener is for one port");
-            let accepted = std::iter::from_fn(|| connection(listener.accept()).ok());
-            self.outgoing.extend(
-                accepted.map(|connection| Outgoing::Connection(node, Target::Port(kind), connection)),
-            );
-        }
-    }
-
-    /// Returns what programs have begun to send to other servers since the last call.
+    /// Returns what programs have begun to send to other machines since the last call.
     pub(crate) fn take_outgoing(&mut self) -> Vec<Outgoing> {
-        std::mem::take(&mut self.outgoing)
+        let outgoing = self.network().take_outgoing();
+        self.has_reached_others |= !outgoing.is_empty();
+        outgoing
     }
 
-    /// Delivers a datagram of another server.
-    pub(crate) fn deliver(&self, Datagram { from, to, bytes }: &Datagram) {
-        if let Err(error) = Routes::deliver(*from, *to, bytes) {
-            let text = format!(
-                "UDP to n{} was not delivered: {error}; Squall needs the capability NET_RAW",
-                self.number
-            );
-            self.run.programs.gaps.note(text);
-        }
+    /// Returns true if something may have reached a program since the last call.
+    pub(crate) fn take_has_delivered(&mut self) -> bool {
+        let has_delivered = self.network().take_has_delivered();
+        self.may_have_sent |= has_delivered;
+        has_delivered
+    }
+
+    /// Delivers a datagram of another machine.
+    pub(crate) fn deliver(&mut self, datagram: &Datagram) {
+        self.network().deliver(datagram);
+    }
+
+    /// Returns true if the connection with this identity sends bytes again that a cut of the network has lost.
+    pub(crate) fn repeats_lost_bytes(&self, id: [u64; 3]) -> bool {
+        self.run.ports.has_own_addresses()
+            && self.run.decide.at("server.repeats", &id).below(CONNECTIONS_PER_RESET) > 0
     }
 
     /// Reads or changes the signs of life of the server.
@@ -296,23 +252,52 @@ Ok(None) => {}
         self.run.readiness.with(self.number, act).unwrap_or_default()
     }
 
-    /// Notes that the server is ready, if it has done its duty now.
-    pub(crate) fn check_readiness(&mut self) {
-        if !self.signs(|signs| signs.missing.is_some()) {
+    /// Notes that the server listens, if it has begun to.
+    pub(crate) fn check_listening(&mut self) {
+        if !self.signs(|signs| matches!(signs.lack, Some(Lack::Listener(_)))) {
             return;
         }
-        let port = self
-            .cluster()
-            .serves_clients(self.number)
-            .then(|| self.run.ports.of(self.number, PortKind::Client));
-        let mut is_ready =
-            self.run.routes.has_listened(self.number, port) || port.is_none() && !self.outgoing.is_empty();
-        if self.is_in_real_time() && self.now.steady >= self.probed + PROBE {
+        let (run, node) = (Arc::clone(&self.run), self.number);
+        let port = run.cluster.serves_clients(node).then(|| run.ports.of(node, PortKind::Client));
+        let mut is_listening =
+            run.routes(node).has_listened(node, port) || port.is_none() && self.has_reached_others;
+        if run.is_in_real_time() && self.now.steady >= self.probed + PROBE {
             self.probed = self.now.steady;
-            is_ready |= self.connect(PortKind::Client).is_ok()
+            is_listening |= self.connect(PortKind::Client).is_ok()
                 || port.is_none() && self.connect(PortKind::Peer).is_ok();
         }
-        self.signs(|signs| signs.missing.take_if(|_| is_ready));
+        if let Some(port) =
+            port.filter(|port| run.ports.has_own_addresses() && run.routes(node).is_only_local(*port))
+        {
+            let words = format!(
+                "listened at {}:{port}, only at localhost; bind 0.0.0.0 or {{host}}",
+                run.ports.host(node)
+            );
+            self.signs(|signs| signs.lack = Some(Lack::Listener(words)));
+        } else if is_listening {
+            let is_checked = node <= run.cluster.servers && run.cluster.life_cycle.ready.is_some();
+            self.signs(|signs| signs.lack = is_checked.then_some(Lack::Success(None)));
+        }
+    }
+
+    /// Returns the task that this node has now.
+    pub(crate) fn task(&self) -> Option<Task> {
+        self.run.readiness.task(self.number)
+    }
+
+    /// Notes the end of an attempt at a task: its success, or words about its failure.
+    pub(crate) fn note_attempt(&self, task: Task, result: Result<(), String>) {
+        self.run.readiness.note_attempt(self.number, task, result);
+    }
+
+    /// Returns true if clients must still wait for the cluster.
+    pub(crate) fn is_cluster_forming(&self) -> bool {
+        self.run.readiness.is_forming()
+    }
+
+    /// Adds a remark about this node to the outcome of the run, in words that follow its name.
+    pub(crate) fn remark(&self, words: &str) {
+        self.run.programs.gaps.remark(format!("n{} {words}", self.number));
     }
 
     /// Returns the failure of a program that still runs.
@@ -332,32 +317,6 @@ Ok(None) => {}
 
     /// Opens a connection to the server.
     pub(crate) fn connect_to(&mut self, target: Target) -> io::Result<Connection> {
-        let usual = |port| (Ipv4Addr::LOCALHOST, port).into();
-        match target {
-            Target::Port(kind) => self.open(usual(self.run.ports.of(self.number, kind))),
-            // The sender was not refused, so it does not try IPv4 by itself.
-            Target::Address(address) if address.is_ipv6() => {
-                self.open(address).or_else(|_| self.open(usual(address.port())))
-            }
-            Target::Address(address) => self.open(address),
-        }
-    }
-
-    /// Opens a connection from a port that no other connection has.
-    fn open(&mut self, to: SocketAddr) -> io::Result<Connection> {
-        if self.is_in_real_time() {
-            return Connection::open(to, 0);
-        }
-        let node = u16::try_from(self.number).expect("few nodes");
-        let mut source = || {
-            self.sources = (self.sources + 1) % SOURCES_PER_NODE;
-            SOURCES + node * SOURCES_PER_NODE + self.sources
-        };
-        // A connection that has lasted for long may still have a port.
-        let is_taken = |result: &io::Result<_>| {
-            result.as_ref().is_err_and(|error: &io::Error| error.kind() == io::ErrorKind::AddrInUse)
-        };
-        let mut opened = (0..SOURCES_PER_NODE).map(|_| Connection::open(to, source()));
-        opened.find(|result| !is_taken(result)).unwrap_or_else(|| Err(io::ErrorKind::AddrInUse.into()))
+        self.network().connect(target)
     }
 }

@@ -29,6 +29,11 @@ impl NodeTime {
         Self { steady: io.steady(), wall_ahead_ns: nanoseconds(io.now()) - nanoseconds(io.steady()) }
     }
 
+    /// Returns the first time of a node whose wall clock is behind by so many nanoseconds.
+    pub(crate) fn behind(nanoseconds: i64) -> Self {
+        Self { steady: Duration::ZERO, wall_ahead_ns: -nanoseconds }
+    }
+
     fn steady_ns(self) -> u64 {
         u64::try_from(self.steady.as_nanos()).expect("a time of this century")
     }
@@ -69,11 +74,9 @@ impl NodeProgram {
         }
     }
 
-    /// Logs the streams of a server, or of the client with a number.
-    pub(crate) fn logged(mut self, client: Option<u64>) -> Self {
-        self.log =
-            Some(StreamLog::new(client.map_or_else(|| "server".into(), |number| format!("client {number}"))));
-        self.is_server = client.is_none();
+    /// Logs the streams under a name. `is_server` is false if the standard output has answers.
+    pub(crate) fn logged(mut self, name: String, is_server: bool) -> Self {
+        (self.log, self.is_server) = (Some(StreamLog::new(name)), is_server);
         self
     }
 

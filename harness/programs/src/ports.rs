@@ -1,11 +1,11 @@
-//! The ports of a cluster's servers.
+//! The addresses and ports of a cluster's servers.
 //!
-//! In simulated time, each run has a network of its own, so the ports are the same in every run. In real time, they are free ones of
+//! In simulated time, each run has a network of its own, so they are the same in every run. In real time, they are free ones of
 //! this machine, and each server reaches the others by ports at which Squall listens.
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 
 use squall_conductor::Routes;
 
@@ -33,11 +33,26 @@ pub(crate) enum Target {
     Port(PortKind),
     /// Another address that the server has bound.
     Address(SocketAddr),
+    /// The addresses of both ends, where each machine has its own: that of the sender, then that of the receiver.
+    Between(SocketAddrV4, SocketAddrV4),
+}
+
+/// Returns the address of a node's server, where each machine has its own.
+pub(crate) fn server_address(node: u32) -> Ipv4Addr {
+    Ipv4Addr::new(10, 0, 0, u8::try_from(node).expect("few nodes"))
+}
+
+/// Returns the address of the clients that ask a node, where each machine has its own.
+pub(crate) fn client_address(node: u32) -> Ipv4Addr {
+    Ipv4Addr::new(10, 0, 1, u8::try_from(node).expect("few nodes"))
 }
 
 /// The port of each server for each kind of caller.
 #[derive(Clone, Debug)]
-pub(crate) struct Ports(BTreeMap<(u32, PortKind), u16>);
+pub(crate) struct Ports {
+    ports: BTreeMap<(u32, PortKind), u16>,
+    has_own_addresses: bool,
+}
 
 impl Ports {
     /// Returns the ports of a network that belongs to the run.
@@ -49,7 +64,14 @@ impl Ports {
                 ((node, PortKind::Client), CLIENT_PORTS + number(node)),
             ]
         };
-        Self((1..=nodes).flat_map(both).collect())
+        Self { ports: (1..=nodes).flat_map(both).collect(), has_own_addresses: false }
+    }
+
+    /// Returns the ports of machines with addresses of their own, which all serve clients at the same port.
+    pub(crate) fn addressed(nodes: u32, port: u16) -> Self {
+        let mut ports = Self::fixed(nodes).ports;
+        ports.extend((1..=nodes).map(|node| ((node, PortKind::Client), port)));
+        Self { ports, has_own_addresses: true }
     }
 
     /// Returns ports that are free on this machine.
@@ -60,19 +82,34 @@ impl Ports {
             .map(|place| Ok((place, TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?)))
             .collect::<io::Result<_>>()?;
         let port = |(place, listener): (_, TcpListener)| Ok((place, listener.local_addr()?.port()));
-        Ok(Self(listeners.into_iter().map(port).collect::<io::Result<_>>()?))
+        Ok(Self {
+            ports: listeners.into_iter().map(port).collect::<io::Result<_>>()?,
+            has_own_addresses: false,
+        })
+    }
+
+    pub(crate) fn has_own_addresses(&self) -> bool {
+        self.has_own_addresses
+    }
+
+    /// Returns the address of a server.
+    pub(crate) fn host(&self, node: u32) -> Ipv4Addr {
+        if self.has_own_addresses { server_address(node) } else { Ipv4Addr::LOCALHOST }
     }
 
     /// Returns the port of a server.
     pub(crate) fn of(&self, node: u32, kind: PortKind) -> u16 {
-        self.0[&(node, kind)]
+        self.ports[&(node, kind)]
     }
 
-    /// Returns the routes of a network in which the servers have these ports.
-    pub(crate) fn routes(&self) -> Routes {
+    /// Returns the routes in the network of each of so many nodes.
+    pub(crate) fn routes(&self, nodes: u32) -> Vec<Routes> {
+        if self.has_own_addresses {
+            return (0..nodes).map(|_| Routes::default()).collect();
+        }
         let routes = Routes::default();
-        self.0.iter().for_each(|((node, _), port)| routes.reserve(*node, *port));
-        routes
+        self.ports.iter().for_each(|((node, _), port)| routes.reserve(*node, *port));
+        vec![routes; nodes as usize]
     }
 
     /// Returns the place at which a connection to an address reaches a server.
@@ -83,11 +120,11 @@ impl Ports {
 
     /// Returns the places and ports of all servers but one.
     pub(crate) fn of_others(&self, node: u32) -> impl Iterator<Item = ((u32, PortKind), u16)> {
-        self.0.iter().filter(move |((other, _), _)| *other != node).map(|(place, port)| (*place, *port))
+        self.ports.iter().filter(move |((other, _), _)| *other != node).map(|(place, port)| (*place, *port))
     }
 
     /// Replaces the port by which a server is reached.
     pub(crate) fn replace(&mut self, place: (u32, PortKind), port: u16) {
-        self.0.insert(place, port);
+        self.ports.insert(place, port);
     }
 }

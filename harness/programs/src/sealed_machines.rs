@@ -5,9 +5,6 @@ use std::sync::{Mutex, OnceLock};
 
 use squall_conductor::{Command, HostFiles, LaunchError, SealedMachine};
 
-/// The way to create a machine from its name and the files of the host that it shows.
-pub(crate) type CreateMachine = fn(&str, &HostFiles) -> Result<SealedMachine, LaunchError>;
-
 /// The machines of a run, by their names.
 #[derive(Debug, Default)]
 pub(crate) struct SealedMachines {
@@ -21,7 +18,7 @@ impl SealedMachines {
         &self,
         name: &str,
         commands: impl FnOnce() -> Vec<Command>,
-        create: CreateMachine,
+        create: impl FnOnce(&str, &HostFiles) -> Result<SealedMachine, LaunchError>,
     ) -> Result<SealedMachine, LaunchError> {
         let mut machines = self.machines.lock().expect("no panic while they are in use");
         if !machines.contains_key(name) {

@@ -7,7 +7,9 @@ pub(crate) mod maelstrom;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use squall_conductor::{Command, LaunchError, gain_network_rights, isolate_network, self_check};
+use squall_conductor::{
+    Command, LaunchError, check_own_addresses, gain_network_rights, isolate_network, self_check,
+};
 pub(crate) use squall_programs::Figures;
 pub use squall_programs::{
     ClusterFile, ClusterFileError, MaelstromSystem, MaelstromTestSystem, ServerSystem,
@@ -86,6 +88,7 @@ pub fn examine_machine() -> Vec<(&'static str, Result<(), LaunchError>)> {
     vec![
         ("programs in simulated time: ptrace and seccomp", self_check()),
         ("servers in a network of their own: network namespaces", network),
+        ("an address for each server: veth devices and packet sockets", check_own_addresses()),
     ]
 }
 
@@ -186,6 +189,7 @@ impl TestedPrograms {
             (cluster.has_registers().then(|| judged(register(REGISTERS))), cluster.test_commands());
         let system = ServerSystem::new(cluster);
         let system = if is_in_real_time { system.in_real_time() } else { system };
+        system.prepare()?;
         let nodes = system.nodes();
         let names = [registers.as_ref().map(Workload::name), commands.as_ref().map(Workload::name)];
         let possible: Vec<&str> = names.into_iter().flatten().collect();

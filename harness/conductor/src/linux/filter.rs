@@ -25,6 +25,14 @@ const CONDITIONS: &[(c_long, u32, c_int)] = &[
 /// The flags with which opening a file may change it.
 const CHANGING: c_int = libc::O_CREAT | libc::O_TRUNC | libc::O_TMPFILE & !libc::O_DIRECTORY;
 
+/// The options of sockets that start a timer of the kernel, which runs in real time. Setting one succeeds, and has no effect.
+const TIMED_OPTIONS: [(c_int, c_int); 4] = [
+    (libc::SOL_SOCKET, libc::SO_KEEPALIVE),
+    (libc::IPPROTO_TCP, libc::TCP_CORK),
+    (libc::IPPROTO_TCP, libc::TCP_DEFER_ACCEPT),
+    (libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT),
+];
+
 /// The places of the call's number, of its architecture and of its first argument in the data of a filter.
 const NUMBER: u32 = 0;
 const ARCHITECTURE: u32 = 4;
@@ -61,6 +69,17 @@ pub(super) fn filter() -> Vec<sock_filter> {
     }
     for (call, argument, bits) in CONDITIONS {
         by_argument(*call, *argument, JUMP_IF_ANY_BIT, *bits, libc::SECCOMP_RET_TRACE);
+    }
+    for (level, name) in TIMED_OPTIONS {
+        filter.extend([
+            jump(JUMP_IF_EQUAL, libc::SYS_setsockopt as u32, 0, 6),
+            statement(LOAD, ARGUMENTS + 8),
+            jump(JUMP_IF_EQUAL, level as u32, 0, 3),
+            statement(LOAD, ARGUMENTS + 16),
+            jump(JUMP_IF_EQUAL, name as u32, 0, 1),
+            statement(RETURN, fail_with(0)),
+            statement(LOAD, NUMBER),
+        ]);
     }
     for (last, action) in ranges() {
         filter.extend([jump(JUMP_IF_GREATER, last, 1, 0), statement(RETURN, action)]);

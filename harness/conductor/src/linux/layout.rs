@@ -107,7 +107,7 @@ fn overlay(path: &Path, number: usize) -> Vec<Step> {
 }
 
 /// Returns the files of `/etc` that describe the machine, with their contents.
-fn configuration(name: &str) -> [(&'static str, String); 4] {
+fn configuration(name: &str) -> [(&'static str, String); 6] {
     let with_own = |file: &str, own: String| {
         let known = fs::read_to_string(file).unwrap_or_default();
         let others = known.lines().filter(|line| line.split(':').nth(2) != Some(&USER.to_string()));
@@ -118,6 +118,9 @@ fn configuration(name: &str) -> [(&'static str, String); 4] {
         ("passwd", with_own("/etc/passwd", format!("squall:x:{USER}:{USER}::/tmp:/bin/sh"))),
         ("group", with_own("/etc/group", format!("squall:x:{USER}:"))),
         ("hosts", format!("127.0.0.1 localhost\n127.0.0.1 {name}{nodes}\n::1 ip6-localhost\n")),
+        // No server of names listens there, so an unknown name fails at once.
+        ("resolv.conf", "nameserver 127.0.0.1\n".into()),
+        ("nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n".into()),
         ("hostname", format!("{name}\n")),
     ]
 }

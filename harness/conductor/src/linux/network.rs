@@ -1,6 +1,6 @@
 //! The network of programs: one for each run, which reaches nothing else.
 //!
-//! All programs of a run share the loopback interface of a namespace, so they can have the same ports in every run.
+//! Nodes either share its loopback interface, or have a [network card](super::NetworkCard) each.
 
 use std::cell::Cell;
 use std::io;
@@ -100,7 +100,7 @@ pub fn widen(socket: &impl AsFd) {
 ///
 /// The kernel may leave packets to a thread of its own if there are many. It delivers those of a processor in order, so the others
 /// have arrived when one that is sent now has.
-fn settle() {
+pub(super) fn settle() {
     thread_local!(static PROBE: io::Result<UdpSocket> = probe());
     PROBE.with(|probe| {
         if let Ok(probe) = probe

@@ -58,6 +58,14 @@ impl Routes {
             .is_some()
     }
 
+    /// Returns true if a port of TCP was bound, but only at addresses that other machines cannot reach.
+    pub fn is_only_local(&self, port: u16) -> bool {
+        self.table()
+            .bound
+            .get(&(Protocol::Tcp, port))
+            .is_some_and(|bound| bound.keys().all(IpAddr::is_loopback))
+    }
+
     /// Delivers a datagram in the network of the current thread, with the address of its true sender.
     ///
     /// # Errors

@@ -160,6 +160,15 @@ impl SealedMachine {
         std::mem::take(&mut self.disk().activity)
     }
 
+    /// Replaces the machine's `/etc/hosts`.
+    ///
+    /// # Errors
+    ///
+    /// If the file cannot be written.
+    pub fn name_hosts(&self, hosts: &str) -> io::Result<()> {
+        std::fs::write(self.path(Path::new("/squall/hosts")), hosts)
+    }
+
     pub(super) fn disk(&self) -> MutexGuard<'_, Disk> {
         self.0.disk.get().expect("the machine is built").lock().expect("no panic while the disk is in use")
     }

@@ -1,7 +1,7 @@
 //! The calls by which programs reach each other. Nothing passes between two nodes without the simulated network.
 //!
-//! A connection to another node ends at a relay of the test instead, and a datagram is handed to the test. A Unix socket of another
-//! node is unsupported.
+//! Where nodes share a network, a connection to another node ends at a relay of the test instead, and a datagram is handed to the
+//! test. A Unix socket of another node is unsupported. A node with a network of its own needs only ports that repeat.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -14,11 +14,12 @@ use libc::c_int;
 use crate::Traffic;
 
 use super::addresses::{self, ADDRESS_BYTES_MAX};
-use super::descriptors::{may_wait, option};
+use super::blocking::Cause;
+use super::descriptors::{Watched, may_wait, option};
 use super::routes::{Protocol, Routes};
 use super::thread::{Handled, Thread};
 use super::transfers::{self, MESSAGE_BYTES};
-use super::{Program, paths, ptrace};
+use super::{NetworkCard, Program, paths, ptrace};
 
 /// The longest datagram, the most datagrams of a call, and the most bytes of control messages that are read.
 const DATAGRAM_BYTES_MAX: u64 = 65_507;
@@ -32,6 +33,8 @@ pub(super) struct Membership {
     node: u32,
     /// The port at which connections to other nodes end.
     relay: u16,
+    /// The way to other nodes, if each has a network of its own.
+    card: Option<NetworkCard>,
 }
 
 /// A datagram, as a call describes it.
@@ -48,7 +51,15 @@ impl Program {
     /// Makes the program a part of a node. Its connections to other nodes end at the port `relay`, where the caller listens.
     #[doc(hidden)]
     pub fn join_network(&mut self, routes: &Routes, node: u32, relay: u16) {
-        self.membership = Some(Membership { routes: routes.clone(), node, relay });
+        self.membership = Some(Membership { routes: routes.clone(), node, relay, card: None });
+    }
+
+    /// Makes the program, which has started [in the network](NetworkCard::enter) of a card, a part of the node that has that
+    /// network to itself. The routes are those of this network.
+    #[doc(hidden)]
+    pub fn join_own_network(&mut self, routes: &Routes, node: u32, card: &NetworkCard) {
+        self.membership =
+            Some(Membership { routes: routes.clone(), node, relay: 0, card: Some(card.clone()) });
     }
 
     /// Returns the traffic to other nodes since the last call. Connections are in the order in which the relay gets them.
@@ -103,8 +114,19 @@ impl Program {
                 (_, Some(protocol)) => self.connect(&member, thread, &socket, protocol, &address()),
                 (_, None) => self.reach_name(&member, thread, &socket, &address()),
             });
-        let may_block = thread.call() == libc::SYS_connect && may_wait(&socket, 0);
-        handled.unwrap_or_else(|| if may_block { self.wait_in_call(thread) } else { Handled::Continues })
+        handled.unwrap_or_else(|| {
+            if thread.call() != libc::SYS_connect || !may_wait(&socket, 0) {
+                return Handled::Continues;
+            }
+            let mut blocked = self.blocked_on(
+                thread,
+                Watched { descriptor: socket, events: libc::POLLOUT },
+                libc::SO_SNDTIMEO,
+            );
+            // A copy does not show the room at a listener of Unix.
+            blocked.cause = Cause::Progress(self.progress);
+            self.first_attempt(thread, blocked)
+        })
     }
 
     /// Leads a connection to the relay if it is meant for another node. `None` if the kernel may execute the call.
@@ -117,6 +139,7 @@ impl Program {
         address: &[u8],
     ) -> Option<Handled> {
         let to = addresses::internet(address)?;
+        member.make_room();
         member.give_port(socket, protocol);
         let node = member
             .routes
@@ -157,7 +180,7 @@ impl Program {
 
     /// Handles a call that writes to a socket, if it sends datagrams. `None` if the kernel may execute the call.
     pub(super) fn send_datagrams(&mut self, thread: &Thread, socket: &File) -> Option<Handled> {
-        self.membership.as_ref()?;
+        self.membership.as_ref()?.make_room();
         let is_fast_open = transfers::message_flags(&thread.registers) & libc::MSG_FASTOPEN != 0;
         if option(socket, libc::SO_TYPE)[0] != libc::SOCK_DGRAM as u64 {
             // Programs then use `connect`, as on a machine without TCP Fast Open.
@@ -175,6 +198,7 @@ impl Program {
         }
         for (index, datagram) in (0..).zip(&datagrams) {
             let result = self.hand_over(&member, thread, socket, datagram).unwrap_or_else(|| {
+                member.make_room();
                 let bytes = datagram.bytes(thread);
                 let sent = addresses::send_to(socket, &bytes, &datagram.address);
                 sent.map_or_else(
@@ -223,6 +247,11 @@ impl Program {
 }
 
 impl Membership {
+    /// Makes room for the packets of the next call.
+    fn make_room(&self) {
+        self.card.iter().for_each(NetworkCard::collect);
+    }
+
     /// Binds a socket. Returns the error; 0 for none.
     fn bind(&self, socket: &File, protocol: Protocol, address: &[u8]) -> c_int {
         let error = self.routes.bind(socket, address);

@@ -99,6 +99,7 @@ pub(super) fn time_out(thread: pid_t, mut call: user_regs_struct) -> i64 {
             entries.chunks_exact_mut(8).for_each(|entry| entry[6..].fill(0));
             ptrace::write(thread, call.rdi, &entries);
         }
+        libc::SYS_connect => return -i64::from(libc::EINPROGRESS),
         _ => {}
     }
     // The others have the timeout of a socket.

@@ -15,7 +15,7 @@ use squall_workloads::{Client, OpError};
 use crate::built_in::RunningCluster;
 use crate::sim::{ClientOfServers, HostableNode, SerializedRecords};
 use crate::system::NodeName;
-use crate::trial::ConnectClient;
+use crate::trial::{ConnectClient, Service};
 
 use super::host::DrivenEvent;
 use super::message::DrivenMessage;
@@ -81,12 +81,17 @@ pub(super) struct DrivenClients<N: DrivenNode> {
     pub(super) cluster: Rc<RunningCluster<Requester<N>>>,
     /// The number of clients.
     pub(super) clients: u64,
+    pub(super) service: Service,
 }
 
 impl<N: DrivenNode> ConnectClient for DrivenClients<N> {
     type Client = Connection<N>;
 
     const CHANGES_SERVER: bool = true;
+
+    fn service(&self) -> Service {
+        self.service
+    }
 
     async fn connect(self: Rc<Self>, node: NodeName, process: ProcessId) -> Result<Connection<N>, OpError> {
         let client = usize::try_from(process.0 % self.clients).expect("few clients");

@@ -10,7 +10,7 @@ use squall_workloads::{Decide, Workload, maelstrom};
 use crate::built_in::RunningCluster;
 use crate::sim::{Latency, World, WorldConfig};
 use crate::trial::{
-    DRIVEN_MODE, Outcome, Plan, RunOptions, Simulator, SystemUnderTest, in_simulated_thread, run,
+    DRIVEN_MODE, Outcome, Plan, RunOptions, Service, Simulator, SystemUnderTest, in_simulated_thread, run,
 };
 
 use super::client::DrivenClients;
@@ -26,6 +26,7 @@ pub struct Driven<N: DrivenNode> {
     tick: Micros,
     has_ordered_links: bool,
     server_latency: Option<maelstrom::Latency>,
+    service: Service,
     start: StartNode<N>,
 }
 
@@ -47,7 +48,14 @@ pub fn driven<N: DrivenNode>(
     start: impl Fn(Boot<N::Record>) -> N + Send + Sync + 'static,
 ) -> Driven<N> {
     assert!(nodes > 0, "a system has nodes");
-    Driven { nodes, tick: TICK, has_ordered_links: false, server_latency: None, start: Arc::new(start) }
+    Driven {
+        nodes,
+        tick: TICK,
+        has_ordered_links: false,
+        server_latency: None,
+        service: Service::default(),
+        start: Arc::new(start),
+    }
 }
 
 impl<N: DrivenNode> Driven<N> {
@@ -73,6 +81,13 @@ impl<N: DrivenNode> Driven<N> {
     #[must_use]
     pub fn server_latency(self, server_latency: Option<maelstrom::Latency>) -> Self {
         Self { server_latency, ..self }
+    }
+
+    /// Lets clients ask only so many of the first nodes, and wait for this time for the first answer. `None` leaves the usual time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn serving(self, servers: u32, start_max: Option<std::time::Duration>) -> Self {
+        Self { service: Service { servers: Some(servers), start_max }, ..self }
     }
 
     fn world(&self, plan: &Plan<()>, clients: u64, options: RunOptions) -> World<Host<N>> {
@@ -122,7 +137,8 @@ impl<N: DrivenNode, W: Workload<Spec = N::Spec> + Clone> SystemUnderTest<W> for 
             let clients = plan.script.len() as u64;
             let world = self.world(&plan.without_script(), clients, options);
             let cluster = Rc::new(RunningCluster::new(Rc::new(world.into()), options.simulator));
-            let connector = Rc::new(DrivenClients { cluster: Rc::clone(&cluster), clients });
+            let connector =
+                Rc::new(DrivenClients { cluster: Rc::clone(&cluster), clients, service: self.service });
             run(cluster, connector, Rc::new(workload.clone()), plan, options)
         })
     }

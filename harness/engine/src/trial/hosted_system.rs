@@ -52,6 +52,15 @@ pub(crate) trait HostedSystem {
     }
 }
 
+/// The nodes that serve clients, and the time in which they begin to.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Service {
+    /// The number of the first nodes that serve; `None` if all do.
+    pub(crate) servers: Option<u32>,
+    /// The time for the first answer; `None` for the usual one.
+    pub(crate) start_max: Option<std::time::Duration>,
+}
+
 /// Connects clients to the nodes of a system.
 pub(crate) trait ConnectClient: 'static {
     /// The connection of a client to the system.
@@ -60,6 +69,11 @@ pub(crate) trait ConnectClient: 'static {
     /// True if a client connects to another server after an error. Clients of the built-in cluster find the right server by
     /// themselves.
     const CHANGES_SERVER: bool = false;
+
+    /// Returns the limits that the system itself sets for its clients.
+    fn service(&self) -> Service {
+        Service::default()
+    }
 
     /// Connects a client to a node. The history shows the client as this process.
     fn connect(

@@ -25,7 +25,7 @@ mod variations;
 pub use config::{
     DRIVEN_MODE, HOSTED_MODE, InvalidPlan, MAELSTROM_MODE, OWN_MODE, RunConfig, SERVERS_MODE, limits,
 };
-pub(crate) use hosted_system::{ConnectClient, HostedSystem};
+pub(crate) use hosted_system::{ConnectClient, HostedSystem, Service};
 pub use options::{RunOptions, Simulator};
 pub use outcome::{FaultRecord, OperationCounts, Outcome};
 pub use phase::RunPhase;

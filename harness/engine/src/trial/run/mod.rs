@@ -57,7 +57,11 @@ where
     let operations = Rc::new(RefCell::new(WorkloadOperations::new(Rc::clone(&workload), plan)));
     let shared = SharedState::default();
     let crash_signals: Vec<Rc<Notify>> = plan.script.iter().map(|_| Rc::default()).collect();
-    let (nodes, rules) = (system.nodes(), workload.run_rules());
+    let (mut nodes, rules, service) = (system.nodes(), workload.run_rules(), connector.service());
+    if let Some(servers) = service.servers.filter(|_| !rules.spares_last_server) {
+        nodes.truncate(servers as usize);
+    }
+    let start_max = service.start_max.map_or(START_MAX, |time| Micros::from_millis(time.as_secs() * 1_000));
     // A schedule decides by itself when a client gives up.
     let timeout_ms = if plan.schedule.is_some() { limits::DURATION_MS_MAX } else { plan.config.timeout_ms };
     let clients = (0..).zip(&plan.script).map(|(client, script)| -> ClientFuture {
@@ -78,7 +82,16 @@ where
     });
     let futures = clients.collect();
     let is_in_progress = Box::new(move || workload.is_in_progress(None));
-    let clients = RunClients { futures, operations, shared, crash_signals, rules, is_in_progress };
+    let clients = RunClients {
+        futures,
+        operations,
+        shared,
+        crash_signals,
+        rules,
+        servers: nodes.len(),
+        start_max,
+        is_in_progress,
+    };
     Run::new(system, clients, plan.without_script(), options).finish()
 }
 
@@ -90,6 +103,9 @@ struct RunClients {
     /// A notification for each client, which crashes it.
     crash_signals: Vec<Rc<Notify>>,
     rules: RunRules,
+    /// The number of nodes that clients ask, and the time for the first answer.
+    servers: usize,
+    start_max: Micros,
     /// Returns true while the system is known to work on an operation. That time counts for no limit.
     is_in_progress: Box<dyn Fn() -> bool>,
 }
@@ -202,7 +218,7 @@ impl Run {
     fn run_phases(&mut self) -> Result<(), Vec<Violation>> {
         let RunRules { start_extra_ms, final_reads_extra_ms, .. } = self.clients.rules;
         self.step_until(
-            Micros(START_MAX.0 + Micros::from_millis(start_extra_ms).0),
+            Micros(self.clients.start_max.0 + Micros::from_millis(start_extra_ms).0),
             |run| run.clients.shared.progress.borrow().has_answered,
             "start",
             "the system did not answer",
@@ -238,7 +254,7 @@ impl Run {
         while self.now().0 - began.0 < convergence.0 {
             self.step()?;
         }
-        self.clients.operations.borrow_mut().require_final_reads(self.names.len());
+        self.clients.operations.borrow_mut().require_final_reads(self.clients.servers);
         self.enter(RunPhase::Quiet);
         self.step_until(
             Micros(QUIET_MAX.0 + Micros::from_millis(final_reads_extra_ms).0),

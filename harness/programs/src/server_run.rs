@@ -1,0 +1,42 @@
+//! The things that the servers of one run have in common.
+
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use squall_conductor::Routes;
+use squall_workloads::Decide;
+
+use crate::cluster_file::ClusterFile;
+use crate::ports::Ports;
+use crate::program_run::ProgramRun;
+use crate::readiness::Readiness;
+use crate::setup::Setup;
+
+/// The things that the servers of a run have in common.
+#[derive(Debug)]
+pub(crate) struct ServerRun {
+    pub(crate) cluster: Arc<ClusterFile>,
+    pub(crate) setup: Arc<Setup>,
+    pub(crate) programs: Arc<ProgramRun>,
+    /// The ports at which the servers listen.
+    pub(crate) ports: Ports,
+    /// The addresses that programs have bound in the network of each node, in simulated time.
+    pub(crate) routes: Vec<Routes>,
+    pub(crate) readiness: Arc<Readiness>,
+    /// The folder with the data of all servers, in real time. In simulated time, each machine has its own.
+    pub(crate) folder: Option<PathBuf>,
+    pub(crate) decide: Decide,
+    /// The time that a sync takes.
+    pub(crate) sync_ns: RangeInclusive<u64>,
+}
+
+impl ServerRun {
+    pub(crate) fn routes(&self, node: u32) -> &Routes {
+        &self.routes[node as usize - 1]
+    }
+
+    pub(crate) fn is_in_real_time(&self) -> bool {
+        self.programs.real_time.is_some()
+    }
+}
