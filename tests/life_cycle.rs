@@ -2,22 +2,18 @@
 
 use std::fs;
 
-use tempfile::TempDir;
-
 use crate::common::command::{done, folder, stderr};
 use crate::common::needs::{can_simulate_servers, has_program};
 
 const CLIENT: &str =
     "[client]\nkind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
-/// A server that has no key, and refuses all writes.
-const EMPTY: &str = "python3 -m http.server 80";
+const SCRIPT: &str = concat!("python3 -uS ", env!("CARGO_MANIFEST_DIR"), "/tests/machines/addressed.py");
 
 /// The end of `squall run`.
 struct Ended {
     code: i32,
     text: String,
     log: String,
-    _folder: TempDir,
 }
 
 fn can_run() -> bool {
@@ -32,27 +28,24 @@ fn run(keys: &str, plan: &str, options: &str) -> Ended {
     let faults = if plan.is_empty() { "--nemesis none" } else { "--plan faults" };
     let output = done(
         folder.path(),
-        &format!("run --programs cluster.toml --clients 1 --shrink 0s {faults} {options}"),
+        &format!("run --programs cluster.toml --clients 2 --shrink 0s {faults} {options}"),
     );
     let log = fs::read_to_string(folder.path().join("results/latest/log.txt")).unwrap_or_default();
     let text = stderr(&output).split_whitespace().collect::<Vec<_>>().join(" ");
-    Ended { code: output.status.code().expect("a code"), text, log, _folder: folder }
+    Ended { code: output.status.code().expect("a code"), text, log }
 }
 
 fn probe(mode: &str, plan: &str, options: &str) -> Ended {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines/addressed.py");
-    run(&format!("nodes = 2\nport = 80\ncommand = 'python3 -uS {script} {mode} {{name}}'"), plan, options)
+    let command = format!("command = '{SCRIPT} {mode} {{name}}'");
+    run(&format!("nodes = 1\nport = 80\n{command}\nmonitors = {{ nodes = 1, {command} }}"), plan, options)
 }
 
 #[test]
 fn nodes_have_names_addresses_and_the_same_ports() {
     if can_run() {
-        let Ended { text, log, .. } = probe("calm", "", "--duration 1s --check-determinism");
+        let Ended { code, text, log } = probe("calm", "", "--duration 1s --check-determinism");
         assert!(log.contains("all is as on a network"), "{text}\n{log}");
-        assert!(
-            text.contains("n2 has tried to reach 10.0.0.77") && !text.contains("deterministic"),
-            "{text}"
-        );
+        assert!(code == 0 && text.contains("n2 has tried to reach 10.0.0.77"), "{text}");
     }
 }
 
@@ -74,11 +67,11 @@ fn a_cluster_is_set_up_checked_and_prepared_in_this_order() {
         port = 80
         files = {{ "conf/name" = "{{name}} {{{{}}}}", only = "{{first:yes|}}" }}
         setup = "sh -c 'cat conf/name >made; head -c 8 /dev/urandom | od -An -x >>made; ln -s made link'"
-        command = "sh -c 'echo has $(cat link) $(ls); exec {EMPTY} 2>/dev/null'"
+        command = "sh -c 'echo has $(cat link) $(ls); exec {SCRIPT} idle {{name}}'"
         sidecars = ["sh -c 'sleep {{number}}; echo beside; touch /tmp/up; sleep 99'"]
         ready = "test -e /tmp/up"
         after_start = "sh -c 'test -e /tmp/tried && echo formed || ! touch /tmp/tried'"
-        monitors = {{ nodes = 1, command = "sh -c 'echo watches {{each:{{name}}|,}}; exec python3 -m http.server 81'" }}"#
+        monitors = {{ nodes = 1, command = "sh -c 'echo watches {{each:{{name}}|,}}; exec {SCRIPT} idle n3'" }}"#
     );
     let crashes = "at 100ms: crash n1 losing unsynced for 100ms";
     let Ended { text, log, .. } = run(&keys, crashes, "--duration 500ms");
@@ -105,12 +98,9 @@ fn a_cluster_that_never_forms_is_unknown_and_says_why() {
     if !can_run() {
         return;
     }
-    let server = format!("command = '{EMPTY}'");
+    let server = format!("command = '{SCRIPT} idle n1'");
     let cases = [
-        (
-            format!("command = '{EMPTY} -b localhost'"),
-            "it has not listened at 10.0.0.1:80, only at localhost",
-        ),
+        (format!("command = '{SCRIPT} local n1'"), "it has not listened at 10.0.0.1:80, only at localhost"),
         (
             format!("{server}\nready = 'ls missing'"),
             "within 1s (`ready_timeout_s`): the command `ready` has not succeeded (it exited with code 2; it wrote last: ls:",
@@ -150,7 +140,7 @@ fn a_process_that_ends_is_a_failure_unless_it_starts_again() {
         return;
     }
     let keys = format!(
-        "nodes = 1\nport = 80\ncommand = '{EMPTY}'\nsidecars = [\"sh -c 'echo up; sleep 0.5; exit 7'\"]"
+        "nodes = 1\nport = 80\ncommand = '{SCRIPT} idle n1'\nsidecars = [\"sh -c 'echo up; sleep 0.5; exit 7'\"]"
     );
     let Ended { code, text, .. } = run(&keys, "", "--duration 2s");
     assert!(code == 1 && text.contains("n1 has a sidecar that exited with code 7"), "{code} {text}");

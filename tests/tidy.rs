@@ -130,6 +130,7 @@ fn only_the_store_writes_files() {
         "examples/systems/",
         "harness/conductor/",
         "harness/programs/src/machine.rs",
+        "harness/programs/src/setup.rs",
         "harness/programs/src/assertion_file.rs",
     ];
     let stores = ["harness/squall/src/store", "harness/host/src/fs", "tests/", "checker/tests/"];

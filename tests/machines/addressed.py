@@ -1,12 +1,10 @@
-"""Probes of a network in which each node has an address: `addressed.py MODE NAME`. Each node also serves a register at port 80.
+"""Probes of a network in which each node has an address: `addressed.py MODE NAME`. Each node has registers at port 80.
 
-n2 runs the probe against n1, prints its result, and exits if an assertion fails.
+n2 runs the probe that MODE names against n1, prints its result, and exits if an assertion fails.
 """
 
 import contextlib
 import errno
-import hashlib
-import http.server
 import socket
 import sys
 import threading
@@ -16,14 +14,15 @@ mode, name = sys.argv[1:]
 BLOCK = bytes(range(256)) * 4096
 
 
-class Register(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        assert self.client_address[0] == "10.0.1." + name[1:]
-        self.send_response(404)
-        self.end_headers()
-
-    def log_message(self, *_):
-        pass
+def serve_registers():
+    listener, values = socket.create_server(("localhost" if mode == "local" else "", 80)), {}
+    while True:
+        link, peer = listener.accept()
+        with link, contextlib.suppress(OSError, IndexError):
+            assert peer[0] == "10.0.1." + name[1:]
+            key, _, value = link.recv(999).decode().split()[1][1:].partition("/")
+            values[key] = value or values.get(key, "")
+            link.send(f"HTTP/1.0 {200 if values[key] else 404} x\r\n\r\n{values[key]}".encode())
 
 
 def echo(link, peer):
@@ -63,7 +62,7 @@ def calm():
     link = socket.create_connection(("n1", 7))
     assert link.getpeername() == ("10.0.0.1", 7)
     threading.Thread(target=lambda: (link.sendall(BLOCK * 3), link.shutdown(socket.SHUT_WR))).start()
-    assert hashlib.md5(link.makefile("rb").read()).digest() == hashlib.md5(b"10.0.0.2\n" + BLOCK * 3).digest()
+    assert link.makefile("rb").read() == b"10.0.0.2\n" + BLOCK * 3
     udp = socket.socket(type=socket.SOCK_DGRAM)
     udp.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
     for host, size in [("n1", 65507), ("255.255.255.255", 3)]:
@@ -92,10 +91,9 @@ def cut():
     print("connect hung:", waited > 0.4, *sorted(ends))
 
 
-for server in [serve_tcp, serve_udp] if name == "n1" else []:
-    threading.Thread(target=server).start()
-threading.Thread(target=http.server.HTTPServer(("", 80), Register).serve_forever, daemon=True).start()
+for server in [serve_registers, serve_tcp, serve_udp] if name == "n1" else [serve_registers]:
+    threading.Thread(target=server, daemon=True).start()
 time.sleep(0.3)
-if name == "n2":
+if name == "n2" and mode != "idle":
     globals()[mode]()
 time.sleep(999)

@@ -84,6 +84,10 @@ impl Disk {
         self.files.unnoted.entry(file).or_default()
     }
 
+    pub(super) fn close_files(&mut self) {
+        self.files.begin(None);
+    }
+
     pub(super) fn note_write(&mut self, file: u64, bytes: &Range<u64>) {
         self.journal.note_write(file, bytes);
         if self.recent_writes.len() == RECENT_WRITES_MAX {

@@ -441,5 +441,6 @@ impl Program {
 impl Drop for Program {
     fn drop(&mut self) {
         self.kill();
+        self.machine.iter().for_each(SealedMachine::close_files);
     }
 }

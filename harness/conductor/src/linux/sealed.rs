@@ -169,6 +169,13 @@ impl SealedMachine {
         std::fs::write(self.path(Path::new("/squall/hosts")), hosts)
     }
 
+    /// Closes the descriptors that the disk keeps. They belong to the thread of the programs, and the machine may outlive that.
+    pub(super) fn close_files(&self) {
+        if let Some(Ok(mut disk)) = self.0.disk.get().map(Mutex::lock) {
+            disk.close_files();
+        }
+    }
+
     pub(super) fn disk(&self) -> MutexGuard<'_, Disk> {
         self.0.disk.get().expect("the machine is built").lock().expect("no panic while the disk is in use")
     }
