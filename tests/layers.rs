@@ -74,6 +74,9 @@ const LAYERS: [(&str, &[&str]); 10] = [
         "harness/programs",
         &[
             "assertion_file assertions figures gaps messages packets ports real_program sealed_machines services stream_log",
+            "calls http_conditions",
+            "line_client redis_client served_workloads",
+            "http_client",
             "client_protocol placeholders site wire",
             "connection life_cycle",
             "cluster_file readiness real_time",

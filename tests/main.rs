@@ -43,6 +43,7 @@ mod remote_store;
 mod report;
 mod report_sample;
 mod requirements;
+mod server_clients;
 mod servers;
 mod sharded;
 mod simulators;

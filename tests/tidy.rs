@@ -132,6 +132,7 @@ fn only_the_store_writes_files() {
         "harness/programs/src/machine.rs",
         "harness/programs/src/setup.rs",
         "harness/programs/src/assertion_file.rs",
+        "harness/programs/src/site.rs",
     ];
     let stores = ["harness/squall/src/store", "harness/host/src/fs", "tests/", "checker/tests/"];
     for needle in ["fs::write", "File::create", "fs::rename", "create_dir", "OpenOptions"] {

@@ -1,5 +1,5 @@
 //! The workload `transactions`: each transaction reads some lists and appends unique elements to others, atomically.
-//! The check is strict serializability.
+//! The check is strict serializability, unless another level is chosen.
 //!
 //! A list shows the order of its writes, so the dependencies between transactions follow from the reads, and the check
 //! is fast and exact (Kingsbury and Alvaro, "Elle", VLDB 2020). A transaction reads its own appends.
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use squall_checker::transactions::{
-    self, Datatype, IsolationLevel, MicroOperation, Transaction, TransactionHistory,
+    self, ConsistencyLevel, Datatype, IsolationLevel, MicroOperation, Transaction, TransactionHistory,
 };
 use squall_checker::{Bounds, Check, CheckOutcome, Completion, History, Pruning, Spec, Value};
 
@@ -28,6 +28,9 @@ const DRAWN_MAX: u64 = 4;
 #[derive(Clone, Debug)]
 pub struct Transactions {
     keys: Keys,
+    level: ConsistencyLevel,
+    /// The name of the workload. It has the level, so that a stored plan is judged as its run was.
+    name: Cow<'static, str>,
 }
 
 /// Creates the workload `transactions` over `keys` lists at a time.
@@ -36,7 +39,20 @@ pub struct Transactions {
 ///
 /// If `keys` is 0.
 pub fn transactions(keys: u32) -> Transactions {
-    Transactions { keys: Keys::new(keys) }
+    Transactions {
+        keys: Keys::new(keys),
+        level: IsolationLevel::StrictSerializable.into(),
+        name: "transactions".into(),
+    }
+}
+
+impl Transactions {
+    /// Checks this level in the place of strict serializability. The workload's name becomes `transactions:LEVEL`.
+    #[must_use]
+    pub fn at_level(self, level: impl Into<ConsistencyLevel>) -> Self {
+        let level = level.into();
+        Self { level, name: format!("transactions:{level}").into(), ..self }
+    }
 }
 
 /// A step of the workload `transactions`: one transaction.
@@ -170,11 +186,11 @@ fn micro_operations(op: &TransactionOp, ret: Option<&TransactionRet>) -> Vec<Mic
     op.iter().map(micro).collect()
 }
 
-/// The check of strict serializability.
+/// The check of an isolation level.
 #[derive(Clone, Copy, Debug)]
-struct StrictSerializability;
+struct Isolation(ConsistencyLevel);
 
-impl Check<ListTransactions> for StrictSerializability {
+impl Check<ListTransactions> for Isolation {
     fn name(&self) -> Cow<'static, str> {
         Cow::Borrowed(transactions::NAME)
     }
@@ -202,7 +218,7 @@ impl Check<ListTransactions> for StrictSerializability {
             builder.push(&transaction).expect("a well-formed history of lists");
         }
         let history = builder.build().expect("a well-formed history of lists");
-        transactions::check(&history, IsolationLevel::StrictSerializable, bounds).outcome
+        transactions::check_level(&history, self.0, bounds).outcome
     }
 }
 
@@ -212,7 +228,7 @@ impl Workload for Transactions {
     type Memory = ();
 
     fn name(&self) -> &str {
-        "transactions"
+        &self.name
     }
 
     fn keys(&self) -> u32 {
@@ -281,7 +297,7 @@ impl Workload for Transactions {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check<ListTransactions>>> {
-        vec![Box::new(StrictSerializability)]
+        vec![Box::new(Isolation(self.level))]
     }
 
     fn encode(&self, op: &TransactionOp, ret: Option<&TransactionRet>) -> Encoded {

@@ -48,6 +48,17 @@ impl Command {
         self
     }
 
+    /// Adds a directory at the end of a variable that lists directories, such as `PATH`.
+    #[must_use]
+    pub fn append_path(mut self, name: &str, directory: &std::path::Path) -> Self {
+        let Some((_, list)) = self.environment.iter_mut().rfind(|(known, _)| known == name) else {
+            return self.env(name, directory);
+        };
+        list.push(":");
+        list.push(directory);
+        self
+    }
+
     /// Sets the folder in which the program starts; the current one by default.
     #[must_use]
     pub fn folder(mut self, folder: impl Into<PathBuf>) -> Self {

@@ -7,18 +7,25 @@ use std::fmt;
 use std::time::Duration;
 
 use squall_checker::Spec;
-use squall_checker::kv::{KvOp, KvSpec};
 use squall_engine::driven::RequestId;
 use squall_workloads::OpError;
 
-use crate::client_protocol::{Answer, ClientProtocol, remove_library_output, stray_output, uncertain};
+use crate::calls::{Call, Reply, shortened};
+use crate::client_protocol::ClientProtocol;
 use crate::connection::Connection;
+use crate::http_client::HttpStep;
 use crate::machine::{Machine, MachineProgram};
 use crate::ports::PortKind;
 use crate::program_run::CLIENT_OUTPUT;
+use crate::served_workloads::{OpOf, ServedWorkload};
+use crate::{line_client, redis_client};
 
 /// The most programs of clients on one machine.
 const PROGRAMS_MAX: usize = 100;
+/// The time after an operation's timeout at which its connection is closed, or its program ended.
+const ABANDON: Duration = Duration::from_secs(5);
+/// The most bytes of an answer.
+const ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// The result of an operation on a server with such clients.
 pub(crate) type ResultOf<C> = Result<<<C as Clients>::Spec as Spec>::Ret, OpError>;
@@ -48,131 +55,213 @@ pub(crate) trait Clients: fmt::Debug + Sized + 'static {
     fn continues_at(&self, machine: &Machine) -> Option<Duration>;
 }
 
-/// Clients that read and write registers.
-#[derive(Debug, Default)]
-pub(crate) struct RegisterClients {
+/// The clients of a workload whose operations are calls.
+#[derive(Debug)]
+pub(crate) struct WorkloadClients<W: ServedWorkload> {
+    workload: W,
+    operations: BTreeMap<RequestId, OpOf<W>>,
+    callers: Callers,
+}
+
+impl<W: ServedWorkload> WorkloadClients<W> {
+    /// Creates the clients of a server. The history counts an operation as indeterminate after `timeout`.
+    pub(crate) fn new(workload: W, protocol: ClientProtocol, timeout: Duration) -> Self {
+        let callers = Callers { protocol, timeout, requests: BTreeMap::new(), idle: Vec::new() };
+        Self { workload, operations: BTreeMap::new(), callers }
+    }
+
+    fn result(&self, op: &OpOf<W>, reply: Reply, machine: &mut Machine) -> ResultOf<Self> {
+        let call = self.workload.call(op);
+        let complaint = match reply {
+            Reply::Ok(value) => match self.workload.decode(op, &value) {
+                Ok(result) => return result,
+                Err(shape) => {
+                    format!(
+                        "answered {} with {}; it must be {shape}",
+                        call.function(),
+                        shortened(&value.to_string())
+                    )
+                }
+            },
+            Reply::Fail(text) => return Err(OpError::Definite(text)),
+            Reply::Declined(text) => return Err(OpError::Refused(text)),
+            Reply::Info(text) if call.is_read() => return Err(OpError::Definite(text)),
+            Reply::Info(text) => return Err(OpError::Indeterminate(text)),
+            Reply::Unusable(complaint) => complaint,
+        };
+        machine.fail(CLIENT_OUTPUT, format!("has a client that {complaint}"));
+        Err(OpError::Indeterminate(complaint))
+    }
+}
+
+impl<W: ServedWorkload> Clients for WorkloadClients<W> {
+    type Spec = W::Spec;
+
+    fn request(&mut self, id: RequestId, op: OpOf<W>, machine: &mut Machine) -> Result<(), OpError> {
+        if let Err(reply) = self.callers.begin(id, self.workload.call(&op), machine) {
+            return self.result(&op, reply, machine).map(drop);
+        }
+        self.operations.insert(id, op);
+        Ok(())
+    }
+
+    fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, ResultOf<Self>)>, bool) {
+        let (replies, has_acted) = self.callers.advance(machine);
+        let result = |(id, reply)| {
+            let op = self.operations.remove(&id).expect("each request has an operation");
+            (id, self.result(&op, reply, machine))
+        };
+        (replies.into_iter().map(result).collect(), has_acted)
+    }
+
+    fn continues_at(&self, machine: &Machine) -> Option<Duration> {
+        let programs = self.callers.requests.values().filter_map(|request| match &request.way {
+            Way::Program(running) => running.program.continues_at(machine.now),
+            Way::Connection(_) | Way::SecondConnection(_) => None,
+        });
+        programs.min()
+    }
+}
+
+/// The connections and programs that make calls to one server.
+#[derive(Debug)]
+struct Callers {
+    protocol: ClientProtocol,
+    timeout: Duration,
     requests: BTreeMap<RequestId, Request>,
-    /// The programs that wait for the next operation.
+    /// The programs that wait for the next call.
     idle: Vec<MachineProgram>,
 }
 
-/// A request without an answer.
+/// A call without a reply.
 #[derive(Debug)]
 struct Request {
-    op: KvOp,
+    call: Call,
     way: Way,
     received: Vec<u8>,
+    abandoned_at: Duration,
 }
 
 /// The way of a request to the server.
 #[derive(Debug)]
 enum Way {
     Connection(Connection),
+    /// The connection of a compare-and-set that has read the version.
+    SecondConnection(Connection),
     Program(Box<MachineProgram>),
 }
 
-impl Request {
-    /// Reads what has arrived. Returns the result when it is complete, and whether a program has done anything.
-    fn advance(&mut self, protocol: &ClientProtocol, machine: &mut Machine) -> (Option<Answer>, bool) {
-        let (has_ended, has_acted) = match &mut self.way {
-            Way::Connection(connection) => {
-                let read = if machine.may_have_sent { connection.read() } else { None };
-                let Some(sent) = read else { return (None, false) };
-                self.received.extend(sent.bytes);
-                (sent.has_ended || sent.is_broken, false)
-            }
-            Way::Program(running) => {
-                let (output, has_acted) = machine.run(running);
-                self.received.extend(output);
-                if let Err(error) = check_output(&mut self.received, 1, machine) {
-                    running.program.stop();
-                    return (Some(Err(error)), has_acted);
-                }
-                let failure = running.program.failure();
-                if let Some((_, text)) = &failure {
-                    let text = format!("has a client that {text}{}", running.program.stop());
-                    machine.fail("client", text);
-                }
-                (failure.is_some(), has_acted)
-            }
-        };
-        (protocol.answer(&self.op, &self.received, has_ended), has_acted)
-    }
+/// Opens a connection to the server and sends a request.
+fn send(bytes: &[u8], machine: &mut Machine) -> Result<Connection, Reply> {
+    let connected = machine.connect(PortKind::Client);
+    let mut connection = connected.map_err(|_| Reply::Fail("the server does not listen".into()))?;
+    if connection.write(bytes) { Ok(connection) } else { Err(closed()) }
 }
 
-/// Ends the run if a client has written anything but this number of answers. Later answers would belong to the wrong operations.
-fn check_output(output: &mut Vec<u8>, expected: usize, machine: &mut Machine) -> Result<(), OpError> {
-    remove_library_output(output);
-    let Some(text) = stray_output(output, expected) else { return Ok(()) };
-    let advice =
-        "a client writes one answer per operation to its standard output, and logs to standard error";
-    machine.fail(CLIENT_OUTPUT, format!("has a client that {text}; {advice}"));
-    Err(OpError::Indeterminate(text))
+fn closed() -> Reply {
+    Reply::Info("the server closed the connection".into())
 }
 
-impl Clients for RegisterClients {
-    type Spec = KvSpec;
-
-    fn request(&mut self, id: RequestId, op: KvOp, machine: &mut Machine) -> Result<(), OpError> {
-        let protocol = machine.cluster().protocol().clone();
-        let refused = || OpError::Refused("the cluster's file has no request for this".into());
-        let bytes = protocol.request(&op).ok_or_else(refused)?;
-        let way = if let ClientProtocol::Command { command } = &protocol {
-            let mut idle = self.idle.pop();
-            if let Some(running) = &mut idle {
-                check_output(&mut machine.run(running).0, 0, machine)?;
+impl Callers {
+    /// Begins a call. The error is its reply, if it has ended already.
+    fn begin(&mut self, id: RequestId, call: Call, machine: &mut Machine) -> Result<(), Reply> {
+        let way = match &self.protocol {
+            ClientProtocol::Redis => Way::Connection(send(&redis_client::request(&call), machine)?),
+            ClientProtocol::Http(http) => {
+                let bytes = http.request(&call).ok_or_else(|| match call {
+                    Call::Cas { .. } | Call::Delete(_) => {
+                        Reply::Declined("the cluster's file has no request for this".into())
+                    }
+                    _ => Reply::Unusable(format!("has no request {}; add it to [client]", call.function())),
+                })?;
+                Way::Connection(send(&bytes, machine)?)
             }
-            if idle.is_none() && self.requests.len() >= PROGRAMS_MAX {
-                return Err(OpError::Definite(format!("{PROGRAMS_MAX} clients wait for answers")));
+            ClientProtocol::Command { command } => {
+                let mut running = match self.idle.pop() {
+                    Some(mut running) => {
+                        line_client::reply(None, &mut machine.run(&mut running).0).map_or(Ok(running), Err)?
+                    }
+                    None if self.requests.len() >= PROGRAMS_MAX => {
+                        return Err(Reply::Fail(format!("{PROGRAMS_MAX} clients wait for answers")));
+                    }
+                    None => machine
+                        .client_command(command.words())
+                        .and_then(|command| machine.start(command))
+                        .map_err(|error| Reply::Unusable(format!("does not start: {error}")))?,
+                };
+                running.program.write_input(&line_client::request(&call));
+                Way::Program(running.into())
             }
-            let start = || machine.client_command(command.words()).and_then(|command| machine.start(command));
-            match idle.map_or_else(start, Ok) {
-                Ok(mut running) => {
-                    running.program.write_input(&bytes);
-                    Way::Program(running.into())
-                }
-                Err(error) => {
-                    machine.fail("client", format!("has no client: {error}"));
-                    return Err(OpError::Definite(error));
-                }
-            }
-        } else {
-            let connected = machine.connect(PortKind::Client);
-            let mut connection =
-                connected.map_err(|_| OpError::Definite("the server does not listen".into()))?;
-            if !connection.write(&bytes) {
-                return Err(uncertain(&op, "the server closed the connection".into()));
-            }
-            Way::Connection(connection)
         };
-        self.requests.insert(id, Request { op, way, received: Vec::new() });
+        let abandoned_at = machine.now.steady + self.timeout + ABANDON;
+        self.requests.insert(id, Request { call, way, received: Vec::new(), abandoned_at });
         Ok(())
     }
 
-    fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, Answer)>, bool) {
-        let protocol = machine.cluster().protocol().clone();
-        let (mut answered, mut has_acted) = (Vec::new(), false);
+    /// Returns the replies that are complete, and whether a client has done anything that the server may notice.
+    fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, Reply)>, bool) {
+        let (mut replies, mut has_acted) = (Vec::new(), false);
         for (id, request) in &mut self.requests {
-            let (answer, acted) = request.advance(&protocol, machine);
-            answered.extend(answer.map(|answer| (*id, answer)));
+            let (mut reply, acted) = request.advance(&self.protocol, machine);
+            let is_too_long = request.received.len() > ANSWER_BYTES_MAX;
+            if reply.is_none() && (is_too_long || machine.now.steady >= request.abandoned_at) {
+                if let Way::Program(running) = &mut request.way {
+                    running.program.stop();
+                }
+                reply = Some(if is_too_long {
+                    Reply::Unusable(format!("has an answer of more than {} MiB", ANSWER_BYTES_MAX >> 20))
+                } else {
+                    Reply::Info("timed out".into())
+                });
+                has_acted = true;
+            }
+            replies.extend(reply.map(|reply| (*id, reply)));
             has_acted |= acted;
         }
-        for (id, _) in &answered {
-            let request = self.requests.remove(id);
-            if let Some(Request { way: Way::Program(running), .. }) = request
+        for (id, _) in &replies {
+            if let Some(Request { way: Way::Program(running), .. }) = self.requests.remove(id)
                 && running.program.is_running()
             {
                 self.idle.push(*running);
             }
         }
-        (answered, has_acted)
+        (replies, has_acted)
     }
+}
 
-    fn continues_at(&self, machine: &Machine) -> Option<Duration> {
-        let programs = self.requests.values().filter_map(|request| match &request.way {
-            Way::Program(running) => running.program.continues_at(machine.now),
-            Way::Connection(_) => None,
-        });
-        programs.min()
+impl Request {
+    /// Reads what has arrived. Returns the reply when it is complete, and whether the client has done anything.
+    fn advance(&mut self, protocol: &ClientProtocol, machine: &mut Machine) -> (Option<Reply>, bool) {
+        let is_second = matches!(self.way, Way::SecondConnection(_));
+        let connection = match &mut self.way {
+            Way::Connection(connection) | Way::SecondConnection(connection) => connection,
+            Way::Program(running) => {
+                let (output, has_acted) = machine.run(running);
+                self.received.extend(output);
+                let reply = line_client::reply(Some(&self.call), &mut self.received);
+                return match running.program.failure() {
+                    Some((_, text)) if !matches!(reply, Some(Reply::Unusable(_))) => {
+                        (Some(Reply::Unusable(text + &running.program.stop())), has_acted)
+                    }
+                    _ => (reply, has_acted),
+                };
+            }
+        };
+        let read = if machine.may_have_sent { connection.read() } else { None };
+        let Some(sent) = read else { return (None, false) };
+        self.received.extend(sent.bytes);
+        let has_ended = sent.has_ended || sent.is_broken;
+        let step = match protocol {
+            ClientProtocol::Http(http) => http.step(&self.call, is_second, &self.received, has_ended),
+            _ => redis_client::reply(&self.call, &self.received).map(HttpStep::Reply),
+        };
+        match step {
+            None => (has_ended.then(closed), false),
+            Some(HttpStep::Reply(reply)) => (Some(reply), false),
+            Some(HttpStep::Request(bytes)) => {
+                self.received.clear();
+                (send(&bytes, machine).map(|second| self.way = Way::SecondConnection(second)).err(), true)
+            }
+        }
     }
 }

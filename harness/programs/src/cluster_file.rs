@@ -47,6 +47,7 @@ pub struct ClusterFile {
     pub(crate) signals_setup: OnceLock<bool>,
     /// True if the servers reach each other without Squall between them in real time, because they tell each other their addresses.
     pub(crate) is_direct: bool,
+    workload: Option<String>,
     /// The folder of the file.
     folder: PathBuf,
     path: PathBuf,
@@ -71,6 +72,7 @@ struct Description {
     #[serde(default)]
     environment: BTreeMap<String, String>,
     client: Option<ClientProtocol>,
+    workload: Option<String>,
     tests: Option<PathBuf>,
     test_machine: Option<Words>,
     command_timeout_s: Option<NonZeroU32>,
@@ -200,7 +202,8 @@ impl ClusterFile {
     }
 
     /// Returns an error about this file.
-    pub(crate) fn error(&self, reason: String) -> ClusterFileError {
+    #[doc(hidden)]
+    pub fn error(&self, reason: String) -> ClusterFileError {
         ClusterFileError { path: self.path.display().to_string(), reason }
     }
 
@@ -241,6 +244,7 @@ impl ClusterFile {
             command_timeout,
             signals_setup,
             is_direct: direct,
+            workload: description.workload,
             folder,
             path: PathBuf::new(),
         };
@@ -303,7 +307,18 @@ impl ClusterFile {
 
     /// Returns true if the file says how clients read and write registers.
     pub fn has_registers(&self) -> bool {
-        self.client.is_some()
+        self.client_workloads().iter().any(|(name, lacking)| *name == "register" && lacking.is_empty())
+    }
+
+    /// Returns the names of the workloads for a `[client]`, each with the requests that the file lacks for it.
+    #[doc(hidden)]
+    pub fn client_workloads(&self) -> Vec<(&'static str, Vec<&'static str>)> {
+        self.client.as_ref().map(ClientProtocol::workloads).unwrap_or_default()
+    }
+
+    /// Returns the workload that the file names.
+    pub fn workload(&self) -> Option<&str> {
+        self.workload.as_deref()
     }
 
     /// Returns the workload of the project's own test commands, if the file names their folder.

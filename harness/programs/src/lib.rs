@@ -9,6 +9,7 @@
 
 mod assertion_file;
 mod assertions;
+mod calls;
 mod client_protocol;
 mod clients;
 mod cluster_file;
@@ -17,7 +18,10 @@ mod command_run;
 mod connection;
 mod figures;
 mod gaps;
+mod http_client;
+mod http_conditions;
 mod life_cycle;
+mod line_client;
 mod machine;
 mod maelstrom_tests;
 mod messages;
@@ -34,7 +38,9 @@ mod program_run;
 mod readiness;
 mod real_program;
 mod real_time;
+mod redis_client;
 mod sealed_machines;
+mod served_workloads;
 mod server_node;
 mod server_run;
 mod services;
@@ -46,6 +52,7 @@ mod wire;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use squall_conductor::{Command, check_own_addresses, self_check};
 use squall_engine::driven::{Boot, driven};
@@ -53,11 +60,14 @@ use squall_engine::trial::{
     MAELSTROM_MODE, Outcome, Plan, RunOptions, SERVERS_MODE, Simulator, SystemUnderTest,
 };
 use squall_workloads::test_commands::TestCommands;
-use squall_workloads::{Decide, KeyValue, MaelstromTest, MaelstromWorkload, Workload};
+use squall_workloads::{
+    BankWorkload, CounterWorkload, Decide, KeyValue, LogWorkload, MaelstromTest, MaelstromWorkload,
+    SetWorkload, Transactions, Workload,
+};
 
 #[doc(hidden)]
 pub use assertions::ASSERTION_CHECK;
-use clients::{Clients, RegisterClients};
+use clients::{Clients, WorkloadClients};
 pub use cluster_file::{ClusterFile, ClusterFileError};
 #[doc(hidden)]
 pub use figures::{Figures, Quantiles};
@@ -65,6 +75,7 @@ pub use maelstrom_tests::MaelstromTestSystem;
 use ports::Ports;
 use program_run::ProgramRun;
 use readiness::Readiness;
+use served_workloads::ServedWorkload;
 use server_node::ServerNode;
 use server_run::ServerRun;
 use setup::Setup;
@@ -141,7 +152,7 @@ fn program_options(options: RunOptions, is_in_real_time: bool) -> RunOptions {
 
 /// A cluster of servers that speak TCP.
 ///
-/// Its clients read and write registers, in the workload [`register`](squall_workloads::register), or run the project's own
+/// Its clients run the workload `register`, `append`, `transactions`, `bank`, `set`, `counter` or `log`, or the project's own
 /// [test commands](ClusterFile::test_commands).
 #[derive(Clone, Debug)]
 pub struct ServerSystem {
@@ -228,56 +239,60 @@ impl ServerSystem {
     }
 }
 
-impl SystemUnderTest<KeyValue> for ServerSystem {
-    fn mode(&self) -> String {
-        SERVERS_MODE.into()
-    }
-
-    fn nodes(&self) -> u32 {
-        self.cluster.nodes
-    }
-
-    fn can_have(&self, nodes: u32) -> bool {
-        nodes == self.cluster.nodes
-    }
-
-    fn run(
+impl ServerSystem {
+    /// Runs a plan with the clients of the table `[client]`.
+    fn run_calls<W: ServedWorkload>(
         &self,
-        workload: &KeyValue,
-        plan: &Plan<<KeyValue as Workload>::Step>,
+        workload: &W,
+        plan: &Plan<W::Step>,
         options: RunOptions,
     ) -> Outcome {
-        Self::run(self, workload, plan, options, |_| RegisterClients::default())
-    }
-
-    fn default_simulator(&self) -> Simulator {
-        Simulator::EventLoop
+        let (own, protocol) = (workload.clone(), self.cluster.protocol().clone());
+        let timeout = Duration::from_millis(plan.config.timeout_ms);
+        self.run(workload, plan, options, move |_| {
+            WorkloadClients::new(own.clone(), protocol.clone(), timeout)
+        })
     }
 }
 
-impl SystemUnderTest<TestCommands> for ServerSystem {
-    fn mode(&self) -> String {
-        SERVERS_MODE.into()
-    }
+/// Lets servers be tested under each of these workloads, whose plans the named method runs.
+macro_rules! test_servers {
+    ($($workload:ty: $run:ident),*) => {$(
+        impl SystemUnderTest<$workload> for ServerSystem {
+            fn mode(&self) -> String {
+                SERVERS_MODE.into()
+            }
 
-    fn nodes(&self) -> u32 {
-        self.cluster.nodes
-    }
+            fn nodes(&self) -> u32 {
+                self.cluster.nodes
+            }
 
-    fn can_have(&self, nodes: u32) -> bool {
-        nodes == self.cluster.nodes
-    }
+            fn can_have(&self, nodes: u32) -> bool {
+                nodes == self.cluster.nodes
+            }
 
-    fn run(
-        &self,
-        workload: &TestCommands,
-        plan: &Plan<<TestCommands as Workload>::Step>,
-        options: RunOptions,
-    ) -> Outcome {
-        self.run_commands(workload, plan, options)
-    }
+            fn run(
+                &self,
+                workload: &$workload,
+                plan: &Plan<<$workload as Workload>::Step>,
+                options: RunOptions,
+            ) -> Outcome {
+                self.$run(workload, plan, options)
+            }
 
-    fn default_simulator(&self) -> Simulator {
-        Simulator::EventLoop
-    }
+            fn default_simulator(&self) -> Simulator {
+                Simulator::EventLoop
+            }
+        }
+    )*};
 }
+
+test_servers!(
+    KeyValue: run_calls,
+    Transactions: run_calls,
+    BankWorkload: run_calls,
+    SetWorkload: run_calls,
+    CounterWorkload: run_calls,
+    LogWorkload: run_calls,
+    TestCommands: run_commands
+);

@@ -137,7 +137,7 @@ impl Machine {
 
     /// Returns the command of a client's program: these words, with the names and addresses of this server.
     pub(crate) fn client_command(&self, words: &[String]) -> Result<Command, String> {
-        self.command(Side::Clients, words)
+        self.site(Side::Clients)?.with_python_module(self.command(Side::Clients, words)?)
     }
 
     fn command(&self, side: Side, words: &[String]) -> Result<Command, String> {

@@ -3,6 +3,7 @@
 //! A stored run does not say which program to start, so that a foreign file cannot start one: `replay` gets the program again.
 
 pub(crate) mod maelstrom;
+mod servers;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,7 +15,7 @@ pub(crate) use squall_programs::Figures;
 pub use squall_programs::{
     ClusterFile, ClusterFileError, MaelstromSystem, MaelstromTestSystem, ServerSystem,
 };
-use squall_workloads::{KeyValue, MaelstromTest, MaelstromWorkload, Workload, register};
+use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
 
 use crate::experiment::{Experiment, TestedSystem, TrialSubject, UnknownName};
 use crate::invocation::Invocation;
@@ -27,16 +28,6 @@ use crate::trial::{
 
 /// The time in which programs must serve again after all faults have ended. Elections in real time take a while.
 const RECOVERY_MS: u64 = 10_000;
-
-/// The number of registers that clients of servers use at a time.
-const REGISTERS: u32 = 3;
-
-/// The time for which a client waits for a test command that a fault has lost. A command that runs has the limit of its cluster.
-const COMMAND_MS: u64 = 60_000;
-
-/// The number of clients that run test commands at the same time, and of commands that each one runs. Each is a new process.
-const COMMAND_CLIENTS: u32 = 4;
-const COMMANDS_PER_CLIENT: u32 = 8;
 
 /// The variables of the environment that a program gets, and those that it also gets under Maelstrom's command line. Others differ
 /// from shell to shell, and a run could depend on them.
@@ -182,37 +173,7 @@ impl TestedPrograms {
             files.push(file(&program).ok_or(ProgramError::Missing(program))?);
         }
         files.extend(cluster.files());
-        let judged = |workload: KeyValue| {
-            model.into_iter().fold(workload, |workload, model| workload.judged_by(Arc::new(model.clone())))
-        };
-        let (registers, commands) =
-            (cluster.has_registers().then(|| judged(register(REGISTERS))), cluster.test_commands());
-        let system = ServerSystem::new(cluster);
-        let system = if is_in_real_time { system.in_real_time() } else { system };
-        system.prepare()?;
-        let nodes = system.nodes();
-        let names = [registers.as_ref().map(Workload::name), commands.as_ref().map(Workload::name)];
-        let possible: Vec<&str> = names.into_iter().flatten().collect();
-        let name = workload.unwrap_or(possible[0]);
-        let experiment = match (registers.clone(), commands.clone()) {
-            (Some(registers), _) if registers.name() == name => {
-                experiment(config(SERVERS_MODE, nodes, &registers), None, system, registers)
-            }
-            (_, Some(commands)) if commands.name() == name => {
-                if model.is_some() {
-                    return Err(UnknownName::new("workload for --model-command", name, &["register"]).into());
-                }
-                let usual = config(SERVERS_MODE, nodes, &commands);
-                let config = RunConfig {
-                    clients: COMMAND_CLIENTS,
-                    timeout_ms: COMMAND_MS,
-                    recovery_ms: COMMAND_MS,
-                    ..usual
-                };
-                experiment(config, Some(COMMANDS_PER_CLIENT), system, commands)
-            }
-            _ => return Err(UnknownName::new("workload of these servers", name, &possible).into()),
-        };
+        let experiment = servers::experiment_of(cluster, workload, model, is_in_real_time)?;
         let options = format!(
             "--programs {}{}",
             shell_quote(&path.to_string_lossy()),

@@ -186,7 +186,10 @@ pub(super) fn check_bounds(numbers: &[(&'static str, u64, u64, u64)]) -> Result<
 impl RunConfig {
     /// Returns the name of the workload without its settings, which follow a colon in mode `maelstrom`.
     pub fn workload_name(&self) -> &str {
-        let with_settings = self.workload.split_once(':').filter(|_| self.mode == MAELSTROM_MODE);
+        let with_settings = self
+            .workload
+            .split_once(':')
+            .filter(|(name, _)| self.mode == MAELSTROM_MODE || *name == "transactions");
         with_settings.map_or(&self.workload, |(name, _)| name)
     }
 

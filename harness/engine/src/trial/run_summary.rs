@@ -125,6 +125,9 @@ fn complaint(workload: &str, check: &str) -> String {
     match check {
         "linearizable" | "exactly-once" => format!(" is not {check}"),
         "transactions" if workload == check => " are not strictly serializable".into(),
+        "transactions" if workload.starts_with("transactions:") => {
+            format!(" are not {}", &workload["transactions:".len()..])
+        }
         "transactions" => " has transactions that are not isolated".into(),
         "monitor" => " breaks an invariant".into(),
         "recovery" | "availability" | "start" => " gets no answer".into(),

@@ -29,7 +29,7 @@ pub struct UnknownName {
 }
 
 /// The kinds of things whose names `squall list` prints.
-const LISTED: [&str; 6] = ["mode", "workload", "bug", "scenario", "model", "format"];
+const LISTED: [&str; 7] = ["mode", "workload", "bug", "scenario", "model", "format", "level"];
 
 /// Returns the suggestion, and the command that lists all names. A short list of names is returned directly.
 fn advice(UnknownName { what, suggestion, known, .. }: &UnknownName) -> String {

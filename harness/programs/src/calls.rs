@@ -1,0 +1,150 @@
+//! The calls that clients make to servers, and their replies: the form in which every protocol sees every workload.
+//!
+//! Each function has one meaning and one shape of result, so a client never needs to know the workload.
+
+use std::sync::Arc;
+
+use serde_json::{Value as Json, json};
+use squall_checker::Value;
+use squall_workloads::transactions::{MicroOp, TransactionOp};
+
+/// The most characters of an answer that an error shows.
+const SHOWN_MAX: usize = 120;
+
+/// A function of a server with its arguments.
+#[derive(Clone, Debug)]
+pub(crate) enum Call {
+    Read(Arc<str>),
+    Write(Arc<str>, Value),
+    Cas { key: Arc<str>, from: Value, to: Value },
+    Delete(Arc<str>),
+    Append(Arc<str>, Value),
+    ReadList(Arc<str>),
+    Add(Arc<str>, Value),
+    ReadSet(Arc<str>),
+    Increment(Arc<str>, i64),
+    ReadCounter(Arc<str>),
+    Send(Arc<str>, Value),
+    Poll(Arc<str>, u64),
+    Transfer { from: Value, to: Value, amount: i64, opening_balance: i64 },
+    ReadBalances { accounts: u32, opening_balance: i64 },
+    Txn(TransactionOp),
+}
+
+/// The end of a call.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Reply {
+    /// The call has returned this value. For `cas` and `transfer`, that is true if the condition held.
+    Ok(Json),
+    /// The call certainly had no effect.
+    Fail(String),
+    /// The server has answered, and the call had no effect; that says nothing about the state.
+    Declined(String),
+    /// The call may have had an effect.
+    Info(String),
+    /// The client cannot make the call, or its answer cannot be understood. The text follows "a client that".
+    Unusable(String),
+}
+
+impl Call {
+    /// Returns the name of the function.
+    pub(crate) fn function(&self) -> &'static str {
+        match self {
+            Self::Read(_) => "read",
+            Self::Write(..) => "write",
+            Self::Cas { .. } => "cas",
+            Self::Delete(_) => "delete",
+            Self::Append(..) => "append",
+            Self::ReadList(_) => "read_list",
+            Self::Add(..) => "add",
+            Self::ReadSet(_) => "read_set",
+            Self::Increment(..) => "increment",
+            Self::ReadCounter(_) => "read_counter",
+            Self::Send(..) => "send",
+            Self::Poll(..) => "poll",
+            Self::Transfer { .. } => "transfer",
+            Self::ReadBalances { .. } => "read_balances",
+            Self::Txn(_) => "txn",
+        }
+    }
+
+    pub(crate) fn key(&self) -> Option<&Arc<str>> {
+        match self {
+            Self::Read(key)
+            | Self::Write(key, _)
+            | Self::Cas { key, .. }
+            | Self::Delete(key)
+            | Self::Append(key, _)
+            | Self::ReadList(key)
+            | Self::Add(key, _)
+            | Self::ReadSet(key)
+            | Self::Increment(key, _)
+            | Self::ReadCounter(key)
+            | Self::Send(key, _)
+            | Self::Poll(key, _) => Some(key),
+            Self::Transfer { .. } | Self::ReadBalances { .. } | Self::Txn(_) => None,
+        }
+    }
+
+    /// Returns the arguments besides the key.
+    pub(crate) fn value(&self) -> Json {
+        let step = |step: &MicroOp| match step {
+            MicroOp::Read { key } => json!(["r", key, null]),
+            MicroOp::Append { key, element } => json!(["append", key, element]),
+        };
+        match self {
+            Self::Write(_, value) | Self::Append(_, value) | Self::Add(_, value) | Self::Send(_, value) => {
+                json!(value)
+            }
+            Self::Cas { from, to, .. } => json!([from, to]),
+            Self::Increment(_, amount) => json!(amount),
+            Self::Poll(_, offset) => json!(offset),
+            Self::Transfer { from, to, amount, .. } => json!([from, to, amount]),
+            Self::Txn(steps) => steps.iter().map(step).collect(),
+            _ => Json::Null,
+        }
+    }
+
+    /// Returns true if the call changes nothing.
+    pub(crate) fn is_read(&self) -> bool {
+        match self {
+            Self::Read(_)
+            | Self::ReadList(_)
+            | Self::ReadSet(_)
+            | Self::ReadCounter(_)
+            | Self::Poll(..)
+            | Self::ReadBalances { .. } => true,
+            Self::Txn(steps) => steps.iter().all(|step| matches!(step, MicroOp::Read { .. })),
+            _ => false,
+        }
+    }
+
+    /// Returns true if the call has an effect only under a condition.
+    pub(crate) fn has_condition(&self) -> bool {
+        matches!(self, Self::Cas { .. } | Self::Transfer { .. })
+    }
+
+    /// Returns true if the result says more than that the call was made.
+    pub(crate) fn returns_data(&self) -> bool {
+        self.is_read() || matches!(self, Self::Send(..) | Self::Txn(_))
+    }
+}
+
+/// Returns the integer that JSON stands for: a number, or its digits as a text.
+pub(crate) fn integer(json: &Json) -> Option<i64> {
+    json.as_i64().or_else(|| json.as_str()?.parse().ok())
+}
+
+/// Returns the value of a register that JSON stands for. Any text counts, because a server may corrupt what it stores.
+pub(crate) fn register_value(json: &Json) -> Option<Value> {
+    match json {
+        Json::Null => Some(Value::Nil),
+        Json::String(text) if text.is_empty() || text == "null" => Some(Value::Nil),
+        _ => integer(json).map(Value::Int).or_else(|| json.as_str().map(Value::text)),
+    }
+}
+
+/// Returns the beginning of an answer, for an error.
+pub(crate) fn shortened(text: &str) -> String {
+    text.trim().chars().take(SHOWN_MAX).collect()
+}

@@ -1,0 +1,161 @@
+"""A client of a server in a few lines. Squall puts this module on the path of every client program.
+
+    class Store(Client):
+        def connect(self):
+            return library.connect(sys.argv[1])
+        def read(self, key):
+            return self.connection.get(key)
+        def write(self, key, value):
+            self.connection.put(key, value)
+        def cas(self, key, old, new):
+            return self.connection.replace(key, old, new)
+
+    Store().serve()
+
+Each function of a workload is a method. An exception makes an operation indeterminate, unless it certainly had no effect.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from contextlib import suppress
+from typing import Any
+
+_READS = ("read", "read_list", "read_set", "read_counter", "read_balances", "poll")
+_CONDITIONAL = ("cas", "transfer")
+_MISTAKES = (AttributeError, ImportError, NameError, TypeError)
+
+
+class Fail(Exception):
+    """The operation certainly had no effect, and the connection is still usable."""
+
+
+class Client:
+    """The base of a client. It connects before the first operation, and again after an error."""
+
+    connection: Any = None
+    """The result of `connect`."""
+    _is_connected = False
+    _may_take_effect = False
+
+    def connect(self) -> Any:
+        """Opens a connection to the server. A client without connections needs no such method."""
+
+    def close(self) -> None:
+        """Closes the connection after an error."""
+        self.connection.close()
+
+    def is_rejection(self, error: Exception) -> bool:
+        """Returns true if an operation that raised this error certainly had no effect."""
+        return False
+
+    def serve(self) -> None:
+        """Answers the operations on standard input. From now on, `print` writes to standard error, which is the log."""
+        answers, sys.stdout = sys.stdout, sys.stderr
+        for line in sys.stdin:
+            request = json.loads(line)
+            answer = self._answer(request["f"], request["key"], request["value"])
+            answers.write(json.dumps(answer, default=_plain) + "\n")
+            answers.flush()
+
+    def _answer(self, function: str, key: str | None, value: Any) -> dict[str, Any]:
+        if not hasattr(self, function):
+            return {"type": "unsupported"}
+        arguments = [] if key is None else [key]
+        arguments += value if function in _CONDITIONAL else [] if value is None else [value]
+        is_read = function in _READS or (function == "txn" and all(step[0] == "r" for step in value))
+        self._may_take_effect = False
+        try:
+            if not self._is_connected:
+                self.connection = self.connect()
+                self._is_connected = True
+            result = self._call(function, arguments)
+        except Exception as error:
+            if self._is_mistake(error):
+                raise
+            is_rejected = isinstance(error, Fail) or self.is_rejection(error)
+            self._recover(is_rejected)
+            has_failed = is_read or is_rejected or not self._may_take_effect
+            text = " ".join(f"{type(error).__name__}: {error}".split())
+            return {"type": "fail" if has_failed else "info", "error": text[:200]}
+        if function in _CONDITIONAL and not isinstance(result, bool):
+            raise TypeError(f"{function} must return True or False, not {result!r}")
+        has_result = is_read or result is False or function in (*_CONDITIONAL, "send", "txn")
+        return {"type": "ok", "value": result if has_result else None}
+
+    def _call(self, function: str, arguments: list[Any]) -> Any:
+        self._may_take_effect = True
+        return getattr(self, function)(*arguments)
+
+    def _recover(self, is_rejected: bool) -> None:
+        if self._is_connected and not is_rejected:
+            self._is_connected = False
+            with suppress(Exception):
+                self.close()
+
+    def _is_mistake(self, error: Exception) -> bool:
+        """Returns true for a mistake in the client's own code. It ends the client, so that the server is not blamed."""
+        trace = error.__traceback__
+        while trace and trace.tb_next:
+            trace = trace.tb_next
+        module = trace and trace.tb_frame.f_globals.get("__name__")
+        return isinstance(error, _MISTAKES) and module in (__name__, type(self).__module__)
+
+
+class SqlClient(Client):
+    """The base of a client whose `connect` returns a connection of Python's DB-API, without autocommit.
+
+    Each operation is one transaction, so an error before its commit is a failure.
+    """
+
+    changed = 0
+    """The number of rows that the last statement has changed."""
+
+    def sql(self, statement: str, *parameters: object) -> list[Any]:
+        """Runs a statement, and returns the first column of its rows."""
+        cursor = self.connection.cursor()
+        cursor.execute(statement, parameters)
+        self.changed = cursor.rowcount
+        return [row[0] for row in cursor.fetchall()] if cursor.description else []
+
+    def txn(self, steps: list[list[Any]]) -> list[list[Any]]:
+        """Runs the steps of a transaction by the methods `append` and `read_list`."""
+        client: Any = self
+        for step in steps:
+            if step[0] == "r":
+                found = client.read_list(step[1])
+                step[2] = [] if found is None else found
+            else:
+                client.append(step[1], step[2])
+        return steps
+
+    def is_rejection(self, error: Exception) -> bool:
+        """Returns true for a serialization failure or a deadlock, by its SQLSTATE or by MySQL's number."""
+        state = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
+        return state in ("40001", "40P01") or error.args[:1] == (1213,)
+
+    def _call(self, function: str, arguments: list[Any]) -> Any:
+        # With autocommit, any statement may take effect.
+        autocommit = getattr(self.connection, "autocommit_mode", getattr(self.connection, "autocommit", None))
+        if autocommit is True:
+            raise TypeError("a SqlClient needs a connection without autocommit; else derive from Client")
+        result = getattr(self, function)(*arguments)
+        self._may_take_effect = True
+        self.connection.commit()
+        return result
+
+    def _recover(self, is_rejected: bool) -> None:
+        try:
+            if is_rejected:
+                self.connection.rollback()
+        except Exception:
+            is_rejected = False
+        super()._recover(is_rejected)
+
+
+def _plain(value: Any) -> Any:
+    """Converts a result that JSON does not know: bytes, a decimal, or any collection."""
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value).decode(errors="replace")
+    return list(value) if hasattr(value, "__iter__") else int(value)
