@@ -131,7 +131,7 @@ impl Machine {
     /// Starts the command of a task.
     pub(crate) fn start_task(&mut self, task: Task) -> Result<MachineProgram, String> {
         let words = self.cluster().life_cycle.command(task).expect("a task has a command").words();
-        let command = self.command(Side::Server, words)?;
+        let command = self.site(Side::Server)?.with_python_module(self.command(Side::Server, words)?)?;
         self.start_at(Side::Server, task.key().into(), command)
     }
 

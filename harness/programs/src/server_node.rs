@@ -84,7 +84,8 @@ impl<C: Clients> ServerNode<C> {
         Self::dispatch(peers, machine, io);
         let failure = processes.failure(machine).or_else(|| {
             let (kind, text) = machine.take_failure()?;
-            Some((kind, text + &processes.last_words().unwrap_or_default()))
+            // The output of the server says nothing about a client.
+            Some((kind, text + &processes.last_words().filter(|_| kind == "assertion").unwrap_or_default()))
         });
         let next = processes.continues_at(machine).into_iter().chain(clients.continues_at(machine)).min();
         let next = next.map_or(ALIVE, |next| next.saturating_sub(machine.now.steady));

@@ -52,6 +52,8 @@ struct Stack {
     /// The connections, each with a number that an earlier one with the same addresses did not have.
     ends: BTreeMap<Pair, (u64, End)>,
     opened: u64,
+    /// The sequence number of the last request with each pair of addresses.
+    requests: BTreeMap<Pair, i32>,
     new_connections: Vec<(Pair, u64)>,
     departures: Vec<Departure>,
     has_delivered: bool,
@@ -66,8 +68,8 @@ impl fmt::Debug for Stack {
 /// Squall's end of a connection.
 #[derive(Debug)]
 enum End {
-    /// The machine has asked for the connection, by this packet with this sequence number.
-    Requested(Vec<u8>, i32),
+    /// The machine has asked for the connection, by this packet.
+    Requested(Vec<u8>),
     Open(SocketHandle),
 }
 
@@ -88,6 +90,7 @@ impl Wire {
             now: Instant::ZERO,
             ends: BTreeMap::new(),
             opened: 0,
+            requests: BTreeMap::new(),
             new_connections: Vec::new(),
             departures: Vec::new(),
             has_delivered: false,
@@ -168,7 +171,7 @@ impl Stack {
     fn remove(&mut self, pair: Pair) {
         match self.ends.remove(&pair) {
             // No socket listens for this packet.
-            Some((_, End::Requested(packet, _))) => self.answer(packet),
+            Some((_, End::Requested(packet))) => self.answer(packet),
             Some((_, End::Open(handle))) => {
                 let socket = self.sockets.get_mut::<Socket<'_>>(handle);
                 if socket.is_active() {
@@ -221,14 +224,13 @@ impl Stack {
         match Packet::parse(&packet) {
             Packet::Request(from, to, sequence) => {
                 let pair = (from, to);
-                // The kernel repeats a request in real time.
-                if !matches!(self.ends.get(&pair), Some((_, End::Requested(_, first))) if *first == sequence)
-                {
+                // The kernel repeats a request in real time, so a repetition may come after the answer.
+                if self.requests.insert(pair, sequence) != Some(sequence) {
                     // The machine has forgotten an earlier connection with these addresses, and must not hear of it.
                     if let Some((_, End::Open(handle))) = self.ends.remove(&pair) {
                         self.sockets.remove(handle);
                     }
-                    let number = self.insert(pair, End::Requested(packet, sequence));
+                    let number = self.insert(pair, End::Requested(packet));
                     self.new_connections.push((pair, number));
                 }
             }
@@ -252,7 +254,7 @@ impl WireStream {
     /// Completes the connection that the machine has asked for.
     pub(crate) fn accept(&self) {
         let mut stack = self.stack.borrow_mut();
-        let Some((number, End::Requested(packet, _))) = stack.ends.get(&self.pair) else { return };
+        let Some((number, End::Requested(packet))) = stack.ends.get(&self.pair) else { return };
         let (packet, mut socket) = (packet.clone(), new_socket());
         if *number != self.number || socket.listen(self.pair.1).is_err() {
             return;
