@@ -69,11 +69,11 @@ const LAYERS: [(&str, &[&str]); 10] = [
         ],
     ),
     ("harness/host", &["disk links wakeups", "kernel", "fs hosts net"]),
-    ("harness/conductor", &["command disk_faults writers", "linux other_platforms"]),
+    ("harness/conductor", &["command machine_faults writers", "linux other_platforms"]),
     (
         "harness/programs",
         &[
-            "assertion_file assertions figures gaps messages packets ports real_program sealed_machines services stream_log",
+            "assertion_file assertions call_record disk_keys figures gaps last_words messages packets ports real_program sealed_machines services stream_log",
             "calls http_conditions",
             "line_client redis_client served_workloads",
             "http_client",
@@ -81,7 +81,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "connection life_cycle",
             "cluster_file readiness real_time",
             "program_run",
-            "node_program",
+            "hardware node_program",
             "network setup",
             "server_run",
             "own_network shared_network",

@@ -44,6 +44,7 @@ mod report;
 mod report_sample;
 mod requirements;
 mod server_clients;
+mod server_disks;
 mod servers;
 mod sharded;
 mod simulators;

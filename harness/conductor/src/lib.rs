@@ -36,7 +36,7 @@
 //! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
 mod command;
-mod disk_faults;
+mod machine_faults;
 mod writers;
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
@@ -51,7 +51,7 @@ mod platform;
 pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};
 #[doc(hidden)]
-pub use disk_faults::{DiskActivity, DiskConditions, FileDamage};
+pub use machine_faults::{DiskConditions, FileDamage, MachineActivity, Stalls};
 #[doc(hidden)]
 pub use platform::{DATA_DIRECTORY, HostFiles, NetworkCard, Routes, SealedMachine};
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_processor_time, widen};

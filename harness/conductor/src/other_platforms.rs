@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::{
-    Command, DiskActivity, DiskConditions, DiskRules, End, FileDamage, LaunchError, Tearing, Traffic,
+    Command, DiskConditions, DiskRules, End, FileDamage, LaunchError, MachineActivity, Stalls, Tearing,
+    Traffic,
 };
 
 /// The files of a program. There is none on this platform.
@@ -169,8 +170,13 @@ impl SealedMachine {
         match self.0 {}
     }
 
-    /// Returns the events on the disk since the last call.
-    pub fn take_disk_activity(&self) -> DiskActivity {
+    /// Sets the fault that stalls threads.
+    pub fn set_stalls(&self, _stalls: Option<Stalls>) {
+        match self.0 {}
+    }
+
+    /// Returns the events on the machine since the last call.
+    pub fn take_activity(&self) -> MachineActivity {
         match self.0 {}
     }
 
@@ -194,6 +200,12 @@ impl SealedMachine {
 pub struct Program(Infallible);
 
 impl Program {
+    /// Lets the threads of the program stall.
+    #[doc(hidden)]
+    pub fn allow_stalls(&mut self) {
+        match self.0 {}
+    }
+
     /// Fails.
     ///
     /// # Errors

@@ -10,9 +10,11 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use squall_conductor::Command;
+use squall_engine::nemesis::SurvivedDamage;
 use squall_workloads::test_commands::{CommandKind, TestCommands, test_commands};
 
 use crate::client_protocol::{ClientProtocol, Words};
+use crate::disk_keys::{FileSystem, survived_damage};
 use crate::life_cycle::LifeCycle;
 use crate::placeholders::{Mistake, Placeholders};
 use crate::ports::{PortKind, Ports};
@@ -48,6 +50,8 @@ pub struct ClusterFile {
     /// True if the servers reach each other without Squall between them in real time, because they tell each other their addresses.
     pub(crate) is_direct: bool,
     workload: Option<String>,
+    pub(crate) disk: FileSystem,
+    pub(crate) survives: SurvivedDamage,
     /// The folder of the file.
     folder: PathBuf,
     path: PathBuf,
@@ -79,6 +83,10 @@ struct Description {
     setup_complete: Option<bool>,
     #[serde(default)]
     direct: bool,
+    #[serde(default)]
+    disk: FileSystem,
+    #[serde(default, deserialize_with = "survived_damage")]
+    survives: SurvivedDamage,
     port: Option<NonZeroU16>,
     #[serde(default)]
     files: BTreeMap<String, Template>,
@@ -245,6 +253,8 @@ impl ClusterFile {
             signals_setup,
             is_direct: direct,
             workload: description.workload,
+            disk: description.disk,
+            survives: description.survives,
             folder,
             path: PathBuf::new(),
         };

@@ -9,6 +9,7 @@
 
 mod assertion_file;
 mod assertions;
+mod call_record;
 mod calls;
 mod client_protocol;
 mod clients;
@@ -16,10 +17,13 @@ mod cluster_file;
 mod command_clients;
 mod command_run;
 mod connection;
+mod disk_keys;
 mod figures;
 mod gaps;
+mod hardware;
 mod http_client;
 mod http_conditions;
+mod last_words;
 mod life_cycle;
 mod line_client;
 mod machine;
@@ -67,10 +71,13 @@ use squall_workloads::{
 
 #[doc(hidden)]
 pub use assertions::ASSERTION_CHECK;
+#[doc(hidden)]
+pub use call_record::{RecordedCall, record_calls};
 use clients::{Clients, WorkloadClients};
 pub use cluster_file::{ClusterFile, ClusterFileError};
 #[doc(hidden)]
 pub use figures::{Figures, Quantiles};
+use hardware::Hardware;
 pub use maelstrom_tests::MaelstromTestSystem;
 use ports::Ports;
 use program_run::ProgramRun;
@@ -173,6 +180,11 @@ impl ServerSystem {
         Self { is_in_real_time: true, ..self }
     }
 
+    /// Returns the damage to disks that the servers promise to survive.
+    pub fn survives(&self) -> squall_engine::nemesis::SurvivedDamage {
+        self.cluster.survives
+    }
+
     /// Returns the number of servers.
     pub fn nodes(&self) -> u32 {
         self.cluster.nodes
@@ -220,6 +232,7 @@ impl ServerSystem {
         let duties = (1..=nodes).map(|node| (node, self.cluster.duty(node, &ports)));
         let readiness = Arc::new(Readiness::new(duties, &self.cluster.life_cycle));
         let programs = ProgramRun::new(self.is_in_real_time);
+        let hardware = Hardware::new(&programs, plan, Some(self.cluster.disk));
         let run = Arc::new(ServerRun {
             cluster: Arc::clone(&self.cluster),
             programs: Arc::clone(&programs),
@@ -229,11 +242,11 @@ impl ServerSystem {
             readiness: Arc::clone(&readiness),
             folder: data.as_ref().map(|data| data.path().to_owned()),
             decide: Decide::new(plan.key),
-            sync_ns: plan.config.sync_min_ms * 1_000_000..=plan.config.sync_max_ms * 1_000_000,
+            hardware: Arc::clone(&hardware),
         });
-        let start = move |boot: Boot<u64>| ServerNode::new(&boot, &run, clients(&run.programs));
+        let start = move |boot: Boot<()>| ServerNode::new(&boot, &run, clients(&run.programs));
         let options = program_options(options, self.is_in_real_time);
-        let system = driven(nodes, start).ordered_links();
+        let system = driven(nodes, start).ordered_links().on_machines(hardware);
         let system = system.serving(self.cluster.servers, self.cluster.life_cycle.ready_timeout);
         readiness.complete(programs.complete(system.run(workload, plan, options)))
     }

@@ -44,8 +44,6 @@ pub(crate) struct Machine {
     run: Arc<ServerRun>,
     pub(crate) number: u32,
     pub(crate) restarts: u64,
-    /// True if the last crash has lost what was not synced.
-    has_lost_files: bool,
     /// The network, from the moment at which the machine [boots](Self::boot).
     network: Option<Box<dyn Network>>,
     /// True if a program has sent something to another node.
@@ -63,12 +61,11 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    pub(crate) fn new(run: &Arc<ServerRun>, number: u32, restarts: u64, has_lost_files: bool) -> Self {
+    pub(crate) fn new(run: &Arc<ServerRun>, number: u32, restarts: u64) -> Self {
         Self {
             run: Arc::clone(run),
             number,
             restarts,
-            has_lost_files,
             network: None,
             has_reached_others: false,
             probed: Duration::ZERO,
@@ -110,15 +107,13 @@ impl Machine {
         self.network = Some(network.map_err(|error| format!("has no network: {error}"))?);
         let site = self.site(Side::Server)?;
         let set_up = match (&site.machine, self.restarts) {
-            (Some(machine), 0) => run.setup.install(&run.cluster, number, machine),
+            (Some(machine), _) if run.hardware.is_blank(number.into()) => {
+                run.setup.install(&run.cluster, number, machine)
+            }
             (None, 0) => set_up_on_host(&run.cluster, number, self.ports(), &site.data),
             _ => Ok(()),
         };
-        set_up.inspect_err(|error| run.programs.gaps.note(error.clone()))?;
-        if let Some(machine) = site.machine.as_ref().filter(|_| std::mem::take(&mut self.has_lost_files)) {
-            self.lose_power(machine);
-        }
-        Ok(())
+        set_up.inspect_err(|error| run.programs.gaps.note(error.clone()))
     }
 
     /// Starts the server, or the sidecar with this number.
@@ -184,24 +179,12 @@ impl Machine {
         let launch =
             |program: &mut NodeProgram| program.start_on(site.machine.as_ref(), &command, seed, node, now);
         self.network().start(side, &mut program, &launch)?;
-        if let Some(program) = program.simulated().filter(|_| side == Side::Server) {
-            program.follow_disk(self.run.sync_ns.clone());
+        if let Some((machine, program)) =
+            site.machine.as_ref().zip(program.simulated()).filter(|_| side == Side::Server)
+        {
+            self.run.hardware.install(node, machine, program);
         }
         Ok(MachineProgram { program, side, assertions })
-    }
-
-    /// Makes the disk of the server what the last crash has left.
-    fn lose_power(&self, machine: &SealedMachine) {
-        let (number, gaps) = (self.number, &self.run.programs.gaps);
-        let seed = self.run.decide.at("server.journal", &[number.into(), self.restarts]).u64();
-        match machine.lose_power(seed, squall_conductor::Tearing::Sectors) {
-Ok(None) => {}
-            Ok(Some(file)) => gaps.remark(format!(
-                "n{number} has synced {}, but a power loss only reaches the files in {{dir}}; keep its data there",
-                file.display()
-            )),
-            Err(error) => gaps.note(format!("the power loss of n{number} was not simulated: {error}")),
-        }
     }
 
     /// Lets a program run until it waits. Returns what it has written to its standard output, and whether it has done anything.

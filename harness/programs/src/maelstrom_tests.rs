@@ -10,6 +10,7 @@ use squall_workloads::maelstrom::MaelstromStep;
 use squall_workloads::{Decide, MaelstromTest};
 
 use super::{MaelstromSystem, program_options};
+use crate::hardware::Hardware;
 use crate::node::{FLOOD, Names, NodeRun, ProgramNode};
 use crate::program_run::ProgramRun;
 
@@ -34,10 +35,12 @@ impl MaelstromSystem {
             .unwrap_or_else(|error| panic!("the nodes have no directory for their assertions: {error}"));
         let pace = test.pace();
         let names = Names { first: pace.map_or(1, |pace| pace.first_node), nodes: plan.config.nodes.into() };
+        let programs = ProgramRun::new(self.is_in_real_time);
         let run = Arc::new(NodeRun {
             test: test.clone(),
             command: (*self.command).clone(),
-            programs: ProgramRun::new(self.is_in_real_time),
+            hardware: Hardware::new(&programs, plan, None),
+            programs,
             names,
             clients: plan.config.clients,
             decide: Decide::new(plan.key),
@@ -46,7 +49,7 @@ impl MaelstromSystem {
         });
         let of_nodes = Arc::clone(&run);
         let system = driven(plan.config.nodes, move |boot| ProgramNode::new(&boot, &of_nodes));
-        let system = system.server_latency(pace.map(|pace| pace.latency));
+        let system = system.server_latency(pace.map(|pace| pace.latency)).on_machines(run.hardware.clone());
         let mut outcome =
             system.run(test, &names.to_world(plan), program_options(options, self.is_in_real_time));
         names.rename(&mut outcome);

@@ -144,6 +144,9 @@ impl ProgramNode {
             site.with_assertions(&format!("{}-{}", self.number, self.restarts), command.clone())?;
         let seed = self.run.decide.at("maelstrom.program", &[self.number, self.restarts]).u64();
         self.program.start_on(site.machine.as_ref(), &command, seed, self.number, self.now)?;
+        if let Some((machine, program)) = site.machine.as_ref().zip(self.program.simulated()) {
+            self.run.hardware.install(self.number, machine, program);
+        }
         self.assertions = Some(assertions);
         self.stage = Stage::Initializing(self.now.steady);
         self.prepare(json!({"type": "init", "node_id": self.name(), "node_ids": self.run.names.all()}));

@@ -6,13 +6,11 @@ use std::time::Duration;
 use squall_conductor::{Command, End, Program, SealedMachine};
 use squall_engine::driven::{DrivenNode, Io};
 
+use crate::last_words::LastWords;
 use crate::program_run::ProgramRun;
 use crate::real_program::RealProgram;
 use crate::real_time::TURN;
 use crate::stream_log::StreamLog;
-
-/// The last characters of a program's standard error that a failure shows.
-const SHOWN_ERRORS_MAX: usize = 600;
 
 /// The time of a node.
 #[derive(Clone, Copy, Debug, Default)]
@@ -50,7 +48,7 @@ pub(crate) struct NodeProgram {
     is_server: bool,
     running: Option<Running>,
     /// The end of what the program has written to its standard error, and a server to both streams.
-    errors: String,
+    errors: LastWords,
     /// What it has written there in its last turn.
     pub(crate) new_errors: Vec<u8>,
 }
@@ -69,7 +67,7 @@ impl NodeProgram {
             log: None,
             is_server: false,
             running: None,
-            errors: String::new(),
+            errors: LastWords::default(),
             new_errors: Vec::new(),
         }
     }
@@ -107,7 +105,8 @@ impl NodeProgram {
             }),
         };
         self.running = Some(running.map_err(|error| self.run.gaps.note_launch(node, &error))?);
-        self.simulated().filter(|_| StreamLog::wants_calls()).into_iter().for_each(Program::log_calls);
+        let wants_calls = StreamLog::wants_calls() || self.run.calls.is_some();
+        self.simulated().filter(|_| wants_calls).into_iter().for_each(Program::log_calls);
         Ok(())
     }
 
@@ -139,7 +138,9 @@ impl NodeProgram {
                 if let Some(what) = program.unsupported() {
                     self.run.gaps.note_unsupported(self.node, what);
                 }
-                StreamLog::add_calls(self.log.as_ref(), &program.take_logged_calls());
+                let (name, calls) = (StreamLog::name(self.log.as_ref()), program.take_logged_calls());
+                StreamLog::add_calls(name, &calls);
+                self.run.calls.iter().for_each(|all| all.add(self.node, name, &calls));
                 [program.take_output(), program.take_errors()]
             }
             Some(Running::Real(program)) => program.take_output(),
@@ -148,14 +149,10 @@ impl NodeProgram {
         let has_ended = self.end().is_some();
         self.log.iter_mut().for_each(|log| log.add([&output, &errors], has_ended));
         if self.is_server {
-            self.errors.push_str(&String::from_utf8_lossy(&output));
+            self.errors.add(&output, now.steady);
         }
-        self.errors.push_str(&String::from_utf8_lossy(&errors));
+        self.errors.add(&errors, now.steady);
         self.new_errors = errors;
-        let excess = self.errors.chars().count().saturating_sub(SHOWN_ERRORS_MAX);
-        if excess > 0 {
-            self.errors = self.errors.chars().skip(excess).collect();
-        }
         output
     }
 
@@ -197,8 +194,7 @@ impl NodeProgram {
 
     /// Returns what the program wrote last, to follow a sentence about it.
     pub(crate) fn last_words(&self) -> String {
-        let errors = self.errors.trim();
-        if errors.is_empty() { String::new() } else { format!("; it wrote last: {errors}") }
+        self.errors.text()
     }
 }
 

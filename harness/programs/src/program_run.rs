@@ -9,6 +9,7 @@ use squall_conductor::take_processor_time;
 use squall_engine::trial::Outcome;
 
 use crate::assertions::Assertions;
+use crate::call_record::CallRecord;
 use crate::gaps::Gaps;
 use crate::real_time::RealTime;
 use crate::sealed_machines::SealedMachines;
@@ -23,6 +24,7 @@ pub(crate) struct ProgramRun {
     pub(crate) real_time: Option<RealTime>,
     pub(crate) gaps: Gaps,
     pub(crate) machines: SealedMachines,
+    pub(crate) calls: Option<CallRecord>,
     was_interrupted: AtomicBool,
     processor_us: AtomicU64,
     calls_digest: AtomicU64,
@@ -35,6 +37,7 @@ impl ProgramRun {
             real_time: is_in_real_time.then(RealTime::new),
             gaps: Gaps::default(),
             machines: SealedMachines::default(),
+            calls: CallRecord::wanted(),
             was_interrupted: AtomicBool::new(false),
             processor_us: AtomicU64::new(0),
             calls_digest: AtomicU64::new(0),

@@ -1,8 +1,5 @@
 //! A node of the simulated world that is a server: it lets its processes and its clients run, and its [connections](Peers) to other
 //! machines travel as messages.
-//!
-//! The server keeps its data in a folder. A crash that loses what was not synced gives the files there their last synced content.
-//! The simulated disk of the node decides that: it has a record for each start, which is never synced.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,15 +30,13 @@ pub(crate) struct ServerNode<C> {
 }
 
 impl<C: Clients> ServerNode<C> {
-    pub(crate) fn new(boot: &Boot<u64>, run: &Arc<ServerRun>, clients: C) -> Self {
+    pub(crate) fn new(boot: &Boot<()>, run: &Arc<ServerRun>, clients: C) -> Self {
         let number = u32::try_from(boot.node).expect("few nodes");
-        let last_start = boot.disk.last().and_then(|last| last.record);
-        let has_lost_files = boot.restarts > 0 && last_start != Some(boot.restarts - 1);
         Self {
             peers: Peers::default(),
             clients,
             processes: None,
-            machine: Machine::new(run, number, boot.restarts, has_lost_files),
+            machine: Machine::new(run, number, boot.restarts),
             has_failed: false,
         }
     }
@@ -62,7 +57,6 @@ impl<C: Clients> ServerNode<C> {
         machine.begin_turn(NodeTime::of(io));
         if processes.is_none() {
             machine.boot().map_err(|error| ("start", error))?;
-            io.write(machine.restarts);
         }
         let processes = processes.get_or_insert_with(|| Processes::new(machine));
         machine.take_has_delivered();
@@ -127,7 +121,7 @@ impl<C> Drop for ServerNode<C> {
 impl<C: Clients> DrivenNode for ServerNode<C> {
     type Spec = C::Spec;
     type Message = Piece;
-    type Record = u64;
+    type Record = ();
 
     fn tick(&mut self, io: &mut Io<Self>) {
         self.advance(io);

@@ -1,6 +1,5 @@
 //! The things that the servers of one run have in common.
 
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -8,6 +7,7 @@ use squall_conductor::Routes;
 use squall_workloads::Decide;
 
 use crate::cluster_file::ClusterFile;
+use crate::hardware::Hardware;
 use crate::ports::Ports;
 use crate::program_run::ProgramRun;
 use crate::readiness::Readiness;
@@ -27,8 +27,7 @@ pub(crate) struct ServerRun {
     /// The folder with the data of all servers, in real time. In simulated time, each machine has its own.
     pub(crate) folder: Option<PathBuf>,
     pub(crate) decide: Decide,
-    /// The time that a sync takes.
-    pub(crate) sync_ns: RangeInclusive<u64>,
+    pub(crate) hardware: Arc<Hardware>,
 }
 
 impl ServerRun {

@@ -83,9 +83,7 @@ impl Setup {
             Some(content) => content.write(&disk),
             None => write_files(cluster, node, &cluster.simulated_ports(), &disk),
         };
-        written
-            .and_then(|()| machine.settle_disk(squall_conductor::DiskRules::default()))
-            .map_err(|error| format!("the disk of n{node} is not set up: {error}"))
+        written.map_err(|error| format!("the disk of n{node} is not set up: {error}"))
     }
 }
 

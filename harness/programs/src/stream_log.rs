@@ -44,10 +44,15 @@ impl StreamLog {
         tracing::enabled!(target: "call", tracing::Level::TRACE)
     }
 
+    /// Returns the name of the program that has this log, or none.
+    pub(crate) fn name(log: Option<&Self>) -> &str {
+        log.map_or("node", |log| &log.name)
+    }
+
     /// Logs system calls of a program with this name.
-    pub(crate) fn add_calls(log: Option<&Self>, calls: &[String]) {
+    pub(crate) fn add_calls(name: &str, calls: &[String]) {
         for call in calls {
-            tracing::trace!(target: "call", "{} {call}", log.map_or("node", |log| &log.name));
+            tracing::trace!(target: "call", "{name} {call}");
         }
     }
 }

@@ -1,11 +1,12 @@
 //! Checks that a plan gives the same run twice, and finds the first event that differs if it does not.
 //!
 //! A failing run is repeated to record its full trace. The recording counts only if it is the same run, to the last
-//! event of the digest.
+//! event of the digest, or if it fails in the same way. Runs of programs are compared by their system calls.
 
 use std::fmt;
 
 use squall_checker::Verdict;
+use squall_programs::{RecordedCall, record_calls};
 use squall_workloads::Workload;
 
 use crate::sim::TraceEntry;
@@ -18,12 +19,14 @@ pub use crate::released::in_determinism::*;
 const EVENTS_BEFORE: usize = 5;
 /// The number of pairs of fully recorded runs that are compared. A rare difference may not show in the first pair.
 const ATTEMPTS: usize = 3;
+/// The beginning of an event that is a system call.
+const CALL: &str = "call: ";
 
 /// The error for two runs of one plan that differ.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "not deterministic: one plan gave digest {first}, then {second}; {difference}\nusual suspects: {}",
-    usual_suspects()
+    usual_suspects(difference)
 )]
 pub struct NotDeterministic {
     /// The digest of all events in the first run.
@@ -35,7 +38,10 @@ pub struct NotDeterministic {
 }
 
 /// Lists the common reasons why two runs of a plan differ.
-fn usual_suspects() -> String {
+fn usual_suspects(difference: &Difference) -> String {
+    if matches!(difference, Difference::At(event) if event.is_call()) {
+        return "a result of one of these calls that shows the host, a file of the host that changes, the instruction RDRAND".into();
+    }
     let suspects = "an unbiased select! (repeatable with `squall test`), another thread, a static \
                     variable";
     match squall_still::self_check() {
@@ -68,6 +74,12 @@ pub struct Divergence {
     pub before: Vec<String>,
 }
 
+impl Divergence {
+    fn is_call(&self) -> bool {
+        self.one.iter().chain(&self.other).any(|event| event.starts_with(CALL))
+    }
+}
+
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self::At(event) = self else {
@@ -76,7 +88,8 @@ impl fmt::Display for Difference {
         };
         let Divergence { time_us, node, one, other, before } = &**event;
         let text = |event: &Option<String>| event.clone().unwrap_or_else(|| "nothing more".into());
-        write!(f, "the first event that differs is at {} on {node}:", seconds(*time_us))?;
+        let what = if event.is_call() { "system call" } else { "event" };
+        write!(f, "the first {what} that differs is at {} on {node}:", seconds(*time_us))?;
         write!(f, "\n  in one run     {}\n  in the other   {}", text(one), text(other))?;
         if !before.is_empty() {
             write!(f, "\n  before it      {}", before.join("\n                 "))?;
@@ -104,7 +117,7 @@ pub fn rerun<S: SystemUnderTest<W>, W: Workload>(
 pub(crate) type ConfirmedRun = (Outcome, Option<Box<NotDeterministic>>);
 
 /// Runs a plan a second time if its first run has failed, with every message and event recorded, or if `is_repeated`. Returns
-/// the second outcome if both runs are equal, and otherwise the first one.
+/// the second outcome if both runs are equal or fail in the same way, and otherwise the first one.
 pub(crate) fn confirm(
     run: &dyn Fn(RunOptions) -> Outcome,
     options: RunOptions,
@@ -112,13 +125,33 @@ pub(crate) fn confirm(
     is_repeated: bool,
 ) -> ConfirmedRun {
     let has_failed = first.verdict == Verdict::Invalid;
-    if !has_failed && !is_repeated {
+    let is_worth_a_run =
+        if has_failed { has_simulated_time(&first) } else { is_repeated && first.is_repeatable };
+    if !is_worth_a_run {
         return (first, None);
     }
-    match rerun_with(run, &first, if has_failed { options.traced() } else { options }) {
-        Ok(second) => (second, None),
-        Err(difference) => (first, Some(difference)),
-    }
+    let options = if has_failed { options.traced() } else { options };
+    let second = run(options);
+    let difference = compare(run, &first, &second, options);
+    let is_equal = difference.is_none() && first.is_repeatable && second.is_repeatable;
+    (if is_equal || fail_alike(&first, &second) { second } else { first }, difference)
+}
+
+/// Returns false for a run of programs in real time, which has no digest of calls. Other runs can be repeated, at least nearly.
+pub(crate) fn has_simulated_time(outcome: &Outcome) -> bool {
+    outcome.is_repeatable || outcome.calls_digest != 0
+}
+
+/// Returns true if both runs fail the same check first.
+fn fail_alike(one: &Outcome, other: &Outcome) -> bool {
+    let check = |outcome: &Outcome| {
+        outcome
+            .violations
+            .first()
+            .filter(|_| outcome.verdict == Verdict::Invalid)
+            .map(|first| first.check.clone())
+    };
+    check(one).is_some() && check(one) == check(other)
 }
 
 /// Repeats a run by calling `run`, and compares both runs like [`rerun`]. Runs that are not repeatable are not compared.
@@ -131,19 +164,44 @@ pub(crate) fn rerun_with(
         return Ok(first.clone());
     }
     let second = run(options);
-    if !second.is_repeatable {
-        // It says so itself, and shows nothing about the first run.
-        return Ok(first.clone());
+    match compare(run, first, &second, options) {
+        Some(difference) => Err(difference),
+        // A run that is not repeatable says so itself, and shows nothing about the first one.
+        None => Ok(if second.is_repeatable { second } else { first.clone() }),
     }
-    if second.digest == first.digest && second.verdict == first.verdict {
-        return Ok(second);
+}
+
+/// Returns the difference between two repeatable runs of a plan, for which it makes further runs. `None` if they are equal.
+fn compare(
+    run: &dyn Fn(RunOptions) -> Outcome,
+    first: &Outcome,
+    second: &Outcome,
+    options: RunOptions,
+) -> Option<Box<NotDeterministic>> {
+    let is_equal = second.digest == first.digest && second.verdict == first.verdict;
+    if is_equal || !first.is_repeatable || !second.is_repeatable {
+        return None;
     }
-    let traced = || run(options.traced());
-    let event = (0..ATTEMPTS).find_map(|_| divergence(&traced(), &traced()));
+    let recorded = || {
+        let mut outcome = None;
+        let calls = record_calls(|| outcome = Some(run(options.traced())));
+        (outcome.expect("it has run"), calls)
+    };
+    let event = (0..ATTEMPTS).find_map(|_| {
+        let ((one, calls), (other, other_calls)) = (recorded(), recorded());
+        let event = divergence(&one, &other);
+        // In runs that are equal, a call that differs has done no harm.
+        let is_harmful = event.is_some() || one.digest != other.digest;
+        first_difference(&calls, &other_calls, call_event).filter(|_| is_harmful).or(event)
+    });
     // The traced runs may be equal by chance. Then the histories of the first two runs may still show the difference.
-    let event = event.or_else(|| divergence(&without_trace(first), &without_trace(&second)));
+    let event = event.or_else(|| divergence(&without_trace(first), &without_trace(second)));
     let difference = event.map_or(Difference::Hidden, |event| Difference::At(Box::new(event)));
-    Err(Box::new(NotDeterministic { first: first.digest.clone(), second: second.digest, difference }))
+    Some(Box::new(NotDeterministic {
+        first: first.digest.clone(),
+        second: second.digest.clone(),
+        difference,
+    }))
 }
 
 /// Returns a copy of an outcome without its trace, because only one of two runs may have one.
@@ -170,6 +228,11 @@ fn traced_event(entry: &TraceEntry) -> DescribedEvent {
     };
     let text = format!("{} {node} {what} {link}{detail}", seconds(*time));
     DescribedEvent { time_us: entry.time, node: entry.node.clone(), text }
+}
+
+fn call_event(call: &RecordedCall) -> DescribedEvent {
+    let node = format!("n{}", call.node);
+    DescribedEvent { time_us: call.time_us, text: format!("{CALL}{node} {}", call.text), node }
 }
 
 fn history_event(line: &HistoryLine) -> DescribedEvent {

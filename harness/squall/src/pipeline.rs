@@ -24,7 +24,7 @@ const EXPLAINING_MIN: Duration = Duration::from_secs(1);
 /// The folder and the record of a stored run, or the reason why it could not be stored.
 type Stored = Result<(PathBuf, RunRecord), StoreError>;
 
-/// A plan that has been run. A failure has every message and event, unless its second run differed.
+/// A plan that has been run. A failure has every message and event, unless its second run did not fail alike.
 #[derive(Debug)]
 pub(crate) struct FinishedRun {
     pub(crate) system: TestedSystem,
@@ -88,11 +88,11 @@ impl FinishedRun {
         Self { system: system.clone(), plan, outcome, difference, began: Timestamp::now(), elapsed_ms }
     }
 
-    /// Stores the run in the results, and shrinks it if it fails and repeats.
+    /// Stores the run in the results, and shrinks it if it fails, and does so again.
     pub(crate) fn keep(&self, store: &Store, budget: ShrinkBudget<'_>) -> Result<KeptRun, StoreError> {
         // The run is stored first, so that nothing is lost if shrinking is killed.
         let (folder, record) = self.store(RunPlace::Results(store))?;
-        let can_shrink = self.outcome.verdict == Verdict::Invalid && self.difference.is_none();
+        let can_shrink = self.outcome.verdict == Verdict::Invalid;
         let shrunk =
             if can_shrink { ShrunkRun::new(&self.system, &self.plan, &folder, budget) } else { Ok(None) };
         Ok(KeptRun { record, shrunk })

@@ -100,6 +100,7 @@ struct TestedPrograms {
     files: Vec<PathBuf>,
     /// The options of squall that name the programs.
     options: String,
+    is_in_real_time: bool,
 }
 
 impl TestedPrograms {
@@ -157,6 +158,7 @@ impl TestedPrograms {
             experiment: maelstrom::experiment(test, system),
             files: program.iter().filter_map(|word| file(word)).collect(),
             options: format!("-- {}", words.join(" ")),
+            is_in_real_time,
         })
     }
 
@@ -179,12 +181,13 @@ impl TestedPrograms {
             shell_quote(&path.to_string_lossy()),
             model.map(ModelCommand::option).unwrap_or_default()
         );
-        Ok(Self { experiment, files, options })
+        Ok(Self { experiment, files, options, is_in_real_time })
     }
 
     /// Returns the programs as the system under test of a command.
     fn into_system(self) -> TestedSystem {
-        self.experiment.system().clone().named(Invocation::by_options(self.options), &self.files)
+        let system = self.experiment.system().clone().in_real_time(self.is_in_real_time);
+        system.named(Invocation::by_options(self.options), &self.files)
     }
 }
 

@@ -139,6 +139,7 @@ impl Program {
             Event::Time => State::Returning(0),
             Event::Sync(sync) if self.finish_sync(sync) => State::Ready(0),
             Event::Sync(_) => State::Returning(-i64::from(libc::EIO)),
+            Event::Stall => State::AtCall,
             Event::Pause => State::Ready(0),
             Event::Wake { .. } => State::Returning(-i64::from(libc::ETIMEDOUT)),
         };

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use squall_durability::{Journal, PAGE_BYTES, Rules, SyncTicket, Tearing};
 
-use crate::{DiskActivity, DiskConditions, FileDamage};
+use crate::{DiskConditions, FileDamage, MachineActivity};
 
 use super::disk_files::{DiskFiles, Unnoted, data_pages};
 use super::image::{Image, Name};
@@ -29,7 +29,7 @@ pub(super) struct Disk {
     files: DiskFiles,
     journal: Journal<DiskFiles>,
     pub(super) conditions: DiskConditions,
-    pub(super) activity: DiskActivity,
+    pub(super) activity: MachineActivity,
     /// The last writes, each with its file.
     recent_writes: VecDeque<(u64, Range<u64>)>,
     /// The regular file that was synced last.
@@ -63,7 +63,7 @@ impl Disk {
             files: DiskFiles::new(path),
             journal: Journal::default(),
             conditions: DiskConditions::default(),
-            activity: DiskActivity::default(),
+            activity: MachineActivity::default(),
             recent_writes: VecDeque::new(),
             last_synced: 0,
             synced_elsewhere: None,
@@ -104,6 +104,7 @@ impl Disk {
     /// Notes that names have changed in one step, each in a directory and at a path. `is_replacement` says that the first one led
     /// to another file before.
     pub(super) fn note_names(&mut self, names: &[(u64, &Path)], is_replacement: bool) -> io::Result<()> {
+        self.activity.has_renamed |= names.len() == 2;
         let mut step = Vec::new();
         for (directory, path) in names {
             let file = fs::symlink_metadata(path).ok();
@@ -132,8 +133,8 @@ impl Disk {
     }
 
     fn note_error(&mut self, text: String) {
-        self.activity.changed_calls += 1;
-        self.activity.error.get_or_insert(text);
+        self.activity.is_disk_disturbed = true;
+        self.activity.disk_error.get_or_insert(text);
     }
 
     /// Begins to sync bytes of a file, or a directory. `is_data_only` is true for `fdatasync` and its kind. `opened` is the file
@@ -167,7 +168,7 @@ impl Disk {
             return false;
         }
         if self.conditions.syncs_lie {
-            self.activity.changed_calls += 1;
+            self.activity.is_disk_disturbed = true;
             return true;
         }
         let is_durable = self.journal.finish_sync(&mut self.files, ticket);

@@ -16,7 +16,7 @@ use super::descriptors::open_flags;
 use super::disk::{Disk, PendingSync};
 use super::mappings::shared_place;
 use super::paths::path_of;
-use super::thread::{Event, Handled, Thread};
+use super::thread::{Event, Handled, State, Thread, Wait};
 use super::{Program, ptrace, transfers};
 
 /// The most bytes that the kernel writes in one call, and the most requests of `io_submit`.
@@ -217,11 +217,21 @@ impl Program {
         }
     }
 
-    /// Returns the time by which faults delay a sync that begins now.
+    /// Notes that a sync begins, and returns the time by which faults delay it.
     fn sync_delay_ns(&self) -> u64 {
         let mut disk = self.disk().expect("only a disk has syncs");
-        disk.activity.changed_calls += u64::from(disk.conditions.sync_delay_ns > 0);
+        disk.activity.has_begun_sync = true;
+        disk.activity.is_disk_disturbed |= disk.conditions.sync_delay_ns > 0;
         disk.conditions.sync_delay_ns
+    }
+
+    /// Notes whether a sync is in flight, when the program has come to rest.
+    pub(super) fn note_rest(&self) {
+        let is_syncing =
+            |thread: &Thread| matches!(&thread.state, State::Waiting(Wait { event: Event::Sync(_), .. }));
+        if self.threads.iter().any(is_syncing) {
+            self.disk().expect("only a disk has syncs").activity.is_syncing = true;
+        }
     }
 
     /// Ends a program whose change the disk cannot follow.

@@ -42,6 +42,7 @@ mod routes;
 mod sealed;
 mod signals;
 mod sockets;
+mod stalls;
 mod status;
 mod steps;
 mod synced_files;
@@ -77,6 +78,7 @@ use call_log::CallLog;
 use file_times::FileTimes;
 use random::{Random, mix};
 use sockets::Membership;
+use stalls::Staller;
 use thread::{State, Thread};
 use ticker::Ticking;
 use time_page::TimePage;
@@ -130,6 +132,7 @@ pub struct Program {
     /// The time that a sync takes, if the disk of the machine follows this program.
     sync_ns: Option<RangeInclusive<u64>>,
     files: Option<SyncedFiles>,
+    staller: Option<Staller>,
     /// The number of events after which a blocked call may succeed.
     progress: u64,
     /// True if the program reads signals from a descriptor.
@@ -242,6 +245,7 @@ impl Program {
             traffic: Vec::new(),
             sync_ns: None,
             files: None,
+            staller: None,
             progress: 0,
             has_signal_descriptor: false,
             has_written: false,
@@ -279,6 +283,7 @@ impl Program {
         self.now_ns = self.now_ns.max(now_ns);
         self.own_ns = self.own_ns.max(self.now_ns);
         self.time.set_ns(self.own_ns);
+        self.plan_stalls();
         let _descriptors = launch::keep_descriptors();
         let _ticking = Ticking::begin();
         // A thread that goes on may ask for what has arrived without waiting.
@@ -298,6 +303,7 @@ impl Program {
             self.give_turn(thread);
         }
         self.own_ns = self.time.now_ns();
+        self.note_rest();
         self.collect_streams();
     }
 

@@ -180,7 +180,7 @@ fn process_statistics(real: &str) -> Option<String> {
     let (name, fields) = real.rsplit_once(") ")?;
     let correct = |(field, number): (&str, u32)| match number {
         3 if field != "Z" => "S".to_owned(),
-        10..=17 | 39 | 42..=44 => "0".into(),
+        10..=17 | 35 | 39 | 42..=44 => "0".into(),
         22 => "100000".into(),
         24 => (RESIDENT_KIB / 4).to_string(),
         _ => field.into(),

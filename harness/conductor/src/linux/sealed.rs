@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use libc::{c_int, pid_t};
 
-use crate::{DiskActivity, DiskConditions, DiskRules, FileDamage, LaunchError, Tearing};
+use crate::{DiskConditions, DiskRules, FileDamage, LaunchError, MachineActivity, Stalls, Tearing};
 
 use super::disk::Disk;
 use super::file_times::FileTimes;
@@ -33,6 +33,7 @@ struct Holder {
     times: Arc<Mutex<FileTimes>>,
     /// The disk, from the moment at which the machine is built.
     disk: OnceLock<Mutex<Disk>>,
+    stalls: Mutex<Option<Stalls>>,
 }
 
 /// The steps by which a program enters a machine, for each of the three processes that its start needs.
@@ -104,7 +105,13 @@ impl SealedMachine {
             hold(steps, report.as_raw_fd());
         }
         drop(report);
-        let machine = Self(Arc::new(Holder { process, namespaces, times, disk: OnceLock::new() }));
+        let machine = Self(Arc::new(Holder {
+            process,
+            namespaces,
+            times,
+            disk: OnceLock::new(),
+            stalls: Mutex::default(),
+        }));
         let mut bytes = Vec::new();
         reports.read_to_end(&mut bytes).map_err(|error| refused("read a pipe", error))?;
         if let Some(Failure { step, error }) = Failure::parse(&bytes) {
@@ -155,8 +162,17 @@ impl SealedMachine {
         self.disk().conditions = conditions;
     }
 
-    /// Returns the events on the disk since the last call.
-    pub fn take_disk_activity(&self) -> DiskActivity {
+    /// Sets the fault that stalls the threads of the programs that [allow](crate::Program::allow_stalls) it.
+    pub fn set_stalls(&self, stalls: Option<Stalls>) {
+        *self.0.stalls.lock().expect("no panic while they are in use") = stalls;
+    }
+
+    pub(super) fn stalls(&self) -> Option<Stalls> {
+        *self.0.stalls.lock().expect("no panic while they are in use")
+    }
+
+    /// Returns the events on the machine since the last call.
+    pub fn take_activity(&self) -> MachineActivity {
         std::mem::take(&mut self.disk().activity)
     }
 

@@ -59,6 +59,8 @@ pub(super) enum Event {
     Time,
     /// Nothing but time, for a thread that was interrupted while it computed.
     Pause,
+    /// Nothing but time, before a call that the conductor has not handled yet.
+    Stall,
     /// The end of a sync, behind the call that has begun it.
     Sync(PendingSync),
     /// Another thread wakes the waiters of this futex, if they have one of the bits in common.

@@ -178,6 +178,18 @@ impl TimePage {
         }
     }
 
+    /// Lowers the limit, so that the thread stops which makes this reading from now, counted from 1. Returns false if the usual
+    /// limit comes first. The next change of the time sets that again.
+    pub(super) fn stop_at_reading(&self, readings: u64) -> bool {
+        let limit_ns = self.now_ns() + readings * READING_NS;
+        self.words[3].fetch_min(limit_ns, Ordering::Relaxed) > limit_ns
+    }
+
+    /// Returns true if a thread has stopped in a reading behind the limit.
+    pub(super) fn is_reading_stop(registers: &user_regs_struct) -> bool {
+        (CODE..ADDRESS + LENGTH as u64).contains(&registers.rip)
+    }
+
     pub(super) fn set_wall_offset_ns(&mut self, offset_ns: i64) {
         self.wall_offset_ns = offset_ns;
     }

@@ -170,7 +170,7 @@ impl Program {
             self.busy_turns += 1;
             return Handled::Stops(State::AtCall);
         }
-        Handled::Becomes(State::AtCall)
+        self.stall(thread).unwrap_or(Handled::Becomes(State::AtCall))
     }
 
     fn handle_stop(&mut self, thread: &mut Thread, stop: Stop) -> Handled {

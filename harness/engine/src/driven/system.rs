@@ -8,7 +8,7 @@ use squall_cluster::node::{Micros, NodeId};
 use squall_workloads::{Decide, Workload, maelstrom};
 
 use crate::built_in::RunningCluster;
-use crate::sim::{Latency, World, WorldConfig};
+use crate::sim::{Latency, Machines, World, WorldConfig};
 use crate::trial::{
     DRIVEN_MODE, Outcome, Plan, RunOptions, Service, Simulator, SystemUnderTest, in_simulated_thread, run,
 };
@@ -27,6 +27,7 @@ pub struct Driven<N: DrivenNode> {
     has_ordered_links: bool,
     server_latency: Option<maelstrom::Latency>,
     service: Service,
+    machines: Option<Arc<dyn Machines>>,
     start: StartNode<N>,
 }
 
@@ -54,6 +55,7 @@ pub fn driven<N: DrivenNode>(
         has_ordered_links: false,
         server_latency: None,
         service: Service::default(),
+        machines: None,
         start: Arc::new(start),
     }
 }
@@ -90,6 +92,13 @@ impl<N: DrivenNode> Driven<N> {
         Self { service: Service { servers: Some(servers), start_max }, ..self }
     }
 
+    /// Sets the machines on which the nodes run programs, for one run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn on_machines(self, machines: Arc<dyn Machines>) -> Self {
+        Self { machines: Some(machines), ..self }
+    }
+
     fn world(&self, plan: &Plan<()>, clients: u64, options: RunOptions) -> World<Host<N>> {
         let decide = Decide::new(plan.key);
         let config = WorldConfig {
@@ -115,6 +124,7 @@ impl<N: DrivenNode> Driven<N> {
         };
         let mut world = World::new(config, servers, (0..clients).map(client).collect(), None, FailureMonitor);
         world.network.server_latency = self.server_latency;
+        self.machines.iter().cloned().for_each(|machines| world.attach(machines));
         world
     }
 }

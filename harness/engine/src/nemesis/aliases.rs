@@ -15,6 +15,7 @@ const ALIASES: &[(&str, &[&str])] = &[
     ("crash", &["kill", "restart"]),
     ("crash-all", &["kill-all"]),
     ("pause", &["freeze", "suspend", "hammer-time"]),
+    ("slow", &["stall"]),
     ("clock-jump", &["clock-skew", "skew", "clock-bump"]),
     ("lose-unsynced", &["fsync", "power-loss"]),
     ("lying-sync", &["lying-fsync"]),

@@ -55,10 +55,9 @@ impl FaultKind {
             // The kinds of a user's messages are unknown, so that none can be filtered out.
             SystemKind::Driven => !matches!(self.fault, Fault::Link(LinkFault::Filter { .. })),
             SystemKind::Hosted => self.fault.suits_any_software(),
-            // Squall does not simulate the disks of programs.
-            SystemKind::Program | SystemKind::Server => {
-                self.fault.suits_any_software() && self.fault.family() != Family::Disk
-            }
+            // Maelstrom nodes have no simulated disk.
+            SystemKind::Program => self.fault.suits_any_software() && self.fault.family() != Family::Disk,
+            SystemKind::Server => self.fault.suits_any_software() || self.fault.family() == Family::Disk,
             // Clients share a host on which no fault acts, so a single server has no links to disturb.
             SystemKind::Own => {
                 self.fault.is_basic() && (topology.servers > 1 || self.fault.family() == Family::Process)

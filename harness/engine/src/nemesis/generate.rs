@@ -14,7 +14,8 @@ use super::faults::clock::ClockFault;
 use super::faults::partition::PartitionFault;
 use super::faults::process::{DiskLoss, ProcessFault};
 use super::faults::{Family, Fault};
-use super::model::{SystemKind, Topology};
+use super::inside_steps::{draw_aimed_crash, draw_slow_syncs};
+use super::model::{REPLY_DURING_SYNC, SystemKind, Topology};
 use super::patterns::{FaultPattern, PatternPart, patterns};
 use super::planned::PlannedFault;
 use super::target::{ClientSide, Target};
@@ -29,6 +30,8 @@ const FAULTS_PER_TEN_SECONDS_MAX: u64 = 15;
 const TRIGGERED_PPM: u32 = 350_000;
 /// The most faults with triggers in a generated plan.
 const TRIGGERED_MAX: u64 = 3;
+/// The probability that a seed for servers has crashes at events of their disks, in parts per million.
+const AIMED_PPM: u32 = 600_000;
 /// The time for which the last fault takes the leader of a user's system away, in per cent of its time for recovery.
 const LEADERLESS_PERCENT: (u64, u64) = (40, 75);
 /// The probability that all clocks of a user's system are wrong for the whole run, if the seed has faults of clocks, in
@@ -65,6 +68,7 @@ fn build<'topology>(
     }
     let profile = SeedProfile::draw(&selected, *selection == Selection::All, decide, topology);
     let mut plan = PlanBuilder::new(profile, topology);
+    plan.add_aimed_crashes(&selected, decide);
     plan.add_lasting_fault(decide);
     plan.add_changes(decide);
     plan.add_damage(decide);
@@ -203,6 +207,32 @@ impl<'topology> PlanBuilder<'topology> {
     fn new(profile: SeedProfile, topology: &'topology Topology) -> Self {
         assert!(!profile.kinds.is_empty(), "a plan draws from at least one kind");
         Self { profile, topology, faults: Vec::new(), placed: Vec::new(), spent_ms: 0 }
+    }
+
+    /// Adds crashes of servers at events of their disks, for some seeds. Syncs are slow meanwhile, if that is selected.
+    fn add_aimed_crashes(&mut self, selected: &[&'static FaultKind], decide: &Decide) {
+        let topology = self.topology;
+        let is_selected = |name: &&str| selected.iter().any(|kind| kind.name == *name);
+        let crashes: Vec<&str> = ["crash", "crash", "crash-all"].into_iter().filter(is_selected).collect();
+        let mut draw = decide.at("nemesis.aimed", &[]);
+        if topology.system != SystemKind::Server || crashes.is_empty() || !draw.chance(AIMED_PPM) {
+            return;
+        }
+        for place in 0..draw.range(1..=TRIGGERED_MAX) {
+            let mut draw = decide.at("nemesis.aimed-crash", &[place]);
+            let strikes_all = *draw.pick(&crashes) == "crash-all";
+            let (crash, trigger) = draw_aimed_crash(&mut draw, strikes_all, topology);
+            let at_ms = draw.range(0..=topology.horizon_ms * 3 / 4);
+            let awaits_answer = trigger.event == REPLY_DURING_SYNC;
+            // These faults leave room for all others.
+            let others = self.profile.faults_max;
+            let (before, slow) = (self.faults.len(), draw_slow_syncs(&mut draw, topology));
+            self.profile.faults_max = usize::MAX;
+            if self.offer(at_ms, vec![crash], Some(trigger)) && awaits_answer && is_selected(&"slow-sync") {
+                self.offer(at_ms, slow, None);
+            }
+            self.profile.faults_max = others + self.faults.len() - before;
+        }
     }
 
     /// Adds a mild fault that lasts for the whole run, if the seed has one.
@@ -447,7 +477,8 @@ impl<'topology> PlanBuilder<'topology> {
             *target = match *target {
                 Target::Follower(nth) => Target::Server((leader + 1 + nth) % servers),
                 Target::Server(server) => Target::Server(server),
-                Target::Leader | Target::Role { .. } | Target::Actor => Target::Server(leader),
+                Target::Actor => Target::Actor,
+                Target::Leader | Target::Role { .. } => Target::Server(leader),
             };
         }
     }

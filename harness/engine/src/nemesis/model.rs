@@ -78,6 +78,15 @@ pub const REPORTED: &str = "reported";
 const DRIVEN_EVENTS: &[(&str, bool)] =
     &[("leader-elected", true), ("step-down", true), ("reply-sent", false), (REPORTED, false)];
 
+/// The event that a server begins to sync a file.
+pub(crate) const SYNC_BEGUN: &str = "sync-begun";
+/// The event that a server answers a client while one of its syncs is in flight.
+pub(crate) const REPLY_DURING_SYNC: &str = "reply-during-sync";
+/// The event that a server renames a file.
+pub(crate) const RENAMED: &str = "renamed";
+/// The events that the disk of a server shows. They have no moments before a sync or before sending.
+pub(super) const DISK_EVENTS: [&str; 3] = [SYNC_BEGUN, REPLY_DURING_SYNC, RENAMED];
+
 /// The kind of the system under test, which decides the faults that can happen to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -94,7 +103,7 @@ pub enum SystemKind {
     /// Unmodified programs. They suffer faults of the network and pauses, and crashes only if these are selected by name: most such
     /// programs keep nothing on their disks.
     Program,
-    /// Unmodified servers, which keep their data in files. They suffer what happens to programs, and crashes.
+    /// Unmodified servers, which keep their data in files. They suffer what happens to programs, crashes and faults of disks.
     Server,
     /// A user's own system under turmoil. It suffers only basic faults: see [`Fault::is_basic`](super::Fault::is_basic).
     Own,

@@ -19,6 +19,7 @@ use super::aliases::{fold, without_alias};
 use super::catalogue::unknown_fault;
 use super::faults::Fault;
 use super::line::{PlanLine, WHERE_EVENTS, suggestion};
+use super::model::DISK_EVENTS;
 use super::model::Topology;
 use super::planned::{FaultId, PlannedFault};
 use super::target::Target;
@@ -133,9 +134,11 @@ fn fault(line: &mut PlanLine<'_>) -> Result<Fault, ReadError> {
 /// Reads `EVENT [before sync|before send] [of TARGET] [nth NUMBER] [from TIME]`. Returns the time and the trigger.
 fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<Trigger>), ReadError> {
     let event = line.word("an event, as in leader-elected")?;
-    if !Event::KINDS.contains(&event) {
-        return Err(line
-            .complain(format!("unknown event {event:?}{}", suggestion(event, Event::KINDS, WHERE_EVENTS))));
+    let known = [Event::KINDS, &DISK_EVENTS].concat();
+    if !known.contains(&event) {
+        return Err(
+            line.complain(format!("unknown event {event:?}{}", suggestion(event, &known, WHERE_EVENTS)))
+        );
     }
     let mut trigger = Trigger::first(event);
     if line.takes("before") {

@@ -12,10 +12,10 @@ use thiserror::Error;
 
 use super::faults::Downtime;
 use super::line::{WHERE_EVENTS, WHERE_MESSAGES, suggestion};
-use super::model::{SystemKind, Topology};
+use super::model::{DISK_EVENTS, SystemKind, Topology};
 use super::planned::{FaultId, PlannedFault};
 use super::target::{Links, Target};
-use super::trigger::{NTH_MAX, Trigger};
+use super::trigger::{Moment, NTH_MAX, Trigger};
 
 /// The most faults in one plan.
 pub const FAULTS_MAX: usize = 1_000;
@@ -187,7 +187,19 @@ impl FaultCheck<'_> {
 
     fn trigger(&self, trigger: &Trigger) -> Result<(), PlanError> {
         let is_known = Event::KINDS.contains(&trigger.event.as_str());
-        if !is_known && self.topology.system != SystemKind::Driven {
+        let (event, system) = (&trigger.event, self.topology.system);
+        if DISK_EVENTS.contains(&event.as_str()) && system != SystemKind::Driven {
+            if system != SystemKind::Server {
+                return Err(
+                    self.problem(format!("only the servers of a cluster file have the event {event}"))
+                );
+            }
+            if trigger.moment != Moment::After {
+                return Err(
+                    self.problem(format!("a fault begins after {event}: remove \"before\" and its word"))
+                );
+            }
+        } else if !is_known && system != SystemKind::Driven {
             return Err(self.unknown("event", &trigger.event, Event::KINDS, WHERE_EVENTS));
         }
         self.number("nth", u64::from(trigger.nth), 1, u64::from(NTH_MAX))?;

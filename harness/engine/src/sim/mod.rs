@@ -36,6 +36,8 @@ pub use panics::{NEEDS_TURMOIL, PanicRecorder};
 pub use planned_schedule::{PlannedAction, PlannedEvent, PlannedSchedule};
 pub(crate) use recorded_world::RecordedWorld;
 pub(crate) use simulation::{CLIENTS, HostFuture, Simulation};
+#[doc(hidden)]
+pub use squall_still::elapsed;
 pub(crate) use tokio_world::{TokioWorld, TokioWorldConfig};
 pub use trace::{TraceEntry, packed_trace};
 pub(crate) use turmoil_hosts::{TurmoilFaults, TurmoilSurface};
@@ -45,3 +47,5 @@ pub(crate) use world::server::{
     Server,
 };
 pub(crate) use world::{ClientsOfWorld, SimulatedWorld, World, WorldConfig};
+#[doc(hidden)]
+pub use world::{MachineReport, Machines};

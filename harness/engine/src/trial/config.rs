@@ -241,9 +241,9 @@ impl RunConfig {
                     .into(),
             );
         }
-        if !self.survives.is_none() && ![HOSTED_MODE, DRIVEN_MODE].contains(&mode.as_str()) {
+        if !self.survives.is_none() && ![HOSTED_MODE, DRIVEN_MODE, SERVERS_MODE].contains(&mode.as_str()) {
             return Some(format!(
-                "survives is for driven nodes and for systems on Squall's hosts, not for mode {mode}: remove it"
+                "survives is for servers, driven nodes and systems on Squall's hosts, not for mode {mode}: remove it"
             ));
         }
         if is(Mode::Single) && nodes != 1 {

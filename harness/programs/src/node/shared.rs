@@ -11,6 +11,7 @@ use squall_workloads::maelstrom::MaelstromOp;
 use squall_workloads::{Decide, MaelstromTest};
 
 use super::Names;
+use crate::hardware::Hardware;
 use crate::program_run::ProgramRun;
 use crate::services::Services;
 
@@ -26,6 +27,7 @@ pub(crate) struct NodeRun {
     pub(crate) test: MaelstromTest,
     pub(crate) command: Command,
     pub(crate) programs: Arc<ProgramRun>,
+    pub(crate) hardware: Arc<Hardware>,
     pub(crate) names: Names,
     pub(crate) clients: u32,
     pub(crate) decide: Decide,

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use squall_checker::Verdict;
 
 use crate::experiment::TestedSystem;
 
@@ -35,7 +36,11 @@ impl ExplainCommand {
         let path = shrunk_or_original(&self.path)?;
         let system = self.program.system_of(system, &path)?;
         let run = TracedRun::new(&system, &path)?;
-        if let Some(exit) = run.print_difference() {
+        // The story of a failure that repeats is worth reading even if bytes differ.
+        let differs = run.print_difference();
+        let still_fails =
+            |exit: &Exit| *exit == Exit::NotDeterministic && run.outcome.verdict == Verdict::Invalid;
+        if let Some(exit) = differs.filter(|exit| !still_fails(exit)) {
             return Ok(exit);
         }
         let Some(story) = run.story() else {
@@ -52,6 +57,6 @@ impl ExplainCommand {
             let variations = story.variations.as_ref().map(ToString::to_string).unwrap_or_default();
             console.text(&format!("{story}\n{variations}"))?;
         }
-        Ok(Exit::Valid)
+        Ok(differs.unwrap_or(Exit::Valid))
     }
 }

@@ -44,12 +44,9 @@ impl ShrinkCommand {
         let console = self.output.console();
         let stored = replay::read_for(&self.program.system_of(system, &self.path)?, &self.path)?;
         let run = FinishedRun::execute(&stored.experiment, stored.plan.clone(), false);
-        if let Some(exit) = print_not_deterministic(&run) {
-            return Ok(exit);
-        }
-        let outcome = &run.outcome;
+        let (outcome, differs) = (&run.outcome, print_not_deterministic(&run));
         if outcome.verdict != Verdict::Invalid {
-            if let Some(exit) = print_difference(stored.compare(outcome)) {
+            if let Some(exit) = differs.or_else(|| print_difference(stored.compare(outcome))) {
                 return Ok(exit);
             }
             print_error(&format!(
@@ -71,6 +68,6 @@ impl ShrinkCommand {
         if let Some(shrunk) = shrunk.filter(|_| self.output.json) {
             console.json(&shrunk.record.run)?;
         }
-        Ok(Exit::Invalid)
+        Ok(differs.unwrap_or(Exit::Invalid))
     }
 }

@@ -6,6 +6,7 @@
 mod built_in;
 mod config;
 mod error;
+mod left_out;
 mod names;
 mod released;
 mod scenarios;
@@ -25,6 +26,7 @@ pub use crate::built_in::{ClusterPlan, ClusterWorkload, WorkloadConstructor, clu
 pub(crate) use built_in::cluster_and_workload;
 pub use config::{ExperimentConfig, PlanText};
 pub use error::ExperimentError;
+use left_out::{LeftOut, happens_in_real_time};
 pub use names::{UnknownName, create_workload, find_scenario, parse_bug, parse_mode, parse_simulator};
 pub use scenarios::{SCENARIOS, Scenario};
 pub use tested_system::OwnSystem;
@@ -90,6 +92,12 @@ impl Experiment {
     /// Returns the plan that a seed generates in this experiment.
     pub fn plan(&self, seed: u64) -> ClusterPlan {
         let mut plan = self.system.subject.runner().plan(&self.settings, seed);
+        if self.system.is_in_real_time {
+            plan.faults.retain(|planned| planned.on.is_none() && happens_in_real_time(&planned.fault));
+            plan.minima
+                .iter_mut()
+                .for_each(|minima| minima.effective_faults *= u64::from(!plan.faults.is_empty()));
+        }
         if let Some(faults) = &self.faults {
             plan.faults.clone_from(faults);
             plan.limits.may_leave |= self.may_leave_model;
@@ -122,7 +130,11 @@ impl Experiment {
     }
 
     fn run_with(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
-        self.system.subject.runner().run(plan, options)
+        let mut outcome = self.system.subject.runner().run(plan, options);
+        // A plan without minima was shrunk or written by hand, so its faults no longer follow from the selection.
+        let left_out = plan.minima.and_then(|_| LeftOut::find(&plan.config, self.system.is_in_real_time));
+        outcome.remarks.extend(left_out.map(|left_out| left_out.remark));
+        outcome
     }
 
     /// Runs a plan like [`run`](Self::run), and also records every message and event.

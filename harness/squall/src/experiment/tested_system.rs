@@ -10,9 +10,10 @@ use std::sync::Arc;
 use crate::invocation::Invocation;
 use crate::nemesis::Selection;
 use crate::store::{build_id, files_id};
-use crate::trial::{Outcome, PlanSettings, RunOptions, Simulator};
+use crate::trial::{InvalidPlan, Outcome, PlanSettings, RunOptions, Simulator};
 
 use super::built_in::BuiltIn;
+use super::left_out::LeftOut;
 use super::{ClusterPlan, Experiment, ExperimentConfig, ExperimentError};
 
 /// A system under a workload. The steps of its plans are JSON values, so that all plans have one type.
@@ -74,11 +75,18 @@ pub(crate) struct TestedSystem {
     invocation: Invocation,
     /// The part of the build's identity that stands for the files of the system.
     files_id: String,
+    /// True for programs that run in real time.
+    pub(super) is_in_real_time: bool,
 }
 
 impl TestedSystem {
     pub(super) fn new(subject: impl Subject + 'static) -> Self {
-        Self { subject: Arc::new(subject), invocation: Invocation::default(), files_id: String::new() }
+        Self {
+            subject: Arc::new(subject),
+            invocation: Invocation::default(),
+            files_id: String::new(),
+            is_in_real_time: false,
+        }
     }
 
     /// Returns the built-in cluster, in all its modes.
@@ -89,6 +97,11 @@ impl TestedSystem {
     /// Returns this system with the way in which commands name it, and the files that make a build of it.
     pub(crate) fn named(self, invocation: Invocation, files: &[PathBuf]) -> Self {
         Self { invocation, files_id: files_id(files), ..self }
+    }
+
+    /// Returns this system as one whose programs run in real time, or not.
+    pub(crate) fn in_real_time(self, is_in_real_time: bool) -> Self {
+        Self { is_in_real_time, ..self }
     }
 
     pub(crate) fn invocation(&self) -> &Invocation {
@@ -116,7 +129,14 @@ impl TestedSystem {
 
     /// Checks a configuration and creates its experiment.
     pub(crate) fn experiment(&self, requested: &ExperimentConfig) -> Result<Experiment, ExperimentError> {
-        self.subject.experiment(self, requested)
+        let experiment = self.subject.experiment(self, requested)?;
+        match LeftOut::find(experiment.config(), self.is_in_real_time) {
+            Some(LeftOut { remark, is_everything: true }) if self.is_in_real_time => {
+                Err(InvalidPlan::Contradiction(format!("{remark}: select others, or remove --real-time"))
+                    .into())
+            }
+            _ => Ok(experiment),
+        }
     }
 
     /// Returns the experiment that can run a plan. A plan names its mode, so one of the built-in cluster always runs there.

@@ -65,6 +65,7 @@ pub(super) fn experiment_of(
                 clients: COMMAND_CLIENTS,
                 timeout_ms: COMMAND_MS,
                 recovery_ms: COMMAND_MS,
+                survives: system.survives(),
                 ..config(SERVERS_MODE, system.nodes(), &commands)
             };
             experiment(config, Some(COMMANDS_PER_CLIENT), system, commands)
@@ -109,5 +110,6 @@ fn usual<W: Workload + Send>(system: ServerSystem, workload: W) -> Experiment
 where
     ServerSystem: SystemUnderTest<W>,
 {
-    experiment(config(SERVERS_MODE, ServerSystem::nodes(&system), &workload), None, system, workload)
+    let config = config(SERVERS_MODE, ServerSystem::nodes(&system), &workload);
+    experiment(RunConfig { survives: system.survives(), ..config }, None, system, workload)
 }

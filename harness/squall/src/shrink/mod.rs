@@ -24,6 +24,7 @@ mod weaker;
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
 
+use crate::determinism::has_simulated_time;
 use crate::experiment::{ClusterPlan, Experiment};
 use crate::story::{name_of_violation, tell};
 use crate::trial::record::RunLine;
@@ -199,7 +200,7 @@ impl Shrunk {
     }
 }
 
-/// Shrinks a failing plan. Returns `None` if the plan does not fail, or if its run is not repeatable.
+/// Shrinks a failing plan. Returns `None` if the plan does not fail, or if its programs run in real time.
 ///
 /// `experiment` is the one that has run the plan. If the system has a second one, as the
 /// built-in cluster has turmoil, the result is confirmed there, and a plan that fails only there is shrunk there.
@@ -245,7 +246,7 @@ impl<'a> Shrinker<'a> {
     fn new(plan: &ClusterPlan, experiment: Experiment, options: &'a ShrinkOptions<'a>) -> Option<Self> {
         let plan = ClusterPlan { minima: None, ..plan.clone() };
         let outcome = experiment.run(&plan);
-        let cause = Cause::from_outcome(&outcome).filter(|_| outcome.is_repeatable)?;
+        let cause = Cause::from_outcome(&outcome).filter(|_| has_simulated_time(&outcome))?;
         // If an invariant inside the cluster breaks, the rest of the run does not matter.
         let run_options = RunOptions { until_breach: cause.check == "monitor", ..experiment.options() };
         let is_slow = experiment.system().traits().is_slow;

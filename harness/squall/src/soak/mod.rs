@@ -143,7 +143,8 @@ fn run_seed(settings: &SoakSettings, seed: u64) -> SeedReport {
     let (recorded, difference) = experiment.confirm(&plan, outcome, settings.check_determinism);
     if let Some(difference) = difference {
         report.line.note_difference(&difference.to_string());
-    } else if report.line.cause().is_some() {
+    }
+    if report.line.cause().is_some() {
         report.line.story_name = tell(&plan.config, &recorded).map(|story| story.name);
         let is_stored = report.line.cause().is_some_and(|cause| settings.quota.grant(&cause));
         report.failure = is_stored.then(|| Box::new((plan, recorded)));

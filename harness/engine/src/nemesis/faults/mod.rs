@@ -244,7 +244,10 @@ impl Fault {
             self,
             Self::Disk(_) | Self::Link(LinkFault::Duplication { .. } | LinkFault::Corruption { .. })
         );
-        self.definition().can_act(topology.mode) && !(is_hidden && topology.system == SystemKind::Hosted)
+        let is_of_disk = matches!(self, Self::Disk(_));
+        self.definition().can_act(topology.mode)
+            && !(is_hidden && topology.system == SystemKind::Hosted)
+            && !(is_of_disk && topology.system == SystemKind::Server)
     }
 
     /// Returns true if the fault ends the process of a server, which then starts again without its memory.

@@ -7,11 +7,14 @@ use super::{Downtime, Fault, FaultDefinition};
 use crate::nemesis::budget::{ELECTION_MS, ServiceImpact, cost_of_one_ms};
 use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{DrawnFault, FaultDraw, SHORTEST_MS, small};
-use crate::nemesis::model::{Mode, NOT_PROMISED, Promises, Tolerance, Topology};
+use crate::nemesis::model::{Mode, NOT_PROMISED, Promises, SystemKind, Tolerance, Topology};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall, alternate, at_once};
 use crate::nemesis::target::Target;
 use crate::nemesis::validate::{COST_US_MAX, FaultCheck, PlanError, SPAN_MS_MAX};
 use crate::nemesis::words::FaultField;
+
+/// The longest stalls of the threads of a slow program, in microseconds.
+const STALLS_US: [u64; 3] = [3_000, 30_000, 300_000];
 
 /// The records that a server's disk loses in a crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -71,11 +74,11 @@ pub enum ProcessFault {
         /// The server that is paused.
         target: Target,
     },
-    /// One server takes longer to handle each message and timer.
+    /// One server takes longer to handle each message and timer. The threads of a program stall at random calls instead.
     Slow {
         /// The server that is slow.
         target: Target,
-        /// The extra time for each message and timer, in microseconds.
+        /// The extra time for each message and timer, or the longest stall, in microseconds.
         cost_us: u64,
     },
 }
@@ -118,7 +121,11 @@ impl FaultDefinition for ProcessFault {
             }),
             Self::Slow { .. } => kind("slow", 1, "one server takes longer over everything", |draw| {
                 let (target, _) = draw_target_and_loss(draw);
-                let cost_us = draw.length_ms(100..=600) << draw.style.doublings;
+                let cost_us = if matches!(draw.topology.system, SystemKind::Program | SystemKind::Server) {
+                    *draw.random.pick(&STALLS_US)
+                } else {
+                    draw.length_ms(100..=600) << draw.style.doublings
+                };
                 draw.lasting(Self::Slow { target, cost_us }, 200..=4_000)
             }),
         }]
@@ -179,6 +186,9 @@ impl FaultDefinition for ProcessFault {
             Self::RollingRestart { .. } => ServiceImpact::total(for_ms * 3 / 4),
             Self::Slow { cost_us, .. } => {
                 let servers = u64::from(topology.servers);
+                // Only one in many calls of a program stalls.
+                let is_program = matches!(topology.system, SystemKind::Program | SystemKind::Server);
+                let cost_us = if is_program { cost_us / 100 } else { *cost_us };
                 ServiceImpact::slows(for_ms * (cost_us / 20).min(100) / 100 / servers.div_ceil(2))
             }
         }

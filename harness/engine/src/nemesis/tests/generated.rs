@@ -127,6 +127,27 @@ fn users_nodes_lose_synced_records_only_as_they_promise_to_survive() {
 }
 
 #[test]
+fn servers_get_faults_of_disks_and_crashes_at_their_events() {
+    for servers in [1, 3] {
+        let topology = Topology { system: SystemKind::Server, ..topology(Mode::Paxos, servers, 10, 10_000) };
+        let faults: Vec<PlannedFault> = (0..200).flat_map(|seed| plan("all", seed, &topology)).collect();
+        for event in ["reply-during-sync", "sync-begun", "renamed"] {
+            let aimed =
+                faults.iter().filter(|planned| planned.on.as_ref().is_some_and(|on| on.event == event));
+            assert!(aimed.count() > 30, "{event}");
+        }
+        let has = |name| faults.iter().any(|planned| planned.fault.name() == name);
+        assert!(["slow-sync", "failed-sync", "disk-full", "torn-write"].into_iter().all(has));
+        assert!(!["wipe", "bit-flip", "lying-sync", "truncate"].into_iter().any(has));
+        assert!(
+            (0..50)
+                .flat_map(|seed| plan("partition,pause", seed, &topology))
+                .all(|planned| planned.on.is_none())
+        );
+    }
+}
+
+#[test]
 fn programs_have_no_roles_and_crash_only_if_a_user_selects_that() {
     for servers in [1, 2, 3, 5] {
         let topology = Topology { system: SystemKind::Program, ..topology(Mode::Paxos, servers, 10, 10_000) };

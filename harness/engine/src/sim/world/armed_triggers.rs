@@ -123,16 +123,6 @@ impl WatchedServers {
 mod tests {
     use super::*;
 
-    impl ReportedEvent for &'static str {
-        fn kind(&self) -> &'static str {
-            self
-        }
-
-        fn describe_notable(&self) -> Option<String> {
-            None
-        }
-    }
-
     #[test]
     fn the_nth_event_of_the_watched_server_fires_the_trigger() {
         let mut triggers = ArmedTriggers::default();

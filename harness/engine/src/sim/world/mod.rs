@@ -14,7 +14,7 @@ use squall_cluster::vec_map::VecMap;
 use squall_workloads::Decide;
 use tokio::sync::oneshot;
 
-use crate::nemesis::{Endpoint, FaultId};
+use crate::nemesis::{DiskLoss, Endpoint, FaultId, Surface};
 
 use crate::sim::clock::Clock;
 use crate::sim::coverage::CoverageRecorder;
@@ -36,6 +36,7 @@ pub(super) mod frame;
 mod hosted_node;
 #[cfg(test)]
 mod hosted_node_tests;
+mod machines;
 mod messages;
 mod prescribed_order;
 mod recording;
@@ -46,6 +47,8 @@ mod surface;
 mod timers;
 
 use administrator::Administrator;
+use machines::MachineFaults;
+pub use machines::{MachineReport, Machines};
 use recording::DigestEvent;
 pub(in crate::sim) use recording::NODE_EVENTS_MAX;
 pub use recording::NodeEvent;
@@ -109,6 +112,8 @@ pub(crate) struct World<N: Server> {
     /// The servers on which, and between which, faults have no effect now.
     sheltered: Vec<usize>,
     triggers: ArmedTriggers,
+    /// The machines of the servers, if these are programs.
+    machines: Option<MachineFaults>,
     /// The order of messages and timers that the plan prescribes, once it has begun.
     planned: Option<Box<ActiveSchedule>>,
     /// The messages that this order does not let arrive.
@@ -185,6 +190,7 @@ impl<N: Server> World<N> {
             effect_counts: VecMap::new(),
             sheltered: Vec::new(),
             triggers: ArmedTriggers::default(),
+            machines: None,
             planned: None,
             unlisted: Vec::new(),
             coverage: CoverageRecorder::default(),
@@ -294,6 +300,7 @@ impl<N: Server> World<N> {
 
     fn handle_server_outputs(&mut self, index: usize, mut outputs: Vec<Output<N>>) {
         let (id, incarnation) = (self.servers[index].id, self.servers[index].incarnation);
+        let stopping = if self.machines.is_some() { self.hear_machine(index, &mut outputs) } else { None };
         for output in outputs.drain(..) {
             match output {
                 Output::Send { to, message } => self.send(Frame { from: id, to, incarnation, message }),
@@ -302,6 +309,9 @@ impl<N: Server> World<N> {
             }
         }
         self.servers[index].recycle(outputs);
+        if let Some(fault) = stopping {
+            self.crash(fault, index, DiskLoss::Unsynced);
+        }
     }
 
     fn handle_client_outputs(&mut self, index: usize, outputs: Vec<Output<N::Client>>) {

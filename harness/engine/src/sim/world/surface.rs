@@ -42,8 +42,8 @@ impl<N: Server> Surface for World<N> {
         N::may_stop(&self.nodes(), server, loses_disk)
     }
 
-    fn supports(&self, _fault: &Fault) -> bool {
-        true
+    fn supports(&self, fault: &Fault) -> bool {
+        self.machines.as_ref().is_none_or(|all| all.machines.supports(fault))
     }
 
     fn emits_events(&self) -> bool {
@@ -96,6 +96,7 @@ impl<N: Server> Surface for World<N> {
         }
         server.crash(loss, &self.config.decide);
         server.crashed_by = Some(fault);
+        self.machines.iter_mut().for_each(|machines| machines.crash(index, server.incarnation, loss));
         self.add_to_digest(DigestEvent::Crash, index as u64);
         let lost = match loss {
             DiskLoss::Nothing => "its disk loses nothing",
@@ -128,6 +129,9 @@ impl<N: Server> Surface for World<N> {
     }
 
     fn slow(&mut self, fault: FaultId, server: usize, cost_us: u64) {
+        if self.machines.as_mut().is_some_and(|machines| machines.stall(fault, server, cost_us)) {
+            return;
+        }
         let delays = &mut self.servers[server].input_delays;
         delays.retain(|(by, _)| *by != fault);
         delays.push((fault, Micros(cost_us)));
@@ -150,6 +154,7 @@ impl<N: Server> Surface for World<N> {
         let server = &mut self.servers[index];
         let mut draw = self.config.decide.at("disk", &[u64::from(server.id.0), u64::from(fault)]);
         match change {
+            _ if self.machines.is_some() => self.disturb_machine(fault, index, change),
             DiskEffect::SlowSync { delay_ms } => {
                 server.sync_delays_ms.retain(|(by, _)| *by != fault);
                 server.sync_delays_ms.push((fault, delay_ms));
@@ -185,6 +190,7 @@ impl<N: Server> Surface for World<N> {
     fn lift(&mut self, fault: FaultId) {
         self.network.lift(fault);
         for index in 0..self.servers.len() {
+            self.lift_from_machine(fault, index);
             let server = &mut self.servers[index];
             server.input_delays.retain(|(by, _)| *by != fault);
             server.sync_delays_ms.retain(|(by, _)| *by != fault);

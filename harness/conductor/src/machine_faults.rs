@@ -1,0 +1,53 @@
+//! The faults of a sealed machine's disk and processor, and the record of what programs have done there.
+
+/// The faults of a disk that last for a time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskConditions {
+    /// The extra time of each sync, in nanoseconds.
+    pub sync_delay_ns: u64,
+    /// Every sync of a file fails with `EIO`, and its pages are never written.
+    pub syncs_fail: bool,
+    /// Every sync reports success and keeps nothing.
+    pub syncs_lie: bool,
+    /// Every call that creates a file or makes one longer fails with `ENOSPC`.
+    pub is_full: bool,
+}
+
+/// Damage to the synced data of a disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileDamage {
+    /// One bit of a file flips.
+    BitFlip,
+    /// The file that was synced last loses this number of its last writes. They are cut off, or become zeros.
+    LostWrites(u32),
+    /// All files are gone.
+    Wipe,
+}
+
+/// A fault that stalls threads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stalls {
+    /// The key of the random decisions.
+    pub key: u64,
+    /// The longest stall, in nanoseconds.
+    pub longest_ns: u64,
+    /// The number of calls among which one stalls, on average.
+    pub one_in: u64,
+}
+
+/// The events on a machine since they were taken last.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MachineActivity {
+    /// True if the [conditions](DiskConditions) of the disk have changed a call.
+    pub is_disk_disturbed: bool,
+    /// The first error that they have caused, in words.
+    pub disk_error: Option<String>,
+    /// The stalls that a fault has caused, in words.
+    pub stalls: Vec<String>,
+    /// True if a sync has begun.
+    pub has_begun_sync: bool,
+    /// True if a sync was in flight when a program came to rest.
+    pub is_syncing: bool,
+    /// True if a file of the disk was renamed.
+    pub has_renamed: bool,
+}

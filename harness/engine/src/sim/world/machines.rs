@@ -1,0 +1,186 @@
+//! The machines of nodes that are programs: their disks and threads live outside of the simulated world, which sends them its
+//! faults and takes their events.
+//!
+//! A server that has got an error from its disk may exit or refuse to work. So its machine is restarted when the fault ends, as its
+//! operator would do. A server whose synced data was damaged may exit, and then stays down.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use squall_cluster::node::Output;
+
+use crate::nemesis::{
+    DiskEffect, DiskLoss, Fault, FaultId, Moment, RENAMED, REPLY_DURING_SYNC, SYNC_BEGUN, Surface,
+};
+use crate::sim::trace::TraceEntry;
+
+use super::World;
+use super::server::{ReportedEvent, Server};
+
+/// The kind of the failure of a program that has ended.
+const EXIT: &str = "exit";
+
+/// The machines of all nodes, each by its index from 0.
+pub trait Machines: Debug + Send + Sync {
+    /// Returns true if the fault can happen to these machines.
+    fn supports(&self, fault: &Fault) -> bool;
+
+    /// Returns true if a slow node has threads that stall. Otherwise it takes longer for each input.
+    fn can_stall(&self) -> bool;
+
+    /// Sets the lasting effects on a disk.
+    fn set_disk_effects(&self, server: usize, effects: &[DiskEffect]);
+
+    /// Sets the fault that stalls the threads of a node, with the longest stall in microseconds.
+    fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>);
+
+    /// Lets a disk suffer the crash of its node, which has been started so many times and whose programs have ended.
+    fn crash(&self, server: usize, starts: u64, loss: DiskLoss);
+
+    /// Damages the disk of a node that is down. Returns the damage in words; `None` if there was nothing to damage.
+    fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String>;
+
+    /// Returns the events on a machine since the last call.
+    fn take_report(&self, server: usize) -> MachineReport;
+}
+
+/// The events on a machine during one step of its node.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct MachineReport {
+    /// True if a lasting effect on the disk has changed a call.
+    pub is_disk_disturbed: bool,
+    /// The first error that such an effect has caused, in words.
+    pub disk_error: Option<String>,
+    /// The stalls of threads that have begun, in words.
+    pub stalls: Vec<String>,
+    /// True if a sync has begun.
+    pub has_begun_sync: bool,
+    /// True if a sync is in flight at the end of the step.
+    pub is_syncing: bool,
+    /// True if a file was renamed.
+    pub has_renamed: bool,
+}
+
+/// The machines of a world, with the faults that act on each.
+#[derive(Debug)]
+pub(super) struct MachineFaults {
+    pub(super) machines: Arc<dyn Machines>,
+    servers: Vec<FaultsOfMachine>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct FaultsOfMachine {
+    disk: Vec<(FaultId, DiskEffect)>,
+    stalls: Vec<(FaultId, u64)>,
+    /// The fault from which the server has got an error since its start.
+    failed_by: Option<FaultId>,
+    /// True if the disk may have lost synced data.
+    is_damaged: bool,
+}
+
+impl MachineFaults {
+    fn apply(&self, server: usize) {
+        let FaultsOfMachine { disk, stalls, .. } = &self.servers[server];
+        let effects: Vec<DiskEffect> = disk.iter().map(|(_, effect)| *effect).collect();
+        self.machines.set_disk_effects(server, &effects);
+        self.machines.set_stalls(server, stalls.iter().copied().max_by_key(|(_, longest_us)| *longest_us));
+    }
+
+    /// Lets the threads of a server stall. Returns false if they cannot.
+    pub(super) fn stall(&mut self, fault: FaultId, server: usize, longest_us: u64) -> bool {
+        self.servers[server].stalls.push((fault, longest_us));
+        self.apply(server);
+        self.machines.can_stall()
+    }
+
+    /// Passes on the crash of a server, whose programs have ended.
+    pub(super) fn crash(&mut self, server: usize, starts: u64, loss: DiskLoss) {
+        self.servers[server].failed_by = None;
+        self.machines.crash(server, starts, loss);
+    }
+}
+
+impl ReportedEvent for &'static str {
+    fn kind(&self) -> &'static str {
+        self
+    }
+
+    fn describe_notable(&self) -> Option<String> {
+        None
+    }
+}
+
+impl<N: Server> World<N> {
+    /// Lets faults of disks and slow nodes act on these machines.
+    pub(crate) fn attach(&mut self, machines: Arc<dyn Machines>) {
+        let servers = vec![FaultsOfMachine::default(); self.servers.len()];
+        self.machines = Some(MachineFaults { machines, servers });
+    }
+
+    /// Applies an effect to the disk of a machine.
+    pub(super) fn disturb_machine(&mut self, fault: FaultId, server: usize, effect: DiskEffect) {
+        let Some(all) = &mut self.machines else { return };
+        all.servers[server].is_damaged |= effect.takes_synced_data();
+        if !matches!(effect, DiskEffect::BitFlip | DiskEffect::Truncate { .. } | DiskEffect::Wipe) {
+            all.servers[server].disk.push((fault, effect));
+            all.apply(server);
+        } else if let Some(words) = all.machines.damage(server, fault, effect) {
+            self.fault_effects.push(fault);
+            self.log_machine(server, "disk", &words);
+        }
+    }
+
+    /// Ends the effects of a fault on a machine. A server that has got an error from it loses its power.
+    pub(super) fn lift_from_machine(&mut self, fault: FaultId, server: usize) {
+        let Some(all) = &mut self.machines else { return };
+        let own = &mut all.servers[server];
+        own.disk.retain(|(by, _)| *by != fault);
+        own.stalls.retain(|(by, _)| *by != fault);
+        let has_failed = own.failed_by == Some(fault);
+        all.apply(server);
+        if has_failed {
+            self.crash(fault, server, DiskLoss::Unsynced);
+        }
+    }
+
+    /// Records the events on a machine after a step, and takes out of its outputs an exit that a fault excuses. Returns the fault
+    /// that keeps the server down after such an exit.
+    pub(super) fn hear_machine(&mut self, server: usize, outputs: &mut Vec<Output<N>>) -> Option<FaultId> {
+        let all = self.machines.as_mut()?;
+        let (report, own) = (all.machines.take_report(server), &mut all.servers[server]);
+        let acting = own.disk.iter().filter(|_| report.is_disk_disturbed).map(|(fault, _)| *fault);
+        let stalling = own.stalls.iter().filter(|_| !report.stalls.is_empty()).map(|(fault, _)| *fault);
+        self.fault_effects.extend(acting.chain(stalling));
+        let error = report.disk_error.filter(|_| own.failed_by.is_none());
+        if error.is_some() {
+            let fails = |effect: &DiskEffect| matches!(effect, DiskEffect::FailedSync | DiskEffect::Full);
+            own.failed_by = own.disk.iter().find(|(_, effect)| fails(effect)).map(|(fault, _)| *fault);
+        }
+        let (failed_by, may_exit) = (own.failed_by, own.failed_by.is_some() || own.is_damaged);
+        error.iter().for_each(|words| self.log_machine(server, "disk", words));
+        report.stalls.iter().for_each(|words| self.log_machine(server, "stall", words));
+        let is = |output: &Output<N>, kind| matches!(output, Output::Event(event) if event.kind() == kind);
+        let has_replied = outputs.iter().any(|output| is(output, "reply-sent"));
+        let events = [
+            (report.has_renamed, RENAMED, "renames a file"),
+            (report.has_begun_sync, SYNC_BEGUN, "begins an fsync"),
+            (report.is_syncing && has_replied, REPLY_DURING_SYNC, "answers while an fsync is in flight"),
+        ];
+        for (_, kind, words) in events.into_iter().filter(|(has_happened, ..)| *has_happened) {
+            let entry = || TraceEntry { detail: words.into(), words: words.into(), ..TraceEntry::default() };
+            self.add_to_trace("event", self.servers[server].id, kind, entry);
+            self.triggers.on_event(server, Moment::After, &kind);
+        }
+        let exit = outputs.iter().position(|output| may_exit && is(output, EXIT))?;
+        if let Output::Event(event) = outputs.remove(exit) {
+            self.add_node_event(server, "disk-failed", event.describe_notable().unwrap_or_default());
+        }
+        failed_by
+    }
+
+    /// Adds a line to the log of a server, between its own.
+    fn log_machine(&mut self, server: usize, part: &str, words: &str) {
+        self.add_node_event(server, "log", format!("INFO {part}: {words}"));
+    }
+}

@@ -1,0 +1,140 @@
+//! Faults inside the steps of programs: every fault of disks reaches a server, crashes are aimed at its syncs, and threads stall.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::common::command::{self, stderr, stdout};
+use crate::common::needs::{can_simulate_programs, has_program};
+
+const SAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines");
+
+fn can_run() -> bool {
+    can_simulate_programs() && has_program("python3")
+}
+
+/// Runs the sample store in a mode, with further keys of its file. A text with a colon is a plan, and any other has options.
+/// Returns the exit code, and the output with the log.
+fn run(mode: &str, keys: &str, faults: &str) -> (i32, String) {
+    let directory = command::folder();
+    let client =
+        "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
+    let server = format!("python3 -S {SAMPLES}/store.py {mode} {{client-port}}");
+    fs::write(
+        directory.path().join("cluster.toml"),
+        format!("nodes = 1\ncommand = {server:?}\n{keys}\n[client]\n{client}"),
+    )
+    .expect("a file");
+    fs::write(directory.path().join("faults"), faults).expect("a file");
+    let options = if faults.contains(':') { "run --seed 1 --plan faults" } else { faults };
+    let shrink = if options.contains("--shrink") { "" } else { "--shrink 0s" };
+    let line = format!("{options} --programs cluster.toml --duration 3s --clients 5 {shrink}");
+    let output = command::squall(directory.path(), &line).output().expect("it runs");
+    let log = fs::read_to_string(directory.path().join("results/latest/log.txt")).unwrap_or_default();
+    (output.status.code().expect("an exit code"), stdout(&output) + &stderr(&output) + &log)
+}
+
+#[track_caller]
+fn expect(mode: &str, keys: &str, faults: &str, code: i32, words: &str) {
+    let (found, text) = run(mode, keys, faults);
+    assert!(found == code && text.contains(words), "{mode}, {faults}: exit {found}\n{text}");
+}
+
+#[test]
+fn a_server_may_stop_at_an_error_of_its_disk_but_must_not_ignore_it() {
+    if !can_run() {
+        return;
+    }
+    let (failed, full) = ("at 300ms: failed-sync n1 for 200ms", "at 300ms: disk-full n1 for 200ms");
+    expect("correct", "", failed, 0, "the fsync of data fails with EIO");
+    expect("hangs-on-error", "", failed, 0, "the fsync of data fails with EIO");
+    expect("correct", "", full, 0, "pwrite64 fails with ENOSPC");
+    expect("ignores-errors", "", failed, 1, "not linearizable");
+    expect("ignores-errors", "", full, 1, "not linearizable");
+}
+
+#[test]
+fn damage_takes_synced_data() {
+    if !can_run() {
+        return;
+    }
+    expect("correct", "", "at 500ms: wipe n1 for 100ms", 1, "all files are gone");
+    expect("correct", "", "at 500ms: truncate n1 by 9 records for 100ms", 1, "data loses the last");
+    expect("correct", "", "at 100ms: lying-sync n1 for 800ms", 1, "not linearizable");
+    assert!(run("correct", "", "at 500ms: bit-flip n1 for 100ms").1.contains("a bit flips in byte"));
+    expect("correct", "survives = 'fire'", "run", 2, "\"fire\" is no damage to a disk");
+}
+
+#[test]
+fn the_strict_disk_loses_a_file_whose_directory_was_not_synced() {
+    if !can_run() {
+        return;
+    }
+    let loss = "at 300ms: crash n1 losing unsynced for 50ms";
+    expect("no-directory-sync", "", loss, 0, "valid");
+    expect("no-directory-sync", "disk = 'strict'", loss, 1, "invalid");
+    expect("correct", "disk = 'strict'", loss, 0, "valid");
+    expect("correct", "disk = 'xfs'", "run", 2, "expected `ext4` or `strict`");
+}
+
+#[test]
+fn crashes_are_aimed_at_syncs() {
+    if !can_run() {
+        return;
+    }
+    let crashes = |event: &str| {
+        [100, 1_300, 2_500]
+            .map(|from| format!("on {event} from {from}ms: crash it losing unsynced for 50ms\n"))
+            .concat()
+    };
+    expect("answer-first", "", &crashes("reply-during-sync"), 1, "not linearizable");
+    expect("rewrite", "", &crashes("sync-begun"), 1, "not linearizable");
+    expect("correct", "", "on sync-begun nth 9: crash it losing unsynced for 50ms", 0, "valid");
+    expect("correct", "", "on sync-begun before send: crash it for 1s", 2, "a fault begins after sync-begun");
+}
+
+#[test]
+fn a_selected_fault_that_cannot_happen_is_named() {
+    if !can_run() {
+        return;
+    }
+    let remark = "the faults ring are selected, but cannot happen to 1 server";
+    expect("correct", "", "soak --nemesis pause,ring --seeds 0..1", 0, remark);
+    expect("correct", "", "run --real-time --nemesis disk,clock", 2, "or remove --real-time");
+    assert!(
+        run("correct", "", "run --real-time --nemesis disk,pause").1.contains("the faults disk are selected")
+    );
+}
+
+#[test]
+fn a_failure_whose_bytes_differ_is_shrunk_and_the_first_different_call_is_named() {
+    if !can_run() {
+        return;
+    }
+    let (code, text) = run("leaks", "", "run --nemesis none --ops 3 --shrink 1s");
+    assert_eq!(code, 5, "{text}");
+    assert!(
+        text.contains("the first system call that differs is at 0.0") && text.contains("shrunk"),
+        "{text}"
+    );
+    assert!(text.contains("in one run     call: n1 server [2] readlink("), "{text}");
+}
+
+#[test]
+fn stalls_of_threads_show_a_race_and_spare_a_lock() {
+    if !can_run() {
+        return;
+    }
+    for (mode, nemesis, expected) in
+        [("racing", "none", "invalid"), ("racing", "stall", "invalid"), ("locked", "stall", "valid")]
+    {
+        let directory = command::folder();
+        let options = "--workload unique-ids --nodes 1 --clients 20 --duration 2s --seed 1 --shrink 0s";
+        let line = format!("maelstrom {options} --nemesis {nemesis} -- python3 -S {SAMPLES}/ids.py {mode}");
+        let output = command::squall(directory.path(), &line).output().expect("it runs");
+        let record = fs::read_to_string(directory.path().join("results/latest/run.json"));
+        let record: Value =
+            serde_json::from_str(&record.unwrap_or_else(|_| panic!("{}", stderr(&output)))).expect("JSON");
+        assert_eq!(record["run"]["verdict"], expected, "{mode}, {nemesis}");
+    }
+}
