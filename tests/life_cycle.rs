@@ -119,6 +119,19 @@ fn a_cluster_that_never_forms_is_unknown_and_says_why() {
 }
 
 #[test]
+fn a_client_whose_writes_never_succeed_is_no_bug_of_the_server() {
+    if can_run() {
+        // This server has no method PUT.
+        let Ended { code, text, .. } =
+            run("nodes = 1\nport = 80\ncommand = 'python3 -m http.server 80'", "", "--duration 100ms");
+        assert!(
+            code == 3 && text.contains("no write has ever succeeded") && text.contains("status 501"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn a_file_that_cannot_run_is_an_error() {
     if !can_run() {
         return;

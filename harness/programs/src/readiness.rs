@@ -149,6 +149,10 @@ impl Readiness {
             violation.check == "start"
                 || never_formed.is_some() && ["exit", "start"].contains(&&*violation.kind)
         };
+        if let Some(sentence) = never_served(&outcome) {
+            (outcome.verdict, outcome.violations) = (Verdict::Unknown, Vec::new());
+            outcome.remarks.insert(0, sentence);
+        }
         if outcome.verdict == Verdict::Unknown || !outcome.violations.iter().all(is_of_start) {
             return outcome;
         }
@@ -171,6 +175,22 @@ impl Readiness {
         outcome.remarks.splice(0..0, sentences);
         outcome
     }
+}
+
+/// Describes a function that has never succeeded in a run without faults, if the run has failed only by waiting for it. The likely
+/// cause is then the client or the configuration.
+fn never_served(outcome: &Outcome) -> Option<String> {
+    let is_waiting = |violation: &Violation| violation.check == "recovery";
+    if !outcome.faults.is_empty()
+        || outcome.violations.is_empty()
+        || !outcome.violations.iter().all(is_waiting)
+    {
+        return None;
+    }
+    let last = outcome.lines.iter().rfind(|line| line.error.is_some())?;
+    let (function, error) = (&last.f, last.error.as_ref()?);
+    let has_succeeded = outcome.lines.iter().any(|line| line.kind == "ok" && line.f == *function);
+    (!has_succeeded).then(|| format!("no {function} has ever succeeded, without any fault; check the client, whose last error was: {error}"))
 }
 
 impl State {

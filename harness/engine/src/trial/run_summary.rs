@@ -82,10 +82,8 @@ impl RunSummary<'_> {
     /// Returns the first line: the verdict, the check, the seed, and the size of the run.
     pub fn headline(&self) -> String {
         let Self { config, outcome, seed, .. } = *self;
-        let check = outcome
-            .violations
-            .first()
-            .map_or(String::new(), |first| complaint(&config.workload, &first.check));
+        let check =
+            outcome.violations.first().map_or(String::new(), |first| complaint(&config.workload, first));
         let counts = outcome.operations;
         let sizes = [
             config.mode.clone(),
@@ -121,7 +119,8 @@ impl RunSummary<'_> {
 }
 
 /// Says that a check has failed, as the words that follow the name of the workload.
-fn complaint(workload: &str, check: &str) -> String {
+fn complaint(workload: &str, violation: &squall_checker::Violation) -> String {
+    let check: &str = &violation.check;
     match check {
         "linearizable" | "exactly-once" => format!(" is not {check}"),
         "transactions" if workload == check => " are not strictly serializable".into(),
@@ -129,6 +128,7 @@ fn complaint(workload: &str, check: &str) -> String {
             format!(" are not {}", &workload["transactions:".len()..])
         }
         "transactions" => " has transactions that are not isolated".into(),
+        "monitor" if violation.kind == "exit" => " makes a program exit".into(),
         "monitor" => " breaks an invariant".into(),
         "recovery" | "availability" | "start" => " gets no answer".into(),
         "settled" => " leaves the replicas different".into(),

@@ -237,6 +237,7 @@ impl Run {
         self.clients.operations.borrow_mut().require_recovery(elapsed_ms);
         self.enter(RunPhase::Liveness);
         let bound = self.recovery_bound();
+        let when = if self.faults.is_empty() { "without any fault" } else { "after all faults had ended" };
         self.step_until(
             bound,
             |run| {
@@ -245,7 +246,7 @@ impl Run {
                 required == 0 && progress.repeated == 0 && progress.in_flight == 0
             },
             "recovery",
-            "after all faults had ended, an operation did not succeed",
+            &format!("{when}, an operation did not succeed"),
         )?;
         let first = self.clients.shared.progress.borrow().first_recovery.unwrap_or(healed);
         self.recovery_us = Some((first.0 - healed.0, self.now().0 - healed.0));
@@ -263,7 +264,7 @@ impl Run {
                 !has_final_reads && run.clients.shared.progress.borrow().repeated == 0
             },
             "recovery",
-            "after all faults had ended, the final reads did not end",
+            &format!("{when}, the final reads did not end"),
         )?;
         self.settle(bound)?;
         self.enter(RunPhase::Done);
