@@ -199,6 +199,17 @@ static void asynchronous_io(void) {
         request = (struct iocb){.aio_lio_opcode = IOCB_CMD_FDSYNC, .aio_fildes = request.aio_fildes};
     }
 }
+static long open_by(const char *path, uint64_t flags, uint64_t resolve) {
+    uint64_t how[] = {flags, flags & O_CREAT ? 0600 : 0, resolve};
+    return syscall(437, AT_FDCWD, path, how, sizeof how);
+}
+static void restricted_paths(void) {
+    const uint64_t BENEATH = 8, IN_ROOT = 16;
+    SHOW(open_by("/new", O_WRONLY | O_CREAT, BENEATH)), SHOW(write(open_by("/new", O_WRONLY | O_CREAT, IN_ROOT), "abc", 3));
+    SHOW(read(open_by("new", O_RDONLY, BENEATH), small, 8)), mkfifo("fifo", 0600);
+    if (!fork()) nap(), write(open_by("/fifo", O_WRONLY, IN_ROOT), "ab", 2), _exit(0);
+    SHOW(read(open_by("fifo", O_RDONLY, BENEATH), small, 8));
+}
 static void *set_late(void *unused) { nap(), seen = 1; return 0; }
 static void busy_waiting(void) {
     start(set_late);
@@ -212,7 +223,7 @@ static void busy_waiting(void) {
 static const struct { const char *name; void (*run)(void); } CASES[] = {
     CASE(long_writes), CASE(long_output), CASE(splices), CASE(socket_timeouts), CASE(whole_reads), CASE(polls), CASE(locks), CASE(fifos),
     CASE(system_v), CASE(shared_futex), CASE(inherited_priority), CASE(interruptions), CASE(awaited_signals), CASE(kills),
-    CASE(executions), CASE(posix_timers), CASE(timer_descriptors), CASE(asynchronous_io), CASE(busy_waiting),
+    CASE(executions), CASE(posix_timers), CASE(timer_descriptors), CASE(asynchronous_io), CASE(busy_waiting), CASE(restricted_paths),
 };
 
 int main(int count, char **words) {

@@ -73,6 +73,7 @@ impl Program {
             | libc::SYS_unlink
             | libc::SYS_rename => ptrace::read_text(id, rdi),
             libc::SYS_openat
+            | libc::SYS_openat2
             | libc::SYS_newfstatat
             | libc::SYS_statx
             | libc::SYS_mkdirat

@@ -87,7 +87,7 @@ mod tests {
             Handler::Socket => {
                 "TCP and UDP to other nodes pass through the simulated network. Chosen ports are reproducible."
             }
-            Handler::Open => "Stop only if they may create or truncate a file.",
+            Handler::Open => "Are followed only if they may create or truncate a file.",
             Handler::Name => "Change the names on the simulated disk.",
             Handler::Length => "Change a length on the simulated disk. Reserved space uses no memory.",
             Handler::FileTimes => "Files of the run have simulated times. Files of the host keep theirs.",

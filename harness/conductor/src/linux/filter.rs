@@ -23,7 +23,7 @@ const CONDITIONS: &[(c_long, u32, c_int)] = &[
     (libc::SYS_openat, 2, CHANGING),
 ];
 /// The flags with which opening a file may change it.
-const CHANGING: c_int = libc::O_CREAT | libc::O_TRUNC | libc::O_TMPFILE & !libc::O_DIRECTORY;
+pub(super) const CHANGING: c_int = libc::O_CREAT | libc::O_TRUNC | libc::O_TMPFILE & !libc::O_DIRECTORY;
 
 /// The options of sockets that start a timer of the kernel, which runs in real time. Setting one succeeds, and has no effect.
 const TIMED_OPTIONS: [(c_int, c_int); 4] = [

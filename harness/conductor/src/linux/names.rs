@@ -8,13 +8,16 @@ use std::path::{Path, PathBuf};
 use libc::c_int;
 
 use super::Program;
+use super::filter::CHANGING;
 use super::paths::{self, CURRENT};
 use super::thread::{Handled, Thread};
 
 impl Program {
     /// Handles a call that opens a file which it may create or truncate.
     pub(super) fn open_file(&mut self, thread: &mut Thread) -> Handled {
-        let Some((path, flags)) = paths::opened(thread) else { return Handled::Continues };
+        let Some((path, flags)) = paths::opened(thread).filter(|(_, flags)| flags & CHANGING != 0) else {
+            return Handled::Continues;
+        };
         let before = paths::find(thread.id, &path).and_then(|file| file.metadata().ok());
         // Opening a FIFO blocks.
         if before

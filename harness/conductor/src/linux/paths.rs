@@ -59,6 +59,13 @@ pub(super) fn opened(thread: &Thread) -> Option<(PathBuf, c_int)> {
         libc::SYS_open => (CURRENT, first, second as c_int),
         libc::SYS_creat => (CURRENT, first, libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC),
         libc::SYS_openat => (first, second, third as c_int),
+        libc::SYS_openat2 => {
+            let [flags, _, resolve] = ptrace::read_words(thread.id, third);
+            // The directory may stand for the root.
+            let text = ptrace::read_text(thread.id, second);
+            let is_ignored = |byte: &&u8| **byte == b'/' && resolve & libc::RESOLVE_IN_ROOT != 0;
+            (first, second + text.iter().take_while(is_ignored).count() as u64, flags as c_int)
+        }
         _ => return None,
     };
     Some((absolute(thread.id, directory, path)?, flags))
