@@ -49,7 +49,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
     (
         "workloads",
         &[
-            "client decide planted_transactions",
+            "client decide lost_writes planted_transactions",
             "simulated_history workload",
             "script simulated_transactions",
             "bank config counter key_value log maelstrom mutex registers set test_commands transactions",

@@ -12,6 +12,7 @@ pub mod counter;
 pub mod decide;
 pub mod key_value;
 pub mod log;
+mod lost_writes;
 pub mod maelstrom;
 pub mod mutex;
 #[doc(hidden)]

@@ -3,15 +3,17 @@
 //! Each record must keep its offset, and no consumer may miss one or see it twice. From time to time a log is assigned to a
 //! consumer anew, which then begins with the first record.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use squall_checker::Check;
 use squall_checker::models::{Log, LogAction, LogOp, LogRet};
+use squall_checker::{Bounds, Check, CheckOutcome, History};
 
 use crate::decide::Decide;
+use crate::lost_writes;
 use crate::script::{Keys, drawn_scripts, element, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
@@ -62,6 +64,35 @@ impl LogScriptStep {
 /// For each log, the offset behind the last record that a client polled.
 #[derive(Clone, Debug, Default)]
 pub struct Positions(BTreeMap<Arc<str>, u64>);
+
+/// The check that the final polls return every acknowledged record. The model `log` allows a consumer to be behind.
+#[derive(Clone, Copy, Debug)]
+struct DurableRecords;
+
+impl Check<Log> for DurableRecords {
+    fn name(&self) -> Cow<'static, str> {
+        Cow::Borrowed(lost_writes::NAME)
+    }
+
+    fn check(&self, _log: &Log, history: &History<LogOp, LogRet>, _bounds: &Bounds<'_>) -> CheckOutcome {
+        let (mut last, mut sends, mut polls) = (None, Vec::new(), Vec::new());
+        for (id, operation) in history.iter() {
+            let key = &*operation.op.key;
+            match (&operation.op.action, operation.ret()) {
+                (LogAction::Poll { from: 0 }, Some(LogRet::Records(records))) => {
+                    polls.push((id, key, &**records))
+                }
+                (LogAction::Poll { from: 0 } | LogAction::Assign, _) => {}
+                (LogAction::Poll { .. }, _) => last = Some(id),
+                (LogAction::Send { value }, ret) => {
+                    last = Some(id);
+                    sends.extend(ret.map(|_| (id, key, value.clone())));
+                }
+            }
+        }
+        lost_writes::check(history, last, &sends, polls.into_iter())
+    }
+}
 
 impl Workload for LogWorkload {
     type Spec = Log;
@@ -138,7 +169,7 @@ impl Workload for LogWorkload {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check<Log>>> {
-        vec![Log::records()]
+        vec![Log::records(), Box::new(DurableRecords)]
     }
 
     fn encode(&self, op: &LogOp, ret: Option<&LogRet>) -> Encoded {

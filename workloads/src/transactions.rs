@@ -16,6 +16,7 @@ use squall_checker::transactions::{
 use squall_checker::{Bounds, Check, CheckOutcome, Completion, History, Pruning, Spec, Value};
 
 use crate::decide::Decide;
+use crate::lost_writes;
 use crate::script::{Keys, drawn_scripts, element, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
@@ -222,6 +223,40 @@ impl Check<ListTransactions> for Isolation {
     }
 }
 
+/// The check that the final reads have every committed append. A level without real time may order a lost one after all reads.
+#[derive(Clone, Copy, Debug)]
+struct DurableAppends;
+
+impl Check<ListTransactions> for DurableAppends {
+    fn name(&self) -> Cow<'static, str> {
+        Cow::Borrowed(lost_writes::NAME)
+    }
+
+    fn check(
+        &self,
+        _spec: &ListTransactions,
+        history: &History<TransactionOp, TransactionRet>,
+        _bounds: &Bounds<'_>,
+    ) -> CheckOutcome {
+        let (mut last, mut appends, mut reads) = (None, Vec::new(), Vec::new());
+        for (id, operation) in history.iter() {
+            let mut lists = operation.ret().into_iter().flat_map(|lists| lists.iter());
+            for micro in operation.op.iter() {
+                match micro {
+                    MicroOp::Read { key } => {
+                        reads.extend(lists.next().and_then(Value::as_list).map(|list| (id, &**key, list)))
+                    }
+                    MicroOp::Append { key, element } => {
+                        last = Some(id);
+                        appends.extend(operation.ret().map(|_| (id, &**key, Value::Int(*element))));
+                    }
+                }
+            }
+        }
+        lost_writes::check(history, last, &appends, reads.into_iter())
+    }
+}
+
 impl Workload for Transactions {
     type Spec = ListTransactions;
     type Step = TransactionStep;
@@ -297,7 +332,10 @@ impl Workload for Transactions {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check<ListTransactions>>> {
-        vec![Box::new(Isolation(self.level))]
+        if self.level.implies(IsolationLevel::StrictSerializable.into()) {
+            return vec![Box::new(Isolation(self.level))];
+        }
+        vec![Box::new(Isolation(self.level)), Box::new(DurableAppends)]
     }
 
     fn encode(&self, op: &TransactionOp, ret: Option<&TransactionRet>) -> Encoded {

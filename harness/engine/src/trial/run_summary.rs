@@ -122,6 +122,7 @@ impl RunSummary<'_> {
 fn complaint(workload: &str, violation: &squall_checker::Violation) -> String {
     let check: &str = &violation.check;
     match check {
+        "durable" => " lost an acknowledged write".into(),
         "linearizable" | "exactly-once" => format!(" is not {check}"),
         "transactions" if workload == check => " are not strictly serializable".into(),
         "transactions" if workload.starts_with("transactions:") => {

@@ -1,0 +1,51 @@
+//! The check `durable`: the final reads of a run show every acknowledged write.
+//!
+//! ```text
+//! append x 7 -> ok      (all faults end)      read x -> [] on every server       illegal: 7 is lost
+//! ```
+//!
+//! A model that allows old reads cannot tell this from a server that is behind. A run can, because it ends with reads of every key
+//! on every server. One of them is enough to show a write.
+
+use std::collections::BTreeMap;
+
+use squall_checker::{CheckOutcome, History, OpId, Value, Verdict, Violation};
+
+pub(crate) const NAME: &str = "durable";
+
+/// Checks the acknowledged `writes`, each with its key and element, against those `reads` of whole keys that began after the
+/// invocation of the operation `last`. If a key has no such read, the run has not got to its final reads, and nothing is checked.
+pub(crate) fn check<'h, O, R>(
+    history: &History<O, R>,
+    last: Option<OpId>,
+    writes: &[(OpId, &'h str, Value)],
+    reads: impl Iterator<Item = (OpId, &'h str, &'h [Value])>,
+) -> CheckOutcome {
+    let mut finals: BTreeMap<&str, Vec<(OpId, &[Value])>> = BTreeMap::new();
+    for (read, key, elements) in reads.filter(|(read, ..)| Some(*read) > last) {
+        finals.entry(key).or_default().push((read, elements));
+    }
+    let is_complete = writes.iter().all(|(_, key, _)| finals.contains_key(key));
+    let lost = writes.iter().filter(|_| is_complete).find_map(|(write, key, element)| {
+        let (read, _) =
+            finals[key].last().filter(|(read, _)| history.get(*write).precedes(history.get(*read)))?;
+        let is_shown = finals[key].iter().any(|(_, elements)| elements.contains(element));
+        (!is_shown).then(|| {
+            let message =
+                format!("{element} was added to {key} and acknowledged, but no final read of {key} has it");
+            Violation {
+                key: Some((*key).into()),
+                operations: vec![*write, *read],
+                ..Violation::new(NAME, "lost", message)
+            }
+        })
+    });
+    let verdict = if lost.is_some() { Verdict::Invalid } else { Verdict::Valid };
+    CheckOutcome {
+        check: NAME.into(),
+        verdict,
+        violations: lost.into_iter().collect(),
+        reason: None,
+        partitions: Vec::new(),
+    }
+}
