@@ -18,6 +18,8 @@ use super::{Program, addresses};
 const RECEIVED_BYTES_MAX: c_int = 8 << 20;
 /// The port of the socket that waits for packets. One that the kernel chooses might be one that a program gets.
 const PROBE_PORT: u16 = 23_000;
+/// The time in which a thread that has ended is gone, in milliseconds.
+const THREAD_END_MS_MAX: u64 = 500;
 /// The longest time that a packet may take on this machine.
 const ARRIVAL_MAX: Duration = Duration::from_secs(1);
 
@@ -81,8 +83,20 @@ pub fn gain_network_rights() {
     }
     // SAFETY: the calls have no pointers.
     let (user, group) = unsafe { (libc::getuid(), libc::getgid()) };
-    // SAFETY: the call has no pointers. It fails if there are other threads.
-    if unsafe { libc::unshare(libc::CLONE_NEWUSER) } == 0 {
+    // The kernel counts a thread for a moment after it was joined.
+    let has_thread = |result: &io::Result<()>| {
+        result.as_ref().is_err_and(|error| error.raw_os_error() == Some(libc::EINVAL))
+    };
+    let mut attempts = (0..THREAD_END_MS_MAX).map(|nth| {
+        std::thread::sleep(Duration::from_millis(nth.min(1)));
+        // SAFETY: the call has no pointers. It fails if there are other threads.
+        if unsafe { libc::unshare(libc::CLONE_NEWUSER) } == 0 {
+            Ok(())
+        } else {
+            Err(io::Error::last_os_error())
+        }
+    });
+    if attempts.find(|result| !has_thread(result)).is_some_and(|result| result.is_ok()) {
         // These keep the owners of files as they are. An error changes nothing else.
         let _ = std::fs::write("/proc/self/setgroups", "deny");
         let _ = std::fs::write("/proc/self/uid_map", format!("{user} {user} 1"));
