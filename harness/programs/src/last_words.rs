@@ -51,7 +51,8 @@ impl LastWords {
             head.extend(rest.char_indices().take_while(|(at, _)| *at < room).map(|(_, letter)| letter));
             *length += rest.len();
         }
-        self.tail.push_str(&text);
+        // Go and Java indent the frames of a stack by a tab.
+        self.tail.extend(text.split_inclusive('\n').filter(|line| !line.starts_with('\t')));
         let excess = self.tail.len().saturating_sub(TAIL_BYTES_MAX);
         self.tail.drain(..(excess..).find(|at| self.tail.is_char_boundary(*at)).expect("a text ends"));
     }
@@ -71,6 +72,16 @@ impl LastWords {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn frames_of_a_stack_do_not_displace_its_cause() {
+        let mut words = LastWords::default();
+        words.add(
+            format!("Caused by: no snapshot\n{}", "\tat a.b(C.java:91)\n".repeat(99)).as_bytes(),
+            Duration::ZERO,
+        );
+        assert_eq!(words.text(), "; it wrote last: Caused by: no snapshot");
+    }
 
     #[test]
     fn the_head_of_a_panic_is_shown_unless_the_program_has_survived_it() {
