@@ -32,3 +32,23 @@ install_programs() {
         apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
     )
 }
+
+# Installs missing programs that Debian does not have, from the packages of conda-forge with their names.
+install_conda_programs() {
+    export PATH="$PATH:$target/conda/bin"
+    local program
+    for program in "$@"; do
+        command -v "$program" >/dev/null && continue
+        command -v micromamba >/dev/null || { echo "$program comes from conda-forge; install micromamba" >&2 && return 1; }
+        micromamba "$([ -d "$target/conda" ] && echo install || echo create)" -y -q -p "$target/conda" -c conda-forge "$program"
+    done
+}
+
+# Installs Python packages for the python3 that comes first in PATH from now on.
+install_python_packages() {
+    if [ ! -x "$target/tools/bin/pip" ]; then
+        python3 -c 'import ensurepip' || install_programs ensurepip:python3-venv
+        python3 -m venv "$target/tools"
+    fi
+    "$target/tools/bin/pip" install -q "$@"
+}

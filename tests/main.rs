@@ -19,6 +19,7 @@ mod explaining;
 mod explore;
 mod fault_effects;
 mod foreign_results;
+mod gallery;
 mod golden;
 mod guide;
 #[cfg(feature = "io-faults")]

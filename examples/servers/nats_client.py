@@ -1,0 +1,28 @@
+"""Sets in a stream of NATS JetStream: each element is a message with a subject of its own."""
+
+import asyncio
+import sys
+from typing import Any
+
+import nats
+from squall_client import Client
+
+wait = asyncio.new_event_loop().run_until_complete
+
+
+class Stream(Client):
+    def connect(self) -> Any:
+        return wait(nats.connect(sys.argv[1], allow_reconnect=False)).jetstream(timeout=1)
+
+    def add(self, key: str, element: int) -> None:
+        wait(self.connection.publish(f"sets.{key}.{element}"))
+
+    def read_set(self, key: str) -> list[str]:
+        subjects = wait(self.connection.stream_info("sets", f"sets.{key}.*")).state.subjects or []
+        return [subject.split(".")[2] for subject in subjects]
+
+
+if sys.argv[2:] == ["create"]:
+    wait(Stream().connect().add_stream(name="sets", subjects=["sets.>"], num_replicas=3))
+else:
+    Stream().serve()
