@@ -18,6 +18,7 @@ mod effects;
 mod explaining;
 mod explore;
 mod fault_effects;
+#[cfg(unix)]
 mod foreign_results;
 mod gallery;
 mod golden;
@@ -46,6 +47,7 @@ mod report_sample;
 mod requirements;
 mod server_clients;
 mod server_disks;
+#[cfg(unix)]
 mod servers;
 mod sharded;
 mod simulators;

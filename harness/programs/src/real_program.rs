@@ -3,9 +3,8 @@
 //! A shell guards it: it passes signals on, and kills the program with its children as soon as its own input ends. So nothing is left
 //! behind, however Squall ends.
 
-use std::io::{Read, Write};
-use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::process::{Child, ChildStdin, Command as Process, Stdio};
+use std::io::{self, Read, Write};
+use std::process::{Child, ChildStdin, Command as Process, ExitStatus, Stdio};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -16,6 +15,28 @@ use squall_conductor::{Command, End, LaunchError};
 const GUARD: &str = r#"while read -r signal; do kill -s "$signal" -- "-$1"; done; kill -s KILL -- "-$1""#;
 /// The most bytes that are read at once.
 const READ_BYTES: usize = 1 << 16;
+
+/// Starts a process as the first of a new group.
+#[cfg(unix)]
+fn spawn_group(process: &mut Process) -> io::Result<Child> {
+    std::os::unix::process::CommandExt::process_group(process, 0).spawn()
+}
+
+#[cfg(not(unix))]
+fn spawn_group(_: &mut Process) -> io::Result<Child> {
+    Err(io::Error::new(io::ErrorKind::Unsupported, "programs need Linux or macOS; on Windows, use WSL 2"))
+}
+
+/// Returns the number of the signal that ended a process.
+#[cfg(unix)]
+fn signal(status: ExitStatus) -> i32 {
+    std::os::unix::process::ExitStatusExt::signal(&status).unwrap_or_default()
+}
+
+#[cfg(not(unix))]
+fn signal(_: ExitStatus) -> i32 {
+    0
+}
 
 /// The way to send signals to a program.
 #[derive(Clone, Debug)]
@@ -83,17 +104,14 @@ impl RealProgram {
     /// Starts a program.
     pub(crate) fn launch(command: &Command) -> Result<Self, LaunchError> {
         let mut process = command.to_process();
-        process.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
+        process.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let program = process.get_program().to_string_lossy().into_owned();
         let failed = |error| LaunchError::Start { program: program.clone(), error };
-        let mut child = process.spawn().map_err(failed)?;
+        let mut child = spawn_group(&mut process).map_err(failed)?;
         // The number of the group is that of its first process.
         let group = child.id().to_string();
-        let guard = Process::new("/bin/sh")
-            .args(["-c", GUARD, "guard", &group])
-            .stdin(Stdio::piped())
-            .process_group(0)
-            .spawn();
+        let guard =
+            spawn_group(Process::new("/bin/sh").args(["-c", GUARD, "guard", &group]).stdin(Stdio::piped()));
         let mut guard = guard.inspect_err(|_| drop(child.kill())).map_err(failed)?;
         let signals = Signals(Arc::new(Mutex::new(guard.stdin.take())));
         let (input, lines) = channel::<Vec<u8>>();
@@ -114,15 +132,12 @@ impl RealProgram {
         let _ = self.input.send(bytes.to_owned());
     }
 
-    /// Returns what the program has written to its standard output and its standard error.
+    /// Drains the program's standard output and standard error, and returns their bytes. Reaps the program if it has ended.
     pub(crate) fn take_output(&mut self) -> [Vec<u8>; 2] {
         if self.end.is_none()
             && let Ok(Some(status)) = self.child.try_wait()
         {
-            self.end = Some(match (status.code(), status.signal()) {
-                (Some(code), _) => End::Exited(code),
-                (None, signal) => End::Killed(signal.unwrap_or_default()),
-            });
+            self.end = Some(status.code().map_or_else(|| End::Killed(signal(status)), End::Exited));
             self.kill();
             self.output.finish();
             self.errors.finish();

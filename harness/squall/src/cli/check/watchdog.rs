@@ -4,7 +4,7 @@
 //! replaces the process by a new one. That one prints the verdict of the history under way and goes on with the next, so
 //! nothing depends on the state of the other threads or on memory that they hold.
 
-use std::process::{Command, exit};
+use std::process::exit;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -194,6 +194,7 @@ fn replace_process(mut state: MutexGuard<'_, CheckState>, limit: String) -> ! {
 #[cfg(unix)]
 fn continue_in_new_process(state: &CheckState) -> anyhow::Error {
     use std::os::unix::process::CommandExt;
+    use std::process::Command;
     let replaced = || {
         let state = serde_json::to_string(state)?;
         let mut command = Command::new(std::env::current_exe()?);
