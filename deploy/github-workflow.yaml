@@ -8,25 +8,25 @@ on:
 permissions:
   contents: read
 jobs:
-  share:
+  shard:
     runs-on: ubuntu-latest
     strategy:
       fail-fast: false
       matrix:
-        share: [0, 1, 2, 3]
+        shard: [0, 1, 2, 3]
     steps:
       - uses: actions/checkout@v4
       - run: cargo build --release --locked
       - name: soak
-        run: target/release/squall soak --mode all --workload all --nemesis all --budget 30m --shard ${{ matrix.share }}/4
+        run: target/release/squall soak --mode all --workload all --nemesis all --budget 30m --shard ${{ matrix.shard }}/4
       - uses: actions/upload-artifact@v4
         if: always()
         with:
-          name: share-${{ matrix.share }}
+          name: shard-${{ matrix.shard }}
           path: results/soak-*
           include-hidden-files: false
   merge:
-    needs: share
+    needs: shard
     if: always()
     runs-on: ubuntu-latest
     steps:
@@ -34,10 +34,10 @@ jobs:
       - run: cargo build --release --locked
       - uses: actions/download-artifact@v4
         with:
-          pattern: share-*
-          path: shares
+          pattern: shard-*
+          path: shards
       - name: merge
-        run: target/release/squall merge shares/*/soak-* --into merged
+        run: target/release/squall merge shards/*/soak-* --into merged
       - uses: actions/upload-artifact@v4
         if: always()
         with:

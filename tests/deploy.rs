@@ -23,7 +23,7 @@ fn is_known(arguments: &[String]) {
 }
 
 #[test]
-fn the_indexed_job_runs_a_share_in_each_pod() {
+fn the_indexed_job_runs_a_shard_in_each_pod() {
     let job = document(include_str!("../deploy/indexed-job.yaml"));
     assert_eq!((job["apiVersion"].as_str(), job["kind"].as_str()), (Some("batch/v1"), Some("Job")));
     let spec = &job["spec"];
@@ -33,8 +33,8 @@ fn the_indexed_job_runs_a_share_in_each_pod() {
     assert_eq!(words(&container["command"]), ["squall"]);
     let arguments = words(&container["args"]);
     is_known(&arguments);
-    let shard = arguments.iter().position(|word| word == "--shard").expect("shares");
-    assert_eq!(arguments[shard + 1], completions.to_string(), "the number of shares is the number of pods");
+    let shard = arguments.iter().position(|word| word == "--shard").expect("shards");
+    assert_eq!(arguments[shard + 1], completions.to_string(), "the number of shards is the number of pods");
     let claims = spec["template"]["spec"]["volumes"].as_sequence().expect("volumes").len();
     assert_eq!(claims, container["volumeMounts"].as_sequence().expect("mounts").len());
     assert!(!job["spec"]["podFailurePolicy"]["rules"][0]["onExitCodes"].is_null());
@@ -48,11 +48,11 @@ fn is_unknown_flag_refused(arguments: &[String]) -> bool {
 }
 
 #[test]
-fn the_workflow_runs_every_share_and_merges_them() {
+fn the_workflow_runs_every_shard_and_merges_them() {
     let workflow = document(include_str!("../deploy/github-workflow.yaml"));
-    let shares = workflow["jobs"]["share"]["strategy"]["matrix"]["share"].as_sequence().expect("a matrix");
+    let shards = workflow["jobs"]["shard"]["strategy"]["matrix"]["shard"].as_sequence().expect("a matrix");
     let mut commands = Vec::new();
-    for job in ["share", "merge"] {
+    for job in ["shard", "merge"] {
         for step in workflow["jobs"][job]["steps"].as_sequence().expect("steps") {
             assert!(!step["uses"].is_null() || !step["run"].is_null(), "{step:?}");
             commands.extend(step["run"].as_str().filter(|run| run.contains("squall ")).map(str::to_owned));
@@ -60,12 +60,12 @@ fn the_workflow_runs_every_share_and_merges_them() {
     }
     assert_eq!(commands.len(), 2, "{commands:?}");
     for command in &commands {
-        let arguments = command.replace("${{ matrix.share }}", "1");
+        let arguments = command.replace("${{ matrix.shard }}", "1");
         let arguments: Vec<String> = arguments.split_whitespace().skip(1).map(str::to_owned).collect();
         is_known(&arguments);
     }
     assert!(
-        commands[0].contains(&format!("/{}", shares.len())),
-        "the number of shares is the size of the matrix"
+        commands[0].contains(&format!("/{}", shards.len())),
+        "the number of shards is the size of the matrix"
     );
 }
