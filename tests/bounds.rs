@@ -220,7 +220,7 @@ fn the_histories_after_a_limit_are_checked() {
     unknown: b.tsv
       the time limit of 2s was reached
     invalid: register is not linearizable, c.tsv (2 operations, 1 key, format tsv, model register, guessed)
-      read x -> 2 by process 1 returned 2, which no operation wrote (lines 2)
+      Read x -> 2 by process 1 returned 2, which no operation wrote (line 2).
     4 histories, 4 operations: 1 invalid, 1 unreadable, 1 unknown, 1 valid
     ");
     assert_eq!(output.status.code(), Some(1));

@@ -65,7 +65,7 @@ fn a_folder_is_searched_for_histories_and_the_worst_exit_code_counts() {
     error: all/a/torn.jsonl:1:12: EOF while parsing an object; expected an event like {"process":1,"type":"invoke","f":"read","key":"x","value":null}
         {"process":0
     invalid: register is not linearizable, all/a/wrong.tsv (2 operations, 1 key, format tsv, model register, guessed)
-      read x -> 2 by process 1 returned 2, which no operation wrote (lines 2)
+      Read x -> 2 by process 1 returned 2, which no operation wrote (line 2).
     valid: register, all/b.tsv (2 operations, 1 key, format tsv, model register, guessed)
     vacuous: register, all/empty.edn (0 operations, 0 keys, format edn, model register, guessed)
       the history is empty: nothing to judge
@@ -127,7 +127,7 @@ fn compressed_histories_are_read_directly() {
     insta::assert_snapshot!(terminal(&folder, &["check", "h.gz", "h.zst", "torn.gz"]), @"
     valid: register, h.gz (2 operations, 1 key, format tsv, gzip, model register, guessed)
     invalid: register is not linearizable, h.zst (2 operations, 1 key, format tsv, zstd, model register, guessed)
-      read x -> 2 by process 1 returned 2, which no operation wrote (lines 2)
+      Read x -> 2 by process 1 returned 2, which no operation wrote (line 2).
     error: cannot decompress torn.gz (gzip); the file may be incomplete: incomplete deflate stream
     3 histories, 4 operations: 1 invalid, 1 unreadable, 1 valid
     exit 1
@@ -148,11 +148,11 @@ fn the_table_lists_the_worst_keys_first() {
     put(&folder, "keys.tsv", text);
     insta::assert_snapshot!(terminal(&folder, &["check", "keys.tsv"]), @r"
     invalid: register is not linearizable, keys.tsv (41 operations, 21 keys, format tsv, model register, guessed)
-      read k0 -> 9 by process 1 returned 9, which no operation wrote (lines 2)
-      read k3 -> 9 by process 1 returned 9, which no operation wrote (lines 8)
-      read k6 -> 9 by process 1 returned 9, which no operation wrote (lines 14)
-      read k9 -> 9 by process 1 returned 9, which no operation wrote (lines 20)
-      read k12 -> 9 by process 1 returned 9, which no operation wrote (lines 26)
+      Read k0 -> 9 by process 1 returned 9, which no operation wrote (line 2).
+      Read k3 -> 9 by process 1 returned 9, which no operation wrote (line 8).
+      Read k6 -> 9 by process 1 returned 9, which no operation wrote (line 14).
+      Read k9 -> 9 by process 1 returned 9, which no operation wrote (line 20).
+      Read k12 -> 9 by process 1 returned 9, which no operation wrote (line 26).
       and 2 more
       key              operations  verdict
       k0                        2  invalid

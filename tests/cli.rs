@@ -378,7 +378,7 @@ fn bench_compares_both_simulators() {
     let line = json(&output);
     assert_eq!(line["speeds"].as_array().map(Vec::len), Some(2));
     assert!(line["event_loop_times_turmoil"].as_f64() > Some(0.0), "{line}");
-    assert!(stderr(&output).contains("seeds per processor min"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("seeds per CPU min"), "{}", stderr(&output));
 }
 
 #[test]
@@ -537,7 +537,7 @@ fn an_unusable_results_folder_is_an_error() {
     let output = squall(&folder, &[&["run"], &TINY[..]].concat());
     assert_eq!(code(&output), 2);
     let text = stderr(&output);
-    assert!(text.contains("because it is a file; give another folder with --results"), "{text}");
+    assert!(text.contains("because it is a file; give another directory with --results"), "{text}");
 }
 
 #[test]

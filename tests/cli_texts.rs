@@ -17,20 +17,21 @@ fn help_of_every_subcommand() {
     let help = text(&["--help"]);
     let commands = help.split("Commands:\n").nth(1).expect("a list of commands").split("\n\n").next();
     let names = commands.into_iter().flat_map(str::lines).filter_map(|line| line.split_whitespace().next());
-    for name in names.filter(|name| *name != "help") {
+    assert!(!help.contains("bench"), "measuring Squall is no job of its users");
+    for name in names.filter(|name| *name != "help").chain(["bench", "bench-check"]) {
         insta::assert_snapshot!(format!("help_{name}"), text(&[name, "--help"]));
     }
 }
 
 #[test]
 fn list_prints_every_topic() {
-    for kind in ["modes", "workloads", "models", "formats", "levels", "scenarios"] {
+    for kind in ["modes", "workloads", "faults", "models", "formats", "levels", "scenarios"] {
         insta::assert_snapshot!(format!("list_{kind}"), text(&["list", kind]));
     }
     let bugs = text(&["list", "bugs"]);
     assert!(bugs.lines().all(|line| line.split("  ").filter(|part| !part.is_empty()).count() == 4), "{bugs}");
     let all = text(&["list"]);
-    for heading in ["modes", "workloads", "nemeses", "bugs", "models", "formats", "levels", "scenarios"] {
+    for heading in ["modes", "workloads", "faults", "bugs", "models", "formats", "levels", "scenarios"] {
         assert!(all.lines().any(|line| line == heading), "{heading}");
     }
 }

@@ -59,4 +59,5 @@ mod texts_in_ci;
 mod tidy;
 mod typed;
 mod vacuity;
+mod vocabulary;
 mod workloads;

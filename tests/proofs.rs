@@ -61,7 +61,7 @@ fn a_certificate_is_verified_or_refused() {
             3,
         ),
         ("register", "regster", "unknown model `regster`", 2),
-        (&*honest, "{}", "c.json is no certificate; give the file", 2),
+        (&*honest, "{}", "c.json is not a certificate; give the file", 2),
     ];
     for (from, to, reason, code) in changes {
         put(folder, "c.json", &honest.replace(from, to));

@@ -9,7 +9,7 @@ use crate::report_sample::{hostile, recorded, stale_read};
 use base64::Engine as _;
 use hmac_sha256::Hash;
 use serde_json::Value;
-use squall::report::data::ReportOperation;
+use squall::report::data::{ReportData, ReportOperation};
 use squall::report::render;
 
 const SCRIPT: &str = "<script type=\"module\">";
@@ -156,4 +156,16 @@ fn the_page_stays_small_with_ten_thousand_operations() {
     println!("{few} bytes with 700 operations, {many} with 10,000");
     assert!(few < 220_000, "{few} bytes for 700 operations");
     assert!(many < 400_000, "{many} bytes for 10,000 operations");
+}
+
+#[test]
+fn the_heading_is_a_sentence_with_the_key() {
+    let heading = |mut data: ReportData| {
+        data.meta.workload = "register".into();
+        embedded(&render(&data))["heading"].clone()
+    };
+    assert_eq!(heading(stale_read(50)), "invalid: register is not linearizable (a stale read on key u)");
+    let mut general = stale_read(50);
+    (general.violations[0].kind, general.violations[0].key) = ("not-linearizable".into(), None);
+    assert_eq!(heading(general), "invalid: register is not linearizable");
 }

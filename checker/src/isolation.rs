@@ -53,7 +53,7 @@ pub enum IsolationLevel {
     MonotonicWrites,
     /// Read committed, and a process observes its own writes.
     ReadYourWrites,
-    /// Read committed, and a process writes behind what it has observed.
+    /// Read committed, and the writes of a process are ordered after the writes that it has read.
     WritesFollowReads,
     /// Read committed as Biswas and Enea define it: a transaction that has observed another one misses none of its writes
     /// from then on. The order in which a process issued its transactions counts.
@@ -128,7 +128,9 @@ impl IsolationLevel {
             Self::MonotonicReads => "read committed, and what a process observes of a key never goes back",
             Self::MonotonicWrites => "read committed, and the writes of a process keep their order",
             Self::ReadYourWrites => "read committed, and a process observes its own writes",
-            Self::WritesFollowReads => "read committed, and a process writes behind what it has observed",
+            Self::WritesFollowReads => {
+                "read committed, and the writes of a process are ordered after the writes that it has read"
+            }
             Self::BiswasEneaReadCommitted => {
                 "read committed as Biswas and Enea define it: what was observed once is not missed later"
             }

@@ -100,9 +100,11 @@ fn verdicts_do_not_depend_on_the_number_of_threads() {
             Verdict::Vacuous => panic!("operations completed"),
         }
         let reason = outcome.reason.unwrap_or_default();
-        for (count, words) in
-            reasons.iter_mut().zip(["steps over all", "bytes of memory", "another being invalid"])
-        {
+        for (count, words) in reasons.iter_mut().zip([
+            "steps over all",
+            "bytes of memory",
+            "because another partition is invalid",
+        ]) {
             *count += u32::from(reason.contains(words));
         }
     }

@@ -141,7 +141,7 @@ catalogue! {
     ReadUnrecovered "C16" "read-unrecovered" Reads [Paxos] "a new leader answers reads before it knows everything that was acknowledged";
     ReadByAnyAnswer "C17" "read-by-any-answer" Reads [Paxos] "a read is confirmed by answers to heartbeats that were sent before it arrived";
     LastRecordDropped "B34" "last-record-dropped" Storage [Single Paxos] "the last record is taken for a torn one and dropped at boot";
-    ChecksumUnchecked "B35" "checksum-unchecked" Storage [Single Paxos] "a damaged record is taken as data";
+    ChecksumUnchecked "B35" "checksum-unchecked" Storage [Single Paxos] "a corrupted record is taken as data";
     WipedReplicaVotes "B36" "wiped-replica-votes" Storage [Single Paxos] "a replica that lost its disk takes part as if it never had one";
     ReadNotForwarded "B07" "read-not-forwarded" Views [PrimaryBackup] "a primary answers reads without asking its backup";
     ReplyBeforeForwardAck "B08" "reply-before-forward-ack" Views [PrimaryBackup] "a primary answers a write before its backup has it";

@@ -78,7 +78,7 @@ fn the_page_shows_the_counts_of_the_data() {
     assert_eq!(page.text(COUNT), format!("{total} of {total} operations"));
     assert_eq!(
         page.text("document.getElementById('verdict-words').textContent"),
-        "linearizable violated: stale on key u"
+        "invalid: append, 6 keys is not linearizable (a stale read on key u)"
     );
     assert!(
         page.text("document.getElementById('headline').textContent")

@@ -103,9 +103,11 @@ impl MaelstromWorkload {
                 "add to a counter, subtract and read it",
                 "every node shows the sum in the end",
             ),
-            Self::Kafka => {
-                ("kafka", "send records to logs and poll them", "none is lost, doubled, reordered or skipped")
-            }
+            Self::Kafka => (
+                "kafka",
+                "send records to logs and poll them",
+                "none is lost, duplicated, reordered or skipped",
+            ),
             Self::TxnRwRegister => {
                 ("txn-rw-register", "read and write registers in transactions", "read committed")
             }

@@ -74,7 +74,7 @@ fn draw_fork(text: &mut String, lanes: &[Lane]) {
     for (at, value) in [(one, first), (other, second)] {
         *text += &format!("  {:<3}{}\n", letter(at), cut(value, shared).0);
     }
-    *text += &format!("  {}^ here they part\n", " ".repeat(3 + cut(first, shared).1));
+    *text += &format!("  {}^ here they diverge\n", " ".repeat(3 + cut(first, shared).1));
 }
 
 /// Returns the part of a value around the character with this number, and the column of that character in it.

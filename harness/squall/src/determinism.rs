@@ -42,7 +42,7 @@ fn usual_suspects(difference: &Difference) -> String {
     if matches!(difference, Difference::At(event) if event.is_call()) {
         return "a result of one of these calls that shows the host, a file of the host that changes, the instruction RDRAND".into();
     }
-    let suspects = "an unbiased select! (repeatable with `squall test`), another thread, a static \
+    let suspects = "an unbiased select! (deterministic with `squall test`), another thread, a static \
                     variable";
     match squall_still::self_check() {
         Ok(()) => suspects.into(),
@@ -84,7 +84,7 @@ impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self::At(event) = self else {
             return f
-                .write_str("recorded runs show no difference, so what differs is rare or leaves no trace");
+                .write_str("two more runs with a full trace did not differ, so the difference is rare or leaves no trace");
         };
         let Divergence { time_us, node, one, other, before } = &**event;
         let text = |event: &Option<String>| event.clone().unwrap_or_else(|| "nothing more".into());

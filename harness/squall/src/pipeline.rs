@@ -15,7 +15,7 @@ use crate::shrink::{PlanSize, RUNS_MAX, ShrinkOptions, Shrunk, regression, shrin
 use crate::store::{RunPlace, Store, StoreError, StoredRun, plan_text};
 use crate::story::tell;
 use crate::trial::record::{RunLine, RunRecord};
-use crate::trial::run_summary::RunSummary;
+use crate::trial::run_summary::{RunSummary, pluralize};
 use crate::trial::{Outcome, Story};
 
 /// The time for finding what a failure needs, even if shrinking has used up its own.
@@ -93,8 +93,8 @@ impl FinishedRun {
         // The run is stored first, so that nothing is lost if shrinking is killed.
         let (folder, record) = self.store(RunPlace::Results(store))?;
         let can_shrink = self.outcome.verdict == Verdict::Invalid;
-        let shrunk =
-            if can_shrink { ShrunkRun::new(&self.system, &self.plan, &folder, budget) } else { Ok(None) };
+        let shrink = || ShrunkRun::new(&self.system, &self.plan, &record.run, &folder, budget);
+        let shrunk = if can_shrink { shrink() } else { Ok(None) };
         Ok(KeptRun { record, shrunk })
     }
 
@@ -129,7 +129,7 @@ impl FinishedRun {
     /// Returns the verdict and the story in a few lines. The story of the shrunk run is the shorter one.
     pub(crate) fn summary(&self, shrunk: Option<&ShrunkRun>) -> String {
         let (config, outcome) = (&self.plan.config, &self.outcome);
-        let size = shrunk.map(|run| PlanSize::from(&run.shrunk.plan).to_string());
+        let size = shrunk.map(ShrunkRun::size);
         let story = shrunk.and_then(|run| run.record.story.clone()).or_else(|| tell(config, outcome));
         let (seed, shrunk, story) = (self.plan.seed, size.as_deref(), story.as_ref());
         RunSummary { config, seed, outcome, results: None, shrunk, story }.to_string()
@@ -155,6 +155,7 @@ impl ShrunkRun {
     pub(crate) fn new(
         system: &TestedSystem,
         plan: &ClusterPlan,
+        original: &RunLine,
         folder: &Path,
         budget: ShrinkBudget<'_>,
     ) -> Result<Option<Self>, StoreError> {
@@ -173,7 +174,7 @@ impl ShrunkRun {
         let has_test = system.traits().is_in_squall;
         let explanation = Explanation {
             story,
-            shrunk_from: Some(PlanSize::from(plan)),
+            shrunk_from: Some(PlanSize::from_run(&plan.config, original)),
             rust_test: has_test.then(|| regression::rust_test(&shrunk.plan, &shrunk.cause)),
             changed_plans: changed
                 .into_iter()
@@ -190,5 +191,12 @@ impl ShrunkRun {
         let (shrunk_folder, record) = run.store_explained(RunPlace::Shrunk(folder), explanation)?;
         Store::change_report(folder, &link_to_shrunk_run)?;
         Ok(Some(Self { shrunk, folder: shrunk_folder, record, has_test }).filter(|_| !is_interrupted()))
+    }
+
+    /// Returns the size in words. It counts as the report does, and says how many operations are those of the plan.
+    pub(crate) fn size(&self) -> String {
+        let size = PlanSize::from_run(&self.record.config, &self.record.run);
+        let planned = PlanSize::from(&self.shrunk.plan).operations;
+        size.with_operations(&format!("{} ({planned} planned)", pluralize(size.operations, "operation")))
     }
 }

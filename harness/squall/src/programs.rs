@@ -55,13 +55,13 @@ pub enum ProgramError {
     #[error(transparent)]
     Cluster(#[from] ClusterFileError),
     /// Programs cannot run in simulated time here.
-    #[error("{0}\n--real-time needs nothing of the machine, but its failures may not repeat")]
+    #[error("{0}\n--real-time works without special rights, but its failures may not be reproducible")]
     Machine(#[from] LaunchError),
     /// There is no such program.
     #[error("there is no program {0}, neither as a file nor in PATH")]
     Missing(String),
     /// A command has no words, or no end of its quotes.
-    #[error("{0:?} is no command: quotes are missing, or it is empty")]
+    #[error("{0:?} is not a command: quotes are missing, or it is empty")]
     Command(String),
     /// The run is not one of programs.
     #[error("a run of mode {0} has no programs, so there are no other builds of them")]

@@ -49,7 +49,7 @@ impl StoredPlan {
 #[doc(hidden)]
 pub enum ReplayError {
     /// The operating system cannot read the file.
-    #[error("cannot read {}: {source}; give a plan.json, or a folder that holds one", path.display())]
+    #[error("cannot read {}: {source}; give a plan.json, or a directory that holds one", path.display())]
     Unreadable {
         /// The path of the unreadable file.
         path: PathBuf,
@@ -92,7 +92,7 @@ pub enum ReplayError {
         source: ExperimentError,
     },
     /// The run is of a user's own system, which this program does not contain.
-    #[error("{} is a run of your own system, which its test repeats: {command}", path.display())]
+    #[error("{} is a run of your own system, so reproduce it with its test: {command}", path.display())]
     OwnSystem {
         /// The path of the file with the plan.
         path: PathBuf,

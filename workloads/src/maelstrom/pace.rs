@@ -43,7 +43,7 @@ pub struct Pace {
     /// True if the run records the messages that nodes receive.
     pub logs_received: bool,
     pub(super) levels: Vec<IsolationLevel>,
-    /// The share of requests that must succeed.
+    /// The fraction of requests that must succeed.
     pub(super) availability: Option<f64>,
     key_count: Option<u32>,
     max_txn_length: u32,

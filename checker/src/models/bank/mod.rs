@@ -50,7 +50,7 @@ pub(crate) const BANK: ModelDefinition = ModelDefinition {
 pub(crate) const STRICT_BANK: ModelDefinition = ModelDefinition {
     name: "strict-bank",
     aliases: &["linearizable-bank"],
-    description: "transfer and read, linearizable: what a bank on snapshots does not owe, as well",
+    description: "transfer and read: the rules of bank, and also linearizable",
     functions: &["transfer", "read"],
     recognizes: |_| false,
     read: |recorded, _| {

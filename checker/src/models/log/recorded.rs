@@ -21,7 +21,7 @@ use crate::value::Value;
 pub(crate) const LOG: ModelDefinition = ModelDefinition {
     name: super::NAME,
     aliases: &["kafka"],
-    description: "send and poll records with offsets, as in Kafka: none lost, doubled, reordered, skipped or read again",
+    description: "send and poll records with offsets, as in Kafka: none lost, duplicated, reordered, skipped or read again",
     functions: &[TRANSACTION, "send", "poll", "assign", "subscribe", "crash", "debug-topic-partitions"],
     recognizes,
     read: |recorded, _| read(recorded, false),
@@ -30,7 +30,7 @@ pub(crate) const LOG: ModelDefinition = ModelDefinition {
 pub(crate) const EXACTLY_ONCE_LOG: ModelDefinition = ModelDefinition {
     name: "exactly-once-log",
     aliases: &["exactly-once"],
-    description: "the same between topics: no two committed transactions poll the same record",
+    description: "as log, and no two committed transactions poll the same record",
     functions: LOG.functions,
     recognizes: |_| false,
     read: |recorded, _| read(recorded, true),

@@ -29,7 +29,7 @@ use expanded_drains::{check, verify};
 pub(crate) const QUEUE: ModelDefinition = ModelDefinition {
     name: "queue",
     aliases: &["fifo", "fifo-queue"],
-    description: "enqueue, dequeue and drain: first in, first out, no element lost or doubled",
+    description: "enqueue, dequeue and drain: first in, first out, no element lost or duplicated",
     functions: &["enqueue", "dequeue", "drain"],
     recognizes: |_| true,
     read: |recorded, _| read_typed(recorded, Queue::fifo(), check, verify),
@@ -38,7 +38,7 @@ pub(crate) const QUEUE: ModelDefinition = ModelDefinition {
 pub(crate) const BAG: ModelDefinition = ModelDefinition {
     name: "unordered-queue",
     aliases: &["bag"],
-    description: "enqueue, dequeue and drain in any order: no element lost or doubled",
+    description: "enqueue, dequeue and drain in any order: no element lost or duplicated",
     recognizes: |_| false,
     read: |recorded, _| read_typed(recorded, Queue::unordered(), check, verify),
     functions: &["enqueue", "dequeue", "drain"],
@@ -47,7 +47,7 @@ pub(crate) const BAG: ModelDefinition = ModelDefinition {
 pub(crate) const STACK: ModelDefinition = ModelDefinition {
     name: "stack",
     aliases: &["lifo"],
-    description: "push and pop: last in, first out, no element lost or doubled",
+    description: "push and pop: last in, first out, no element lost or duplicated",
     functions: &["push", "pop"],
     recognizes: |_| true,
     read: |recorded, _| read_typed(recorded, Queue::lifo(), check, verify),

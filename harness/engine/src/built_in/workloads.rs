@@ -66,9 +66,13 @@ const WORKLOADS: &[(WorkloadConstructor, &str, &str)] = &[
     (
         |keys| Arc::new(workloads::swap(keys)),
         "swap",
-        "registers that exchange their values: none lost, none doubled",
+        "registers that exchange their values: none lost, none duplicated",
     ),
-    (|keys| Arc::new(workloads::set(keys)), "set", "additions to sets and reads: no element lost or doubled"),
+    (
+        |keys| Arc::new(workloads::set(keys)),
+        "set",
+        "additions to sets and reads: no element lost or duplicated",
+    ),
     (
         |keys| Arc::new(workloads::counter(keys)),
         "counter",
@@ -82,7 +86,7 @@ const WORKLOADS: &[(WorkloadConstructor, &str, &str)] = &[
     (
         |keys| Arc::new(workloads::log(keys)),
         "log",
-        "sends and polls of records with offsets: none lost, doubled, reordered or skipped",
+        "sends and polls of records with offsets: none lost, duplicated, reordered or skipped",
     ),
     (
         |_| Arc::new(workloads::config(SHARD_GROUPS, SHARDS)),

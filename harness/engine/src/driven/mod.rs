@@ -114,7 +114,7 @@ impl<R> Boot<R> {
     /// If a record is damaged. Use [`disk`](Self::disk) for a node that handles this.
     pub fn records(self) -> impl Iterator<Item = R> {
         self.disk.into_iter().map(|stored| {
-            assert!(stored.intact, "a record on the disk is damaged");
+            assert!(stored.intact, "a record on the disk is corrupted");
             stored.record.expect("an intact record can be read")
         })
     }

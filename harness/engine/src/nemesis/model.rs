@@ -210,7 +210,8 @@ impl std::str::FromStr for SurvivedDamage {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut damage = Self::default();
         for name in text.split(',').map(str::trim) {
-            let unknown = || format!("{name:?} is no damage to a disk: use lying-sync, bit-flip or wipe");
+            let unknown =
+                || format!("{name:?} is not a fault that corrupts a disk: use lying-sync, bit-flip or wipe");
             *damage.promise(name).ok_or_else(unknown)? = true;
         }
         Ok(damage)

@@ -110,7 +110,7 @@ fn planned_fault(id: FaultId, line: &mut PlanLine<'_>) -> Result<PlannedFault, R
         "on" => trigger(line)?,
         other => {
             return Err(line.complain(format!(
-                "a line begins with at or on, not {other:?}: write at 1.2s: … or on leader-elected: …"
+                "a line begins with `at` or `on`, not {other:?}: write at 1.2s: … or on leader-elected: …"
             )));
         }
     };
@@ -156,7 +156,7 @@ fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<Trigger>), ReadError>
         trigger.of = Some(line.target()?);
         if trigger.of == Some(Target::Actor) {
             return Err(line.complain(
-                "a trigger cannot wait for an event of it: name a server or a role, or leave out of it"
+                "`of it` cannot stand in a trigger: name a server or a role, or remove these words"
                     .to_owned(),
             ));
         }

@@ -170,7 +170,7 @@ impl FaultCheck<'_> {
             Target::Role { role, .. } => self.role(role),
             Target::Actor if self.planned.on.is_some() => Ok(()),
             Target::Actor => Err(self.problem(
-                "the server is it, but no event fires this fault: write a server, as in n1 or leader",
+                "`it` needs a trigger, but this fault fires at a time: write a server, as in n1 or leader",
             )),
         }
     }
@@ -205,7 +205,7 @@ impl FaultCheck<'_> {
         self.number("nth", u64::from(trigger.nth), 1, u64::from(NTH_MAX))?;
         match trigger.of {
             Some(Target::Actor) => Err(self.problem(
-                "a trigger cannot wait for an event of it: name a server or a role, or leave out of",
+                "`of it` cannot stand in a trigger: name a server or a role, or remove these words",
             )),
             Some(target) => self.target(target),
             None => Ok(()),

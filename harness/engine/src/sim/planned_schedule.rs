@@ -109,7 +109,7 @@ impl FromStr for PlannedEvent {
 
     fn from_str(text: &str) -> Result<Self, String> {
         parse_event(text).ok_or_else(|| {
-            format!("{text:?} is no event; write `at 24ms: accept 1 from n1 to n2` or `at 28ms: timer election of n3`")
+            format!("{text:?} is not an event; write `at 24ms: accept 1 from n1 to n2` or `at 28ms: timer election of n3`")
         })
     }
 }

@@ -251,7 +251,7 @@ impl RunConfig {
         }
         if is(Mode::Paxos) && nodes.is_multiple_of(2) {
             return Some(format!(
-                "mode paxos wants an odd number of replicas, not {nodes}: one more survives no more failures"
+                "mode paxos needs an odd number of replicas, not {nodes}: an even number tolerates no more failures than one replica fewer"
             ));
         }
         if is(Mode::Sharded) && nodes < SHARDED_NODES_MIN {

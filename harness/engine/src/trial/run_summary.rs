@@ -93,8 +93,8 @@ impl RunSummary<'_> {
             pluralize(outcome.faults_injected() as u64, "fault"),
         ];
         let shrunk = self.shrunk.map_or(String::new(), |sizes| format!("; shrunk to {sizes}"));
-        let outside = if outcome.outside_model { "; outside the model" } else { "" };
-        let unsure = if outcome.is_repeatable { "" } else { "; not repeatable" };
+        let outside = if outcome.outside_model { "; outside the fault model" } else { "" };
+        let unsure = if outcome.is_repeatable { "" } else { "; not reproducible" };
         let (verdict, workload) = (outcome.verdict, config.workload_name());
         format!(
             "{verdict}: {workload}{check}, seed {seed:#x} ({}{outside}{unsure}{shrunk})",
@@ -119,7 +119,8 @@ impl RunSummary<'_> {
 }
 
 /// Says that a check has failed, as the words that follow the name of the workload.
-fn complaint(workload: &str, violation: &squall_checker::Violation) -> String {
+#[doc(hidden)]
+pub fn complaint(workload: &str, violation: &squall_checker::Violation) -> String {
     let check: &str = &violation.check;
     match check {
         "durable" => " lost an acknowledged write".into(),
@@ -265,7 +266,7 @@ mod tests {
         let mut vacuous = outcome(Verdict::Vacuous, &[]);
         vacuous.outside_model = true;
         insta::assert_snapshot!(summary(&vacuous, Some("a folder")), @r"
-        vacuous: append, seed 0x3f2a (paxos, 5 nodes, 8 clients, 312 operations, 4 faults; outside the model)
+        vacuous: append, seed 0x3f2a (paxos, 5 nodes, 8 clients, 312 operations, 4 faults; outside the fault model)
           vacuous: operations that succeeded: 0, at least 100 needed
           report:    a folder/report.html
           replay:    squall replay 'a folder'

@@ -102,7 +102,11 @@ impl Display for DifferentEvent {
 impl Display for RunDifference {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Self { at_us, common, different, .. } = self;
-        write!(f, "The runs part at {} ms: {common} events are the same, {different} differ.", at_us / 1_000)
+        write!(
+            f,
+            "The runs diverge at {} ms: {common} events are the same, {different} differ.",
+            at_us / 1_000
+        )
     }
 }
 

@@ -172,7 +172,7 @@ impl<T: System> Hosted<T> {
                 }
                 let client = self.address(client);
                 return Err(format!(
-                    "hang: {client} got no answer within three seconds after the last fault"
+                    "liveness violation: {client} got no answer within three seconds after the last fault"
                 ));
             }
         }

@@ -104,7 +104,7 @@ impl Display for StoryStep {
             Cause::Timer(timer) => write!(f, "{node}: the timer `{timer}` fires")?,
             Cause::Invocation(operation) => write!(f, "{node} begins: {operation}")?,
             Cause::Crash(DiskAfterCrash::Damaged) => {
-                write!(f, "{node} crashes and restarts with a damaged record")?
+                write!(f, "{node} crashes and restarts with a corrupted record")?
             }
             Cause::Crash(DiskAfterCrash::Intact) => write!(f, "{node} crashes and restarts")?,
             Cause::Crash(DiskAfterCrash::Empty) => {

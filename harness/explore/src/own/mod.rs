@@ -162,7 +162,7 @@ impl<P: Protocol> OwnExploration<P> {
             End::Bound => {
                 let fields = explorer.most_different_fields();
                 return Err(format!(
-                    "{worlds_max} different situations were tried, and more are left. Use fewer operations or faults. If a \
+                    "{worlds_max} distinct states were tried, and more are left. Use fewer operations or faults. If a \
                      field counts something that no step reads, reset it in `Explored::forget_unread`. The fields with the \
                      most values: {fields}"
                 ));
@@ -170,7 +170,7 @@ impl<P: Protocol> OwnExploration<P> {
         }
         let goals = &explorer.model().system().sometimes;
         match goals.iter().find(|(_, _, is_reached)| !is_reached.get()) {
-            Some((goal, ..)) => Err(format!("no order of events leads to the goal: {goal}")),
+            Some((goal, ..)) => Err(format!("no interleaving leads to the goal: {goal}")),
             None => Ok(search),
         }
     }

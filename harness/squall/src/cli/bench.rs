@@ -110,11 +110,11 @@ fn speed_table(speeds: &[SimulatorSpeed]) -> String {
     let header = [
         "simulator",
         "seeds",
-        "processor s",
-        "seeds per processor min",
-        "messages per processor s",
+        "CPU s",
+        "seeds per CPU min",
+        "messages per CPU s",
         "operations ok (median)",
-        "simulated s per processor s",
+        "simulated s per CPU s",
     ];
     let row = |speed: &SimulatorSpeed| {
         let seconds = speed.cpu.as_secs_f64();

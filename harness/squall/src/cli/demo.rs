@@ -34,7 +34,7 @@ const NEXT_STEPS: &str = "  \
   squall maelstrom         test a program of your own, in any language
   squall check HISTORY     check a history that you have recorded";
 
-/// Runs the demonstration: a soak without bugs, then the search for a planted bug.
+/// Runs the demonstration: the search for a planted bug, and a soak without it.
 pub(super) fn run_demo() -> anyhow::Result<Exit> {
     let console = Console::new(false, false);
     let results = std::env::var_os("SQUALL_RESULTS").map_or_else(|| "results".into(), PathBuf::from);
@@ -51,7 +51,7 @@ pub(super) fn run_demo() -> anyhow::Result<Exit> {
         *verdict,
         &format!(
             "{verdict}: {seeds} seeds of {mode}, {} operations, {faults} faults, {simulated} simulated",
-            operations.ok
+            operations.ok + operations.fail + operations.info
         ),
     );
     console.say("");

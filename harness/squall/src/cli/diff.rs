@@ -12,12 +12,12 @@ use super::flags::OutputFlags;
 use super::program_flag::ProgramFlag;
 use super::traced_run::TracedRun;
 
-/// Say where two runs part, and which events differ
+/// Say where two runs diverge, and which events differ
 #[derive(Args, Debug)]
 #[command(after_help = "Exits with 0 if the runs have the same events, and with 1 if they differ.\n\n\
     Example:\n  squall diff results/latest/shrunk results/latest/shrunk/without-1.json")]
 pub(super) struct DiffCommand {
-    /// The folder of a stored run, or the file of a plan; events that only it has are marked with -
+    /// The directory of a stored run, or the file of a plan; events that only it has are marked with -
     first: PathBuf,
     /// The other run; events that only it has are marked with +
     second: PathBuf,

@@ -16,7 +16,7 @@ In Docker, the default profiles refuse them. Start the container with:
 On Ubuntu 24.04 and later, and on GitHub's runners, allow user namespaces:
   sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
 Elsewhere, check that user.max_user_namespaces is above 0 and kernel.yama.ptrace_scope is below 2.
-Without them, --real-time runs the programs under the same faults, but a failure may not repeat.
+Without them, --real-time runs the programs under the same faults, but a failure may not be reproducible.
 ";
 
 /// Say whether this machine can test unmodified programs and servers

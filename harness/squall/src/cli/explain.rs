@@ -21,7 +21,7 @@ use super::traced_run::TracedRun;
     Example:\n  squall explain results/latest"
 )]
 pub(super) struct ExplainCommand {
-    /// The folder of a stored run, or the file of a plan
+    /// The directory of a stored run, or the file of a plan
     #[arg(value_name = "PATH")]
     path: PathBuf,
     #[command(flatten)]

@@ -31,11 +31,11 @@ use super::flags::{JobsFlag, OutputFlags, ResultsFlag, duration};
 use super::progress::ProgressMeter;
 use super::signals;
 
-/// Try every order of events in a small cluster
+/// Model checking: try every interleaving of a small cluster
 ///
-/// `squall run` shows one order of events for each seed. This command tries all of them for a few servers and operations:
+/// `squall run` tries one interleaving of events for each seed. This command tries all of them for a few servers and operations:
 /// messages arrive in any order, late, twice or never; timers fire at any time; servers crash and restart. It ends with
-/// the number of faults up to which nothing can go wrong, with the few steps that break a rule, or with the limit that it
+/// the number of faults up to which nothing can go wrong, with the few steps that break an invariant, or with the limit that it
 /// reached.
 #[derive(Args, Debug)]
 pub(super) struct ExploreCommand {
@@ -52,10 +52,10 @@ pub(super) struct ExploreCommand {
     /// A planted bug to switch on; repeat the flag for several; `squall list bugs` shows all bugs
     #[arg(long = "bug", value_name = "NAME")]
     bugs: Vec<String>,
-    /// The protocol for reads: log or read-index
+    /// How the built-in Paxos serves reads: log or read-index
     #[arg(long, value_name = "NAME")]
     reads: Option<String>,
-    /// Search for the shortest way to an event, such as 'snapshot-installed of n3', instead of a mistake
+    /// Search for the shortest way to an event, such as 'snapshot-installed of n3', instead of a bug
     #[arg(long, value_name = "EVENT", value_parser = goal)]
     goal: Option<Goal>,
     /// The number of log slots after which replicas take a snapshot [default: 1000]
@@ -68,37 +68,37 @@ pub(super) struct ExploreCommand {
     #[arg(long, value_name = "RUN", conflicts_with_all = ["mode", "nodes", "bugs", "reads", "compaction", "unreplicated"])]
     from: Option<PathBuf>,
     /// The moment in that run: a time such as 1.2s, or an event such as 'leader-elected of n2' [default: the earliest
-    /// moment around its faults from which random orders break a rule]
+    /// moment around its faults from which random interleavings break an invariant]
     #[arg(long, value_name = "MOMENT", requires = "from", value_parser = moment)]
     at: Option<RunMoment>,
-    /// The largest number of faults when all orders are tried. Each further one takes some hundred times as long
+    /// The largest number of faults in one interleaving. Each further fault takes about a hundred times as long
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Faults")]
     faults: u8,
-    /// Let no message arrive twice
+    /// Do not duplicate messages
     #[arg(long, help_heading = "Faults")]
     no_duplicates: bool,
-    /// Let servers also restart with an empty or damaged disk
+    /// Let servers also restart with an empty or corrupted disk
     #[arg(long, help_heading = "Faults")]
     lose_disks: bool,
-    /// Let clients also give up on operations, up to N - 1 times each
+    /// The number of connections per client; with more than 1, a client may time out and reconnect
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Faults")]
     connections: u32,
-    /// The number of random orders to try before all orders; 0 for none
+    /// The number of random interleavings to try before the exhaustive search; 0 for none
     #[arg(long, value_name = "N", default_value_t = 2_000, help_heading = "Search")]
     random: u64,
-    /// Try only the random orders
+    /// Try only random interleavings, and skip the exhaustive search
     #[arg(long, help_heading = "Search")]
     random_only: bool,
-    /// Look for clients that wait for ever in all orders, and not only in the random ones. This takes much longer
+    /// Check liveness in the exhaustive search too, and not only in random interleavings. This takes much longer
     #[arg(long, help_heading = "Search")]
     hangs: bool,
-    /// Keep situations apart that differ only in what no later step reads. The verdict must be the same
+    /// Switch off the reductions that merge equivalent states. This is slower, and must give the same verdict
     #[arg(long, help_heading = "Search")]
     no_reductions: bool,
-    /// The time limit
+    /// The time limit of the search
     #[arg(long, value_name = "TIME", default_value = "25s", value_parser = duration, help_heading = "Search")]
     budget: Duration,
-    /// The memory limit
+    /// The memory limit of the search
     #[arg(long, value_name = "SIZE", default_value = "2G", value_parser = bytes, help_heading = "Search")]
     memory: usize,
     #[command(flatten)]
@@ -172,7 +172,7 @@ impl ExploreCommand {
         let (stopwatch, cpu_began) = (Stopwatch::start(), process_cpu_time());
         let mut settings = self.settings();
         let origin = self.origin(&mut settings, &stopwatch)?;
-        console.heading(&format!("Trying every order of events: {}", cluster(&origin)));
+        console.heading(&format!("Model checking, every interleaving: {}", cluster(&origin)));
         let mut progress = ProgressMeter::new(&console, "situations", 0);
         let mut limit = None;
         let result = explore(&origin, &settings, &mut |now| {
@@ -236,7 +236,7 @@ impl ExploreCommand {
         let stopwatch = Stopwatch::start();
         let Some(confirmed) = confirm(origin, story) else {
             console.say(
-                "  unconfirmed: no simulated run shows the same. This is a mistake of `squall explore`; please report it.",
+                "  unconfirmed: no simulated run shows the same. This is a bug of `squall explore`; please report it.",
             );
             return Ok(None);
         };
@@ -247,7 +247,7 @@ impl ExploreCommand {
         let folder = folder.display().to_string();
         if !confirmed.impossible_timers.is_empty() {
             let timers = confirmed.impossible_timers.join(", ");
-            console.say(format!("  needs clocks beyond their bounds, or a pause: {timers}"));
+            console.say(format!("  this needs a pause or a wrong clock, so that these timers fire outside their range: {timers}"));
         }
         console.say(format!("  report:    {folder}/report.html"));
         console.say(format!("  replay:    {}", record.run.replay));
@@ -297,9 +297,9 @@ fn print_result(console: &Console, settings: &ExploreSettings, result: &Explorat
     let is_closed = result.search.as_ref().is_some_and(|search| search.end == End::Closed);
     let closed = if is_closed { levels.len() } else { levels.len().saturating_sub(1) };
     let up_to = closed.checked_sub(1).map(|faults| match faults {
-        0 => "no order of events without faults breaks this cluster".to_owned(),
+        0 => "no interleaving without faults breaks this cluster".to_owned(),
         _ => {
-            format!("no order of events with up to {} breaks this cluster", pluralize(faults as u64, "fault"))
+            format!("no interleaving with up to {} breaks this cluster", pluralize(faults as u64, "fault"))
         }
     });
     let nothing = "nothing that was tried breaks this cluster".to_owned();
@@ -307,11 +307,11 @@ fn print_result(console: &Console, settings: &ExploreSettings, result: &Explorat
         (Verdict::Valid, None) if settings.cluster.goal.is_some() => {
             let faults = pluralize(closed.saturating_sub(1) as u64, "fault");
             let tried = if is_closed { format!("with up to {faults}") } else { "that was tried".into() };
-            let text = format!("vacuous: no order of events {tried} leads to the event");
+            let text = format!("vacuous: no interleaving {tried} leads to the event");
             console.verdict(Verdict::Vacuous, &text);
         }
         (Verdict::Vacuous, _) => {
-            console.verdict(Verdict::Vacuous, "vacuous: no client got an answer in any order of events");
+            console.verdict(Verdict::Vacuous, "vacuous: no client got an answer in any interleaving");
         }
         (_, Some(limit)) => {
             let limit = match limit {
@@ -326,7 +326,7 @@ fn print_result(console: &Console, settings: &ExploreSettings, result: &Explorat
     print_counts(console, result, levels, closed);
     if !levels.is_empty() {
         console.say(
-            "  The bars show the new situations after each further step. Where they run out, all were seen.\n  \
+            "  The bars show the new states after each further step. Where they run out, all were seen.\n  \
              Faults are timers that fire, messages that arrive twice, and servers that crash and restart.\n  \
              Messages also arrive late, in any order, or never, which does not count as a fault.",
         );
@@ -335,11 +335,11 @@ fn print_result(console: &Console, settings: &ExploreSettings, result: &Explorat
         console.say(format!("  The fields of servers and clients with the most different values: {fields}."));
     }
     if limit.is_some() {
-        console.say("  To see all situations, raise the limit or use fewer operations, servers or faults.");
+        console.say("  To see all states, raise the limit or use fewer operations, servers or faults.");
     } else if is_closed {
         let odds = odds_of_a_miss(levels.iter().map(|level| level.worlds as u64).sum());
         console.say(format!(
-            "  Situations are recognised by a checksum; the chance that one was missed is below 1 in {}.",
+            "  States are recognised by a hash; the chance that one was missed is below 1 in {}.",
             grouped(odds)
         ));
         console.say(format!("  More operations, servers or faults can still show bugs: try --ops, --nodes or --faults {closed}."));
@@ -364,10 +364,10 @@ fn print_counts(console: &Console, result: &Exploration, levels: &[FaultLevel], 
     let mut rows = Vec::new();
     if result.walks.schedules > 0 {
         let (schedules, steps) = (grouped(result.walks.schedules), grouped(result.walks.steps));
-        let orders = if result.walks.schedules == 1 { "order" } else { "orders" };
+        let interleavings = if result.walks.schedules == 1 { "interleaving" } else { "interleavings" };
         rows.push(vec![
             "  at random".into(),
-            format!("{schedules} {orders} of events, {steps} steps"),
+            format!("{schedules} {interleavings}, {steps} steps"),
             "nothing wrong".into(),
             String::new(),
         ]);
@@ -376,10 +376,10 @@ fn print_counts(console: &Console, result: &Exploration, levels: &[FaultLevel], 
         let faults =
             if level.faults == 0 { "no fault".into() } else { pluralize(level.faults.into(), "fault") };
         let more = if level.faults == 0 { "" } else { "more " };
-        let end = if index < closed { "nothing wrong" } else { "nothing wrong so far, and some are left" };
+        let end = if index < closed { "nothing wrong" } else { "nothing wrong so far; not finished" };
         rows.push(vec![
             format!("  {faults}"),
-            format!("{} {more}different situations", grouped(level.worlds as u64)),
+            format!("{} {more}distinct states", grouped(level.worlds as u64)),
             end.into(),
             bars(&level.widths),
         ]);
@@ -408,7 +408,7 @@ fn goal(text: &str) -> Result<Goal, String> {
     }
     let number = |node: &str| node.strip_prefix('n')?.parse().ok().filter(|number| *number > 0);
     let node =
-        node.map(|node| number(node).ok_or_else(|| format!("{node:?} is no server; write n1, n2, ...")));
+        node.map(|node| number(node).ok_or_else(|| format!("{node:?} is not a server; write n1, n2, ...")));
     Ok(Goal { event: event.to_owned(), node: node.transpose()?.map(NodeId) })
 }
 
@@ -429,7 +429,7 @@ fn print_story(console: &Console, story: &Story) {
     };
     console.verdict(
         Verdict::Invalid,
-        &format!("invalid: a rule is broken {when}: {} ({})", story.explanation(), story.rule()),
+        &format!("invalid: an invariant is broken {when}: {} ({})", story.explanation(), story.rule()),
     );
     print_steps(console, story);
 }

@@ -17,7 +17,7 @@ use super::traced_run::TracedRun;
 #[derive(Args, Debug)]
 #[command(after_help = "Example:\n  squall export results/latest/shrunk --to perfetto -o trace.json")]
 pub(super) struct ExportCommand {
-    /// The folder of a stored run, or the file of a plan
+    /// The directory of a stored run, or the file of a plan
     #[arg(value_name = "PATH")]
     path: PathBuf,
     /// The format to write

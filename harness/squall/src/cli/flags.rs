@@ -24,7 +24,7 @@ pub(crate) struct ExperimentFlags {
     /// The operations that clients issue; `squall list workloads` shows all workloads [default: append]
     #[arg(long, value_name = "NAME")]
     pub(super) workload: Option<String>,
-    /// The faults to inject: all, none, or names separated by commas; `squall list nemeses` shows all names [default: all]
+    /// The faults to inject: all, none, or a list such as partition,kill,latency; `squall list faults` shows all names [default: all]
     #[arg(long, value_name = "FAULTS")]
     pub(super) nemesis: Option<String>,
     /// A prepared sequence of faults, instead of --nemesis; `squall list scenarios` shows all scenarios
@@ -49,7 +49,7 @@ pub(crate) struct ExperimentFlags {
     /// The time during which clients and faults are active, in simulated time [default: 10s]
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     pub(super) duration: Option<u64>,
-    /// The protocol for reads: log, read-index or lease [default: log]
+    /// How the built-in Paxos serves reads: through the log, by read-index, or by lease [default: log]
     #[arg(long, value_name = "NAME")]
     reads: Option<String>,
     /// The time within which the cluster must serve again after all faults have ended; a run that takes longer is invalid
@@ -61,7 +61,7 @@ pub(crate) struct ExperimentFlags {
     bugs: Vec<String>,
     #[command(flatten)]
     simulator: SimulatorFlag,
-    /// End each run as soon as an invariant inside the cluster is broken; faster, but without the view of the clients
+    /// End each run as soon as an invariant inside the cluster is broken; faster, but the history ends before clients see the effect
     #[arg(long)]
     until_breach: bool,
 }
@@ -98,7 +98,7 @@ impl ExperimentFlags {
 /// The flag that selects the simulator.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SimulatorFlag {
-    /// The simulator: event-loop, or turmoil, which gives the same runs more slowly [default: event-loop]
+    /// The simulator of the built-in cluster: event-loop, or turmoil, which gives the same runs more slowly [default: event-loop]
     #[arg(long, value_name = "NAME")]
     simulator: Option<String>,
 }
@@ -140,7 +140,7 @@ impl SeedsFlags {
 /// The flag that sets the number of worker threads.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct JobsFlag {
-    /// The number of worker threads [default: one per processor]
+    /// The number of worker threads [default: one per CPU]
     #[arg(long, value_name = "N", env = "SQUALL_JOBS", hide_env_values = true, value_parser = jobs)]
     jobs: Option<usize>,
 }
@@ -156,7 +156,7 @@ impl JobsFlag {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Output")]
 pub(crate) struct ResultsFlag {
-    /// The folder for results
+    /// The directory for results
     #[arg(
         long,
         value_name = "DIR",

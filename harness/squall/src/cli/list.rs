@@ -24,13 +24,13 @@ use super::exit::Exit;
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:\n  squall list bugs local-reads\n  squall list bugs --report bugs.html")]
 pub(super) struct ListCommand {
-    /// The names to list [default: all]
+    /// The kind of names to list [default: all]
     #[arg(value_enum, value_name = "KIND")]
     topic: Option<Topic>,
-    /// A planted bug: show its mistake, a command that finds it, and its story
+    /// The name of a planted bug: show the mistake, a command that finds it, and how the failure comes about
     #[arg(value_name = "NAME")]
     bug: Option<String>,
-    /// Write an HTML page with the mistake, the command and the story of each planted bug
+    /// Write an HTML page that explains every planted bug of the built-in cluster
     #[arg(long, value_name = "FILE", conflicts_with = "json")]
     report: Option<PathBuf>,
     /// Write the list as JSON to stdout
@@ -53,11 +53,8 @@ enum Topic {
 }
 
 impl Topic {
-    /// Returns the heading of the topic, which is also its key in JSON.
+    /// Returns the heading of the topic.
     fn name(self) -> String {
-        if self == Self::Faults {
-            return "nemeses".to_owned();
-        }
         self.to_possible_value().expect("no topic is hidden").get_name().to_owned()
     }
 
@@ -108,7 +105,7 @@ impl Topic {
                 .collect(),
             _ => entries.map(|(name, about)| entry(name, about)).collect(),
         };
-        let mut keys = vec![(self.name(), own)];
+        let mut keys = vec![(if self == Self::Faults { "nemeses".to_owned() } else { self.name() }, own)];
         // These have a key of their own, because scripts run each of `workloads` on the built-in cluster.
         if self == Self::Workloads {
             let of_programs = program_workloads().iter().map(|(name, about)| entry(name, about)).collect();
@@ -165,7 +162,7 @@ impl ListCommand {
         );
         let named = self.bug.as_deref().map(parse_bug).transpose()?;
         let lesson = |bug: Bug| {
-            Lesson::new(bug).with_context(|| format!("no stored plan shows the bug {}", bug.name()))
+            Lesson::new(bug).with_context(|| format!("no example run is stored for the bug {}", bug.name()))
         };
         let bugs = named.map_or(Bug::ALL.to_vec(), |bug| vec![bug]);
         let lessons: Vec<Lesson> = bugs.into_iter().map(lesson).collect::<Result<_, _>>()?;

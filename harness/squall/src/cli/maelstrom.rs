@@ -37,7 +37,7 @@ pub(super) struct MaelstromCommand {
     /// `test` with the arguments of the program, or `serve`, which shows the latest report
     #[arg(value_name = "COMMAND")]
     words: Vec<String>,
-    /// List the exercises, each with a ready command, as without --workload
+    /// List Maelstrom's exercises, each with a command to copy; the default if no workload is given
     #[arg(long)]
     tutorial: bool,
     #[command(flatten)]

@@ -15,19 +15,19 @@ use super::flags::{OutputFlags, ResultsFlag};
 use super::soak::output::{pages, print_summary, publish};
 use super::soak::{exit_code, known_causes};
 
-/// Merge the results of several soaks, such as the shares of one
+/// Merge the results of several soaks, such as the shards of one
 #[derive(Args, Debug)]
 pub(super) struct MergeCommand {
-    /// Folders that `squall soak` or `squall merge` wrote, or addresses that `squall soak --upload` wrote to
+    /// Directories that `squall soak` or `squall merge` wrote, or addresses that `squall soak --upload` wrote to
     #[arg(value_name = "DIR", required = true)]
     folders: Vec<PathBuf>,
-    /// The folder for the merged results; an existing soak there is replaced [default: a new folder below --results]
+    /// The directory for the merged results; an existing soak there is replaced [default: a new directory below --results]
     #[arg(long, value_name = "DIR")]
     into: Option<PathBuf>,
-    /// Fail only for causes that this file does not name, as `squall soak --known` does
+    /// Known failures, which do not change the exit code, as for `squall soak --known`
     #[arg(long, value_name = "FILE", value_parser = known_causes)]
     known: Option<KnownCauses>,
-    /// Fail if an assertion in the programs that must hold sometimes, or must be reached, is met in no seed
+    /// Fail if no seed satisfies one of the programs' Antithesis assertions of the kinds "sometimes" and "reachable"
     #[arg(long)]
     require_assertions: bool,
     #[command(flatten)]
@@ -76,13 +76,13 @@ impl MergeCommand {
         known.warnings(&summary.groups).iter().for_each(|warning| console.say(warning));
         if merged.repeated > 0 {
             console.say(format!(
-                "  {} for seeds that were in several folders",
+                "  {} for seeds that were in several directories",
                 pluralize(merged.repeated, "additional line")
             ));
         }
         let missing = config.seeds.count().saturating_sub(summary.seeds);
         if missing > 0 && !config.seeds.is_endless() {
-            console.say(format!("  {} of the range missing in all folders", pluralize(missing, "seed")));
+            console.say(format!("  {} of the range missing in all directories", pluralize(missing, "seed")));
         }
         publish(system.invocation(), &summary)?;
         if self.output.json {

@@ -49,7 +49,7 @@ use crate::soak::{Panicked, panic_message};
 pub use check::watchdog::report_refused_memory;
 pub use exit::Exit;
 
-/// Chaos testing and linearizability checking of distributed systems, in a deterministic simulation.
+/// Fault injection, deterministic simulation and linearizability checking for distributed systems.
 ///
 /// Without a command, squall runs a demonstration of less than a minute: it finds and explains a bug that is planted in the
 /// built-in cluster, and tests the cluster without the bug under all faults.
@@ -64,13 +64,13 @@ pub use exit::Exit;
     0   valid: no violation was found\n  \
     1   invalid: a violation was found\n  \
     2   the command line is wrong, or a file cannot be read or written\n  \
-    3   unknown: the checker reached a time or memory limit\n  \
+    3   unknown: squall could not decide, for example at a time or memory limit\n  \
     4   vacuous: too little happened to judge\n  \
-    5   the same plan gave two different runs\n  \
+    5   not deterministic: the same plan gave two different runs\n  \
     6   a replay with another build differs from the stored run\n  \
     70  squall itself failed\n  \
-    130 SIGINT ended a soak, which the same command resumes\n  \
-    143 SIGTERM did")]
+    130 SIGINT ended a soak; the same command resumes it\n  \
+    143 SIGTERM ended a soak; the same command resumes it")]
 struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -94,7 +94,9 @@ enum Command {
     Diff(diff::DiffCommand),
     Export(export::ExportCommand),
     Mutants(mutants::MutantsCommand),
+    #[command(hide = true)]
     Bench(bench::BenchCommand),
+    #[command(hide = true)]
     BenchCheck(bench_check::BenchCheckCommand),
     Doctor(doctor::DoctorCommand),
     List(list::ListCommand),

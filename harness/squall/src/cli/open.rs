@@ -16,7 +16,7 @@ use super::exit::Exit;
     after_help = "If the run was shrunk, the report of the shrunk run opens. The variable BROWSER chooses the browser."
 )]
 pub(super) struct OpenCommand {
-    /// The folder of a stored run or soak [default: the latest one]
+    /// The directory of a stored run or soak [default: the latest one]
     #[arg(value_name = "PATH")]
     path: Option<PathBuf>,
 }
@@ -62,7 +62,7 @@ fn show(path: &Path) -> anyhow::Result<()> {
     }
     let page = page
         .canonicalize()
-        .with_context(|| format!("there is no report in {}; name the folder of a run", path.display()))?;
+        .with_context(|| format!("there is no report in {}; name the directory of a run", path.display()))?;
     let started = match std::env::var("BROWSER").ok().filter(|browser| !browser.is_empty()) {
         Some(browser) => std::process::Command::new(browser).arg(&page).spawn().map(drop),
         None => open::that_detached(&page),

@@ -17,13 +17,13 @@ pub(super) struct ProgramFlag {
     /// A program that speaks Maelstrom's protocol, with its arguments; every node runs it
     #[arg(last = true, value_name = "PROGRAM")]
     program: Vec<String>,
-    /// Servers that speak TCP, such as etcd; the file says how to start them and how clients speak to them
+    /// A cluster file (TOML) that says how to start your servers, such as etcd, and how clients talk to them
     #[arg(long, value_name = "FILE", conflicts_with = "program")]
     programs: Option<PathBuf>,
-    /// Run the programs in real time, where this machine cannot simulate it; failures may not repeat
+    /// Run the programs in real time, if this machine cannot simulate time; failures may not be reproducible
     #[arg(long)]
     real_time: bool,
-    /// A program that judges the operations of the clients of servers, such as 'python3 model.py'
+    /// With --programs: check the history against a model of your own, such as 'python3 model.py'
     #[arg(long, value_name = "COMMAND", requires = "programs")]
     model_command: Option<ModelCommand>,
 }

@@ -23,16 +23,16 @@ use super::program_flag::ProgramFlag;
 use super::run::print_not_deterministic;
 use super::run_output::print_run;
 
-/// Run a stored plan again and compare the result with the stored one
+/// Reproduce a stored run, and compare the result with the stored one
 #[derive(Args, Debug)]
 pub(super) struct ReplayCommand {
-    /// The folder of a stored run, or the file of a plan
+    /// The directory of a stored run, or the file of a plan
     #[arg(value_name = "PATH")]
     path: PathBuf,
-    /// Save the plan in this folder, for regression tests
+    /// Save the plan in this directory, for regression tests
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
-    /// Another build of the program, to see whether it fails in the same way: a command, or the file of a cluster of servers. Can
+    /// Replay with another build, to see whether it fails in the same way: the command of a program, or a cluster file. Can
     /// be repeated
     #[arg(id = "build", long = "program", value_name = "BUILD", conflicts_with_all = ["program", "programs", "save"])]
     builds: Vec<String>,
@@ -83,7 +83,7 @@ impl ReplayCommand {
     fn compare_builds(&self, console: &Console) -> anyhow::Result<Exit> {
         let (path, plan, record) = replay::read_files(&self.path)?;
         let cause = record.and_then(|record| Cause::from_line(&record.run));
-        let Some(cause) = cause else { anyhow::bail!("{} is no stored failure", path.display()) };
+        let Some(cause) = cause else { anyhow::bail!("{} is not a stored failing run", path.display()) };
         let mut exit = Exit::Valid;
         for build in &self.builds {
             let experiment = experiment_with(build, &plan.config.mode, &plan.config.workload)?;

@@ -18,10 +18,10 @@ use super::traced_run::TracedRun;
 /// Write the HTML report of a stored run again
 #[derive(Args, Debug)]
 pub(super) struct ReportCommand {
-    /// The folder of a stored run, or the file of a plan
+    /// The directory of a stored run, or the file of a plan
     #[arg(value_name = "PATH")]
     path: PathBuf,
-    /// The file to write [default: report.html in the folder of the plan]
+    /// The file to write [default: report.html in the directory of the plan]
     #[arg(long, short, value_name = "FILE")]
     output_file: Option<PathBuf>,
     #[command(flatten)]

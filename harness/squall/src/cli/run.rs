@@ -19,7 +19,7 @@ use super::program_flag::ProgramFlag;
 use super::run_output::{print_kept_run, print_run};
 use super::shrunk_run::{ShrinkFlag, with_shrink_budget};
 
-/// Run the cluster once under faults and check what its clients saw
+/// Run one seed with fault injection, and check what the clients saw
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:\n  \
     squall run --mode sharded --workload bank --nemesis partition,crash --seed 7\n  \
@@ -38,7 +38,7 @@ pub(super) struct RunCommand {
         value_parser = flags::seed
     )]
     seed: u64,
-    /// Run the plan twice and compare the digests
+    /// Run the seed twice, and fail if the two runs differ
     #[arg(long)]
     check_determinism: bool,
     #[command(flatten)]

@@ -20,10 +20,10 @@ use super::run::print_not_deterministic;
 use super::run_output::print_run;
 use super::shrunk_run::with_shrink_budget;
 
-/// Find the smallest plan that fails in the same way as a stored one
+/// Minimize a failing run: remove faults and operations while it still fails
 #[derive(Args, Debug)]
 pub(super) struct ShrinkCommand {
-    /// The folder of a stored run, or the file of a plan
+    /// The directory of a stored run, or the file of a plan
     #[arg(value_name = "PATH")]
     path: PathBuf,
     /// The time limit; the smallest plan found until then is stored
@@ -61,7 +61,9 @@ impl ShrinkCommand {
             Some(folder) => folder.clone(),
             None => run.store(RunPlace::Results(&self.results.store()?))?.0,
         };
-        let shrink = |budget: ShrinkBudget<'_>| ShrunkRun::new(&run.system, &run.plan, &folder, budget);
+        let line = run.line(String::new());
+        let shrink =
+            |budget: ShrinkBudget<'_>| ShrunkRun::new(&run.system, &run.plan, &line, &folder, budget);
         let shrunk = with_shrink_budget(&console, self.jobs.threads(), self.budget, shrink)?;
         let shown = shrunk.as_ref().map_or(&folder, |shrunk| &shrunk.folder).display().to_string();
         print_run(&console, &run, Some(&shown), shrunk.as_ref());

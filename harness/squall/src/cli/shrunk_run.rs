@@ -13,7 +13,7 @@ use super::signals;
 /// The flag that limits the time for automatic shrinking.
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub(super) struct ShrinkFlag {
-    /// The time limit for shrinking failures; 0s switches it off
+    /// The time limit for shrinking (minimizing) failures; 0s switches it off
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = super::flags::duration)]
     pub(super) shrink: Duration,
 }

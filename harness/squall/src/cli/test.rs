@@ -13,7 +13,7 @@ use super::exit::Exit;
 /// Run `cargo test` with simulated tokio::net and tokio::fs
 #[derive(Args, Debug)]
 #[command(
-    after_help = "Run it in the folder of your project, and select the tests that are trials: other tests cannot use \
+    after_help = "Run it in the directory of your project, and select the tests that are trials: other tests cannot use \
     simulated sockets. Your code, Cargo.toml and Cargo.lock stay as they are. The build goes to target/simulation.\n\n\
     Example:\n  squall test --test simulation"
 )]
@@ -30,13 +30,13 @@ impl TestCommand {
         let of_cargo = || arguments.clone().take_while(|word| *word != "--").filter_map(|word| word.to_str());
         anyhow::ensure!(
             !of_cargo().any(|word| word.starts_with("--manifest-path")),
-            "`squall test` has no --manifest-path; run it in the folder of the project"
+            "`squall test` has no --manifest-path; run it in the directory of the project"
         );
         let shared = of_cargo().filter(|word| ["--locked", "--offline", "--frozen"].contains(word));
         let metadata =
             cargo().args(["metadata", "--format-version=1"]).args(shared).stderr(Stdio::inherit()).output();
         let metadata = metadata.context("cannot start cargo")?;
-        anyhow::ensure!(metadata.status.success(), "cargo cannot read the project in this folder");
+        anyhow::ensure!(metadata.status.success(), "cargo cannot read the project in this directory");
         let project: Project =
             serde_json::from_slice(&metadata.stdout).context("cannot read the output of `cargo metadata`")?;
         // A list of strings in JSON is one in TOML, too.

@@ -23,7 +23,7 @@ use super::flags::{self, OutputFlags};
 /// proven, whichever it is, 1 if it is not, and 3 if the proof is missing or too large.
 #[derive(Args, Debug)]
 pub(super) struct VerifyCommand {
-    /// The history: a file, also compressed (.gz, .zst); the folder of a Jepsen test; or - for stdin
+    /// The history: a file, also compressed (.gz, .zst); the directory of a Jepsen test; or - for stdin
     #[arg(value_name = "HISTORY")]
     history: PathBuf,
     /// The file that `squall check --certificate` wrote
@@ -51,7 +51,7 @@ impl VerifyCommand {
         let expected = "give the file that `squall check --certificate` wrote";
         let text = std::fs::read(&self.certificate)
             .with_context(|| format!("cannot read {certificate}; {expected}"))?;
-        let unreadable = || format!("{certificate} is no certificate; {expected}");
+        let unreadable = || format!("{certificate} is not a certificate; {expected}");
         let mut fields: Map<String, Value> = serde_json::from_slice(&text).with_context(unreadable)?;
         let sources = find_histories(&self.history)?;
         let [source] = sources.as_slice() else {

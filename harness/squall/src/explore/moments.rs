@@ -115,7 +115,7 @@ impl RecordedRun {
         let origin = self.origin((ms - began).max(1), false)?;
         require(
             origin.start.is_some(),
-            "the run has already broken a rule at that moment; choose an earlier one",
+            "the run has already broken an invariant at that moment; choose an earlier one",
         )?;
         Ok(origin)
     }

@@ -24,7 +24,7 @@ const KEYS_MAX: u32 = 5;
 pub enum InvalidOperations {
     /// A word is not the name of an operation.
     #[error(
-        "{0:?} is no operation; use read, write, append, cas or delete, with the number of a key if there are several, such as read 1"
+        "{0:?} is not an operation; use read, write, append, cas or delete, with the number of a key if there are several, such as read 1"
     )]
     Unknown(String),
     /// The number of a key is too large.
@@ -32,7 +32,7 @@ pub enum InvalidOperations {
     Key(String),
     /// There are too few or too many operations.
     #[error(
-        "{0} operations are given; use 1 to {OPERATIONS_MAX}, because each one multiplies the number of schedules"
+        "{0} operations are given; use 1 to {OPERATIONS_MAX}, because each one multiplies the number of interleavings"
     )]
     Count(usize),
 }

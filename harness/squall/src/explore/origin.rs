@@ -73,7 +73,7 @@ pub struct Origin {
     pub(super) outcome: Outcome,
     /// The further steps of each client.
     pub(super) script: Vec<ClientScript<Value>>,
-    /// The cluster at this moment; `None` if the run has already broken a rule.
+    /// The cluster at this moment; `None` if the run has already broken an invariant.
     pub(super) start: Option<ClusterStart>,
 }
 

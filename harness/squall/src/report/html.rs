@@ -17,6 +17,7 @@ use crate::trial::Story;
 
 use super::columns::{Columns, columns};
 use super::data::{FaultSpan, Meta, NodeMark, Picture, ReportData, SCHEMA, Statistics};
+use super::heading::heading;
 
 /// The style sheet of all reports.
 pub(super) const STYLE: &str = include_str!("page/report.css");
@@ -63,6 +64,7 @@ struct ReportPage<'a> {
 #[derive(Serialize)]
 struct EmbeddedData<'a> {
     meta: &'a Meta,
+    heading: String,
     /// The [`LargeParts`] as JSON, compressed by zlib, in base64.
     packed: String,
     nodes: &'a [String],
@@ -138,6 +140,7 @@ pub(super) fn render_with_figures(data: &ReportData, figures: Option<String>) ->
     }
     let embedded = EmbeddedData {
         meta: &data.meta,
+        heading: heading(data),
         packed: packed(data),
         nodes: &data.nodes,
         story: data.story.as_ref(),

@@ -7,6 +7,7 @@ mod bugs;
 mod columns;
 pub mod data;
 mod figures;
+mod heading;
 mod history_data;
 mod html;
 mod mutants;

@@ -29,7 +29,7 @@ use crate::experiment::{ClusterPlan, Experiment};
 use crate::story::{name_of_violation, tell};
 use crate::trial::record::RunLine;
 use crate::trial::run_summary::pluralize;
-use crate::trial::{Outcome, RunOptions, Simulator, Story};
+use crate::trial::{Outcome, RunConfig, RunOptions, Simulator, Story};
 
 use candidates::CandidateRunner;
 use timetable::Timetable;
@@ -106,6 +106,20 @@ impl PlanSize {
     /// The size that suffices for most failures. Shrinking searches for other coincidences until a plan is that small.
     pub const SMALL: Self = Self { nodes: 3, clients: 2, operations: 2, faults: 1 };
 
+    /// Returns the size of a run as its summary and its report count it: the operations of its history, and the faults that fired.
+    pub(crate) fn from_run(config: &RunConfig, run: &RunLine) -> Self {
+        let (counts, faults) = (run.operations, run.faults.injected);
+        let operations = counts.ok + counts.fail + counts.info;
+        Self { nodes: config.nodes, clients: config.clients, operations, faults }
+    }
+
+    /// Formats the size, with these words for its operations.
+    pub(crate) fn with_operations(self, operations: &str) -> String {
+        let (nodes, clients) =
+            (pluralize(self.nodes.into(), "node"), pluralize(self.clients.into(), "client"));
+        format!("{nodes}, {clients}, {operations}, {}", pluralize(self.faults, "fault"))
+    }
+
     /// Returns true if no dimension exceeds [`Self::SMALL`].
     pub fn is_small(self) -> bool {
         self.excess() == 0
@@ -122,15 +136,8 @@ impl PlanSize {
 
 impl std::fmt::Display for PlanSize {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { nodes, clients, operations, faults } = *self;
-        let (nodes, clients) = (pluralize(u64::from(nodes), "node"), pluralize(u64::from(clients), "client"));
-        // Every run ends with some operations that no plan lists.
-        let operations = if operations == 0 {
-            "only the final operations".into()
-        } else {
-            pluralize(operations, "operation")
-        };
-        write!(f, "{nodes}, {clients}, {operations}, {}", pluralize(faults, "fault"))
+        // A run adds operations that no plan lists: a first request, and the final reads.
+        f.write_str(&self.with_operations(&pluralize(self.operations, "planned operation")))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Merges the results of several soaks, such as the shares of one: every seed once, in the order of the seeds.
+//! Merges the results of several soaks, such as the shards of one: every seed once, in the order of the seeds.
 //!
 //! A seed always gives the same run, so two lines of one seed must agree; if they do not, the seed is reported as not
 //! deterministic. Only the positions of the lines are kept in memory, so the results may be larger than the memory.
@@ -53,7 +53,7 @@ pub enum MergeError {
         difference: &'static str,
     },
     /// A source is a guided soak, in which every run depends on the runs before it.
-    #[error("cannot merge {}: it holds a guided soak; give only folders of soaks without --guided", path.display())]
+    #[error("cannot merge {}: it holds a guided soak; give only directories of soaks without --guided", path.display())]
     Guided {
         /// The folder of the guided soak.
         path: PathBuf,

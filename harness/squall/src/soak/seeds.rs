@@ -28,14 +28,14 @@ impl FromStr for Shard {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let expected = || "expected a share such as 0/16, or a number of shares such as 16".to_owned();
+        let expected = || "expected a shard such as 0/16, or a number of shards such as 16".to_owned();
         let (index, count) = text.split_once('/').ok_or_else(expected)?;
         let number = |text: &str| text.trim().parse::<u64>().map_err(|_| expected());
         let (index, count) = (number(index)?, number(count)?);
         if index < count {
             return Ok(Self { index, count });
         }
-        Err(format!("share {index} of {count} does not exist; shares are numbered from 0"))
+        Err(format!("shard {index} of {count} does not exist; shards are numbered from 0"))
     }
 }
 

@@ -17,13 +17,13 @@ pub enum StoreError {
         source: io::Error,
     },
     /// A file is where the folder of the results should be.
-    #[error("cannot write results to {}, because it is a file; give another folder with --results", path.display())]
+    #[error("cannot write results to {}, because it is a file; give another directory with --results", path.display())]
     NotAFolder {
         /// The path of this file.
         path: PathBuf,
     },
     /// A link, a pipe or a device lies in a folder of results.
-    #[error("{} is a link, a pipe or a device, not a file or folder of results; remove it", path.display())]
+    #[error("{} is a link, a pipe or a device, not a file or directory of results; remove it", path.display())]
     Foreign {
         /// The path of the link, pipe or device.
         path: PathBuf,
@@ -43,7 +43,7 @@ pub enum StoreError {
         path: PathBuf,
     },
     /// The text of a stored file is not what Squall writes.
-    #[error("{}:{line}: {message}; `squall soak` did not write this: remove the folder, or give another one", path.display())]
+    #[error("{}:{line}: {message}; `squall soak` did not write this: remove the directory, or give another one", path.display())]
     Malformed {
         /// The path of the file with the unexpected text.
         path: PathBuf,
@@ -53,7 +53,7 @@ pub enum StoreError {
         message: String,
     },
     /// A folder does not hold the results of a soak.
-    #[error("{} holds no soak; give a folder that `squall soak` or `squall merge` wrote", path.display())]
+    #[error("{} holds no soak; give a directory that `squall soak` or `squall merge` wrote", path.display())]
     NotASoak {
         /// The path of this folder.
         path: PathBuf,
@@ -90,15 +90,15 @@ impl StoreError {
 fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            "free some space, or give another folder with --results"
+            "free some space, or give another directory with --results"
         }
         io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
-            "make the folder writable, or give another one with --results"
+            "make the directory writable, or give another one with --results"
         }
         io::ErrorKind::NotADirectory | io::ErrorKind::AlreadyExists => {
-            "a part of this path is a file; give another folder with --results"
+            "a part of this path is a file; give another directory with --results"
         }
-        io::ErrorKind::NotFound => "create the parent folder first",
+        io::ErrorKind::NotFound => "create the parent directory first",
         _ => "give another path",
     }
 }
@@ -109,7 +109,7 @@ pub enum RemoteError {
     /// This build of Squall has no client for object stores.
     #[error(
         "cannot open {address}: this build of squall has no object stores; build it with --features object-store, or \
-         give a folder"
+         give a directory"
     )]
     NotBuiltIn {
         /// The address that the user gave.

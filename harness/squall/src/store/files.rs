@@ -81,7 +81,7 @@ pub(super) fn create_folder(path: &Path) -> Result<(), StoreError> {
     if path.is_file() {
         return Err(StoreError::NotAFolder { path: path.to_owned() });
     }
-    fs::create_dir_all(path).map_err(StoreError::refused("create the folder", path))
+    fs::create_dir_all(path).map_err(StoreError::refused("create the directory", path))
 }
 
 /// Returns the last part of a path; empty if there is none.

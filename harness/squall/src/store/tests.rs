@@ -154,7 +154,7 @@ fn a_file_in_the_place_of_a_folder_is_an_error() {
     let file = root.path().join("results");
     fs::write(&file, "").expect("written");
     let error = Store::open(&file).expect_err("a file").to_string();
-    assert!(error.ends_with("because it is a file; give another folder with --results"), "{error}");
+    assert!(error.ends_with("because it is a file; give another directory with --results"), "{error}");
     let error = Store::open(&file.join("below")).expect_err("below a file").to_string();
     assert!(error.contains("a part of this path is a file"), "{error}");
 }
@@ -166,7 +166,7 @@ fn the_error_of_a_full_disk_says_what_to_do() {
     let error = write_file(Path::new("/dev/full"), b"x").expect_err("full").to_string();
     assert_eq!(
         error,
-        "cannot write /dev/full: No space left on device (os error 28); free some space, or give another folder with \
+        "cannot write /dev/full: No space left on device (os error 28); free some space, or give another directory with \
          --results"
     );
 }

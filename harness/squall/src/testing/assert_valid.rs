@@ -73,7 +73,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         if vacuous.len() as u64 * 100 > total * VACUOUS_PERCENT_MAX {
             let seed = *vacuous.first().expect("some are vacuous");
             let first = self.report(&system, seed, self.run_plan(&self.plan(seed), false));
-            panic!("vacuous: {} of {total} seeds showed too little; the first:\n{first}", vacuous.len());
+            panic!(
+                "vacuous: {} of {total} seeds had too little activity to judge; the first:\n{first}",
+                vacuous.len()
+            );
         }
     }
 

@@ -90,7 +90,7 @@ pub struct Trial<S, W> {
 impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Selects the faults: `all`, `none`, or a list of families and faults such as `partition,crash`.
     ///
-    /// `squall list nemeses` prints the names. `all` has every fault that the system must survive. Damage to synced data is
+    /// `squall list faults` prints the names. `all` has every fault that the system must survive. Damage to synced data is
     /// among them only if your system [`survives`](Self::survives) it.
     ///
     /// # Panics

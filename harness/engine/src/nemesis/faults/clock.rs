@@ -94,12 +94,14 @@ impl FaultDefinition for ClockFault {
                 let ppm = sign * draw_size(draw.random, 100..=ppm_max);
                 draw.lasting(Self::drift(target, ppm), CLOCK_FAULT_MS)
             }),
-            Self::ClockStrobe { .. } => kind("clock-strobe", "one server's clock jumps to and fro", |draw| {
-                let (target, sign) = draw_target_and_sign(draw);
-                let period_ms = draw.length_ms(5..=200);
-                let by_ms = sign * draw_size(draw.random, 10..=2_000);
-                draw.lasting(Self::ClockStrobe { target, by_ms, period_ms }, CLOCK_FAULT_MS)
-            }),
+            Self::ClockStrobe { .. } => {
+                kind("clock-strobe", "one server's clock jumps back and forth", |draw| {
+                    let (target, sign) = draw_target_and_sign(draw);
+                    let period_ms = draw.length_ms(5..=200);
+                    let by_ms = sign * draw_size(draw.random, 10..=2_000);
+                    draw.lasting(Self::ClockStrobe { target, by_ms, period_ms }, CLOCK_FAULT_MS)
+                })
+            }
         }]
     }
 

@@ -70,10 +70,10 @@ impl FaultDefinition for ClusterFault {
         let kind = |name, summary, draw| FaultKind::new(self, name, 1, summary, draw);
         match self {
             Self::Reconfigure { .. } => vec![
-                kind("join", "a group takes part, and gets its share of the shards", |draw| {
+                kind("join", "a group joins, and gets some of the shards", |draw| {
                     draw_reconfigure(draw, JOIN)
                 }),
-                kind("leave", "a group takes part no longer, and its shards go elsewhere", |draw| {
+                kind("leave", "a group leaves, and its shards move to the others", |draw| {
                     draw_reconfigure(draw, LEAVE)
                 }),
                 kind("move", "one shard goes to another group", |draw| draw_reconfigure(draw, MOVE)),

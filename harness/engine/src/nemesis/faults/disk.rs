@@ -100,29 +100,37 @@ impl FaultDefinition for DiskFault {
     fn kinds(&self) -> Vec<FaultKind> {
         let kind = |name, summary, draw| FaultKind::new(self, name, 1, summary, draw);
         vec![match self {
-            Self::LoseUnsynced { .. } => {
-                kind("lose-unsynced", "one server crashes and loses what was not synced", |draw| {
-                    draw_disk(draw, 100..=1_200, |target, sync_ms| Self::LoseUnsynced { target, sync_ms })
-                })
-            }
+            Self::LoseUnsynced { .. } => kind(
+                "lose-unsynced",
+                "power loss: one server loses the writes that it has not fsynced",
+                |draw| draw_disk(draw, 100..=1_200, |target, sync_ms| Self::LoseUnsynced { target, sync_ms }),
+            ),
             Self::TornWrite { .. } => {
                 kind("torn-write", "as lose-unsynced, and the last write is torn", |draw| {
                     draw_disk(draw, 100..=1_200, |target, sync_ms| Self::TornWrite { target, sync_ms })
                 })
             }
-            Self::LyingSync { .. } => kind("lying-sync", "syncs keep nothing; a crash shows it", |draw| {
-                draw_disk(draw, 200..=1_500, |target, _| Self::LyingSync { target })
-            }),
-            Self::FailedSync { .. } => kind("failed-sync", "a sync fails, which stops the server", |draw| {
-                draw_disk(draw, SHORTEST_MS..=800, |target, _| Self::FailedSync { target })
-            }),
-            Self::SlowSync { .. } => kind("slow-sync", "syncs take longer", |draw| {
+            Self::LyingSync { .. } => kind(
+                "lying-sync",
+                "fsync reports success without making data durable, then the server loses power",
+                |draw| draw_disk(draw, 200..=1_500, |target, _| Self::LyingSync { target }),
+            ),
+            Self::FailedSync { .. } => {
+                kind("failed-sync", "an fsync fails, which stops the server", |draw| {
+                    draw_disk(draw, SHORTEST_MS..=800, |target, _| Self::FailedSync { target })
+                })
+            }
+            Self::SlowSync { .. } => kind("slow-sync", "fsyncs take longer", |draw| {
                 draw_disk(draw, 200..=4_000, |target, sync_ms| Self::SlowSync { target, sync_ms })
             }),
-            Self::BitFlip { .. } => kind("bit-flip", "one bit of a synced record flips", |draw| {
-                draw_disk(draw, SHORTEST_MS..=600, |target, _| Self::BitFlip { target })
-            }),
-            Self::Truncate { .. } => kind("truncate", "the last synced records are gone", draw_truncate),
+            Self::BitFlip { .. } => {
+                kind("bit-flip", "disk corruption: one bit of durable data flips", |draw| {
+                    draw_disk(draw, SHORTEST_MS..=600, |target, _| Self::BitFlip { target })
+                })
+            }
+            Self::Truncate { .. } => {
+                kind("truncate", "the last durable records on the disk are gone", draw_truncate)
+            }
             Self::DiskFull { .. } => {
                 kind("disk-full", "the disk is full, which stops the server at its next write", |draw| {
                     draw_disk(draw, SHORTEST_MS..=600, |target, _| Self::DiskFull { target })

@@ -66,7 +66,7 @@ pub enum LinkFault {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         kinds: Vec<String>,
     },
-    /// Some messages are changed on the way. The receiver notices by their checksum and drops them.
+    /// Some messages are corrupted in flight. The receiver notices by their checksum and drops them.
     Corruption {
         /// The links on which messages are corrupted.
         links: Links,
@@ -117,7 +117,7 @@ impl FaultDefinition for LinkFault {
                 kind("slow-direction", 2, "messages take longer in one direction only", draw_slow_direction),
             ],
             Self::Corruption { .. } => {
-                vec![kind("corruption", 1, "messages are changed on the way", |draw| {
+                vec![kind("corruption", 1, "messages are corrupted in flight", |draw| {
                     draw_share(draw, 1, |links, ppm, kinds| Self::Corruption { links, ppm, kinds })
                 })]
             }

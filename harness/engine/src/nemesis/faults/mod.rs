@@ -53,7 +53,7 @@ pub enum Family {
 }
 
 impl Family {
-    /// All families of faults, in the order in which `squall list nemeses` prints them.
+    /// All families of faults, in the order in which `squall list faults` prints them.
     pub const ALL: [Self; 6] =
         [Self::Partition, Self::Link, Self::Process, Self::Clock, Self::Disk, Self::Cluster];
 
@@ -65,12 +65,12 @@ impl Family {
     /// Describes the family's faults in one line.
     pub fn summary(self) -> &'static str {
         match self {
-            Self::Partition => "who can talk to whom",
-            Self::Link => "how well messages travel",
-            Self::Process => "who runs, and how fast",
-            Self::Clock => "what time servers believe it is",
-            Self::Disk => "what servers remember",
-            Self::Cluster => "which group serves what",
+            Self::Partition => "network partitions",
+            Self::Link => "message loss, duplication, reordering, latency and corruption",
+            Self::Process => "crashes and pauses",
+            Self::Clock => "clock skew",
+            Self::Disk => "power loss, failed fsyncs and disk corruption",
+            Self::Cluster => "reconfigurations of the sharded cluster",
         }
     }
 }

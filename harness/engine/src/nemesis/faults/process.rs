@@ -92,7 +92,7 @@ impl FaultDefinition for ProcessFault {
                 draw.lasting(Self::Crash { target, loss }, SHORTEST_MS..=1_500)
             }),
             Self::ClientCrash { .. } => {
-                kind("client-crash", 1, "one client crashes, having forgotten everything", |draw| {
+                kind("client-crash", 1, "one client crashes and forgets its open operation", |draw| {
                     draw_target_and_loss(draw);
                     let client = small(draw.random.below(u64::from(draw.topology.clients)));
                     draw.lasting(Self::ClientCrash { client }, SHORTEST_MS..=SHORTEST_MS)
@@ -115,19 +115,24 @@ impl FaultDefinition for ProcessFault {
                 "each server in turn crashes and starts again",
                 draw_rolling_restart,
             ),
-            Self::Pause { .. } => kind("pause", 1, "one server stands still; what arrives waits", |draw| {
-                let (target, _) = draw_target_and_loss(draw);
-                draw.lasting(Self::Pause { target }, SHORTEST_MS..=1_500)
-            }),
-            Self::Slow { .. } => kind("slow", 1, "one server takes longer over everything", |draw| {
-                let (target, _) = draw_target_and_loss(draw);
-                let cost_us = if matches!(draw.topology.system, SystemKind::Program | SystemKind::Server) {
-                    *draw.random.pick(&STALLS_US)
-                } else {
-                    draw.length_ms(100..=600) << draw.style.doublings
-                };
-                draw.lasting(Self::Slow { target, cost_us }, 200..=4_000)
-            }),
+            Self::Pause { .. } => {
+                kind("pause", 1, "one server is paused, as by SIGSTOP; its messages wait", |draw| {
+                    let (target, _) = draw_target_and_loss(draw);
+                    draw.lasting(Self::Pause { target }, SHORTEST_MS..=1_500)
+                })
+            }
+            Self::Slow { .. } => {
+                kind("slow", 1, "one server takes longer for each message and timer", |draw| {
+                    let (target, _) = draw_target_and_loss(draw);
+                    let cost_us = if matches!(draw.topology.system, SystemKind::Program | SystemKind::Server)
+                    {
+                        *draw.random.pick(&STALLS_US)
+                    } else {
+                        draw.length_ms(100..=600) << draw.style.doublings
+                    };
+                    draw.lasting(Self::Slow { target, cost_us }, 200..=4_000)
+                })
+            }
         }]
     }
 

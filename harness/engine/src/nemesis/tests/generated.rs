@@ -123,7 +123,7 @@ fn users_nodes_lose_synced_records_only_as_they_promise_to_survive() {
         assert_eq!(damage(name.parse().expect("known")), [name]);
     }
     let error = "wipe, crash".parse::<SurvivedDamage>().expect_err("every system must survive a crash");
-    assert_eq!(error, "\"crash\" is no damage to a disk: use lying-sync, bit-flip or wipe");
+    assert_eq!(error, "\"crash\" is not a fault that corrupts a disk: use lying-sync, bit-flip or wipe");
 }
 
 #[test]

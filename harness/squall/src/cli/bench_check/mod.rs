@@ -34,7 +34,7 @@ pub(super) struct BenchCheckCommand {
     /// The number of rounds; the best value counts
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// A folder with recorded histories; the logs in its subfolder porcupine/jepsen are measured too
+    /// A directory with recorded histories; the logs in its subdirectory porcupine/jepsen are measured too
     #[arg(long, value_name = "DIR", env = "SQUALL_HISTORIES", hide_env_values = true)]
     histories: Option<PathBuf>,
     /// The stage that a measured process runs; set by the parent process

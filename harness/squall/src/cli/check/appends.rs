@@ -25,7 +25,7 @@ pub(super) fn text(recorded: &Recording<'_>) -> String {
     for LedgerEntry { id, key, element, status, shown_by, evidence } in anomalies.iter().take(LISTED_MAX) {
         let _ = write!(text, "\n    {status}: append {key} {element} (line {})", line(*id));
         if let Some(read) = shown_by.filter(|read| Some(*read) != *evidence) {
-            let _ = write!(text, ", there in line {}", line(read));
+            let _ = write!(text, ", shown in line {}", line(read));
         }
         if let Some(read) = evidence {
             let _ = write!(text, ", wrong in line {}", line(*read));
@@ -33,7 +33,7 @@ pub(super) fn text(recorded: &Recording<'_>) -> String {
     }
     for phantom in ledger.phantoms().iter().take(LISTED_MAX) {
         let (key, element) = (&phantom.key, &phantom.element);
-        let _ = write!(text, "\n    never appended: {key} {element}, there in line {}", line(phantom.read));
+        let _ = write!(text, "\n    never appended: {key} {element}, shown in line {}", line(phantom.read));
     }
     let listed = anomalies.len().min(LISTED_MAX) + ledger.phantoms().len().min(LISTED_MAX);
     let more = anomalies.len() + ledger.phantoms().len() - listed;
@@ -45,7 +45,7 @@ pub(super) fn text(recorded: &Recording<'_>) -> String {
             if others.is_empty() { String::new() } else { format!(" and {} more keys", others.len()) };
         let _ = write!(
             text,
-            "\n    no account of {first}{others}: elements repeat, or other operations change them"
+            "\n    appends are not counted for {first}{others}: elements repeat, or other operations change them"
         );
     }
     text

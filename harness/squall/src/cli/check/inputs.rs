@@ -120,7 +120,7 @@ fn read_cobra(folder: &Path) -> anyhow::Result<String> {
     let paths = logs(folder);
     let read = |path: &PathBuf| fs::read(path).with_context(|| format!("cannot read {}", path.display()));
     cobra_to_text(&paths.iter().map(read).collect::<anyhow::Result<Vec<_>>>()?).map_err(|error| {
-        let context = format!("{} is no log of Cobra, or it is incomplete", paths[error.log].display());
+        let context = format!("{} is not a log of Cobra, or it is incomplete", paths[error.log].display());
         anyhow::Error::new(error).context(context)
     })
 }
@@ -190,12 +190,12 @@ fn collect(folder: &Path, depth: usize, found: &mut Vec<PathBuf>) -> anyhow::Res
     let shown = folder.display();
     anyhow::ensure!(
         depth <= DEPTH_MAX,
-        "{shown} is more than {DEPTH_MAX} folders deep; give this folder directly"
+        "{shown} is more than {DEPTH_MAX} directories deep; give this directory directly"
     );
     let mut entries = Vec::new();
-    for entry in fs::read_dir(folder).with_context(|| format!("cannot read the folder {shown}"))? {
-        let entry = entry.with_context(|| format!("cannot read the folder {shown}"))?;
-        let kind = entry.file_type().with_context(|| format!("cannot read the folder {shown}"))?;
+    for entry in fs::read_dir(folder).with_context(|| format!("cannot read the directory {shown}"))? {
+        let entry = entry.with_context(|| format!("cannot read the directory {shown}"))?;
+        let kind = entry.file_type().with_context(|| format!("cannot read the directory {shown}"))?;
         entries.push((entry.path(), kind));
     }
     entries.sort_by(|one, other| one.0.cmp(&other.0));
@@ -212,7 +212,7 @@ fn collect(folder: &Path, depth: usize, found: &mut Vec<PathBuf>) -> anyhow::Res
         } else if kind.is_file() && may_be_history(&path) {
             anyhow::ensure!(
                 found.len() < FILES_MAX,
-                "there are more than {FILES_MAX} histories; check the subfolders one by one"
+                "there are more than {FILES_MAX} histories; check the subdirectories one by one"
             );
             found.push(path);
         }

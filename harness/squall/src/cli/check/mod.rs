@@ -42,21 +42,21 @@ const SEARCH_SHARE: usize = 4;
 /// Check recorded histories, without a simulation
 #[derive(Args, Debug)]
 pub(super) struct CheckCommand {
-    /// The histories: files, also compressed (.gz, .zst); folders, such as those of Jepsen tests; or - for stdin
+    /// The histories: files, also compressed (.gz, .zst); directories, such as those of Jepsen tests; or - for stdin
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<PathBuf>,
     /// The format of the histories, or auto; `squall list formats` shows all formats
     #[arg(long, value_name = "NAME", default_value = "auto", value_parser = format)]
     format: OrAuto<Format>,
-    /// The fields of a table, of JSON or of EDN, such as process=client,f=op,start=t0; parts: process, type, status, f, key, value,
+    /// Say which field of a CSV, JSON or EDN file holds which part of an operation, such as process=client,f=op,start=t0; parts: process, type, status, f, key, value,
     /// expected, new, output, actual, error, success, found, unknown, time, start, end, duration. Also write=1 for an operation
     /// with another name, and ignore=FIELD
     #[arg(long, value_name = "PART=COLUMN,…", value_parser = columns)]
     map: Option<Columns>,
-    /// The model that the histories must satisfy, or auto; `squall list models` shows all models
+    /// The data type to check against, such as register or queue, or auto; `squall list models` shows all models
     #[arg(long, value_name = "NAME", default_value = "auto", value_parser = model)]
     model: OrAuto<Model>,
-    /// A program that is the model, such as 'python3 model.py'; docs/models.md describes its questions and answers
+    /// A model of your own, written as a program, such as 'python3 model.py'; docs/models.md describes the protocol
     #[arg(long, value_name = "COMMAND")]
     #[arg(conflicts_with_all = ["model", "initial", "failed_cas", "level", "certificate", "convert"])]
     model_command: Option<ModelCommand>,
@@ -64,16 +64,17 @@ pub(super) struct CheckCommand {
     /// nil, unless the first reads show another value]
     #[arg(long, value_name = "VALUE", value_parser = initial::parse)]
     initial: Option<InitialValues>,
-    /// Whether a failed compare-and-set is evidence that the value was different: if the history says so, always, or ignore
+    /// When a failed compare-and-set proves that the value differed: if its error says so (evidence), always, or never
+    /// (ignore)
     #[arg(long, default_value = "evidence", value_parser = failed_cas())]
     failed_cas: FailedCas,
-    /// The level that the histories must satisfy, such as causal or sequential; `squall list levels` shows all levels
+    /// The consistency or isolation level to check, such as causal or serializable; `squall list levels` shows all levels
     #[arg(long, value_name = "NAME", default_value = "strict-serializable", value_parser = level)]
     level: ConsistencyLevel,
-    /// The time limit per history; its verdict is then unknown
+    /// The time limit per history; a history that exceeds it is unknown
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     timeout: Option<Duration>,
-    /// The memory limit of the command, of which a search gets a quarter; the verdict is then unknown
+    /// The memory limit of the command, of which the search gets a quarter; a history that exceeds it is unknown
     #[arg(long, value_name = "SIZE", default_value = "4G", value_parser = bytes)]
     memory: usize,
     /// Draw the operations of each violation and explain it step by step

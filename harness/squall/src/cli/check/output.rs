@@ -9,8 +9,9 @@ use squall_checker::verdict::PartitionOutcome;
 use squall_checker::{OpId, Value, Verdict};
 
 use crate::clocks::saturated;
+use crate::story::capitalized;
 use crate::trial::record::ViolationLine;
-use crate::trial::run_summary::pluralize;
+use crate::trial::run_summary::{complaint, pluralize};
 
 use super::inputs::Compression;
 
@@ -53,10 +54,8 @@ impl CheckedHistory<'_> {
         if recorded.log_messages() > 0 {
             sizes.push(format!("{} left out", pluralize(recorded.log_messages() as u64, "log message")));
         }
-        let check = outcome.violations.first().map_or(String::new(), |first| match first.check.as_str() {
-            "linearizable" | "exactly-once" => format!(" is not {}", first.check),
-            other => format!(" fails the check {other}"),
-        });
+        let first = outcome.violations.first();
+        let check = first.map_or(String::new(), |first| complaint(judged.model.name(), first));
         let name = recorded.name();
         let mut text = format!("{}: {}{check}, {name} ({})", outcome.verdict, judged.model, sizes.join(", "));
         if recorded.lacks_invocations() {
@@ -73,7 +72,11 @@ impl CheckedHistory<'_> {
             text += &format!("\n  {reason}");
         }
         for violation in outcome.violations.iter().take(VIOLATIONS_MAX) {
-            text += &format!("\n  {}{}", violation.message, self.line_numbers(&violation.operations));
+            let sentence = format!("{}{}", violation.message, self.line_numbers(&violation.operations));
+            // A key with a capital letter would be another key.
+            let begins_with_key =
+                violation.key.as_ref().is_some_and(|key| sentence.starts_with(&format!("{key} ")));
+            text += &format!("\n  {}", if begins_with_key { sentence + "." } else { capitalized(&sentence) });
             if explain {
                 for line in judged.history.render(violation).lines() {
                     text += &format!("\n{}{line}", if line.is_empty() { "" } else { "  " });
@@ -92,7 +95,11 @@ impl CheckedHistory<'_> {
     fn line_numbers(&self, operations: &[OpId]) -> String {
         let lines: Vec<String> =
             operations.iter().take(12).map(|id| self.recorded.line(*id).to_string()).collect();
-        if lines.is_empty() { String::new() } else { format!(" (lines {})", lines.join(", ")) }
+        match lines.as_slice() {
+            [] => String::new(),
+            [line] => format!(" (line {line})"),
+            _ => format!(" (lines {})", lines.join(", ")),
+        }
     }
 
     /// Returns the JSON object that `squall check --json` prints for the history.

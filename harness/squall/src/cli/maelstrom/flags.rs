@@ -45,8 +45,8 @@ pub(super) struct MaelstromFlags {
     /// The levels that transactions must have, separated by commas [default: strict-serializable]
     #[arg(long, value_name = "LEVELS")]
     consistency_models: Option<String>,
-    /// The share of requests that must succeed: total, or a number from 0 to 1
-    #[arg(long, value_name = "SHARE")]
+    /// The fraction of requests that must succeed: total, or a number from 0 to 1
+    #[arg(long, value_name = "FRACTION")]
     availability: Option<String>,
     /// The number of keys in use at the same time [default: 10; in lin-kv, one per 10 clients]
     #[arg(long, value_name = "N", conflicts_with = "keys")]

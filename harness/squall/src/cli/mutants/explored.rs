@@ -123,7 +123,7 @@ pub(super) fn explore_bugs(
         bugs.iter().filter_map(|bug| Some(bug.found.as_ref()?.steps.len() as u64)).collect();
     let confirmed = bugs.iter().filter(|bug| bug.replay.is_some()).count();
     console.say(format!(
-        "{} of {} found within {} s of processor time each; median {}; {confirmed} replay in both simulators",
+        "{} of {} found within {} s of CPU time each; median {}; {confirmed} replay in both simulators",
         lengths.len(),
         bugs.len(),
         BUDGET.as_secs(),

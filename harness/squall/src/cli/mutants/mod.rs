@@ -37,7 +37,7 @@ const FINDS: usize = 5;
 /// The default number of finds with `--quick`.
 const FINDS_QUICK: usize = 3;
 
-/// Measure how soon every planted bug is found
+/// Mutation testing: measure how many seeds it takes to find each planted bug
 #[derive(Args, Debug)]
 #[command(
     after_help = "Every bug is searched for under the workload that shows it best, in the event loop or in the simulator \
@@ -51,7 +51,7 @@ pub(super) struct MutantsCommand {
     /// Search only for bugs that are found soon, with fewer seeds
     #[arg(long)]
     quick: bool,
-    /// The number of times to find each bug, for the median [default: 5; 3 with --quick]
+    /// The number of times to find each bug; the table shows the median of the seeds needed [default: 5; 3 with --quick]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     finds: Option<u16>,
     /// Shrink the first failure of each bug, and print the size and the cost
@@ -63,7 +63,7 @@ pub(super) struct MutantsCommand {
     /// Write the results to a file for --baseline
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     save_baseline: Option<PathBuf>,
-    /// Shrink the first failure of each bug, and write the plans to a file, one per line; runs no control
+    /// Shrink the first failure of each bug, and write the plans to a file, one per line; skips the runs without a bug
     #[arg(long, value_name = "FILE", help_heading = "Output", conflicts_with_all = ["baseline", "save_baseline", "report", "json"])]
     save_plans: Option<PathBuf>,
     /// Write the results as an HTML page
@@ -72,7 +72,7 @@ pub(super) struct MutantsCommand {
     /// Compare the search of `squall soak --guided` with one plan per seed: the runs until each bug is found
     #[arg(long)]
     guided: bool,
-    /// Also measure `squall explore`: the processor time until random schedules of small clusters show each bug
+    /// Also measure `squall explore`: the CPU time until random interleavings of small clusters show each bug
     #[arg(long)]
     explore: bool,
     #[command(flatten)]
@@ -200,7 +200,7 @@ const HEADER: [&str; 9] = [
     "found",
     "by",
     "seeds (median, p95)",
-    "processor s (median, p95)",
+    "CPU s (median, p95)",
     "workload",
     "scenario",
     "shrunk to",
@@ -248,7 +248,8 @@ fn print_control(console: &Console, results: &MutantResults) {
     let control = &results.control;
     let verdict = control.verdict();
     let seeds = pluralize(control.seeds, "seed");
-    let text = format!("{verdict}: control without bugs, {seeds} per configuration: {}", control.verdicts);
+    let text =
+        format!("{verdict}: runs without a planted bug, {seeds} per configuration: {}", control.verdicts);
     console.verdict(verdict, &text);
     for failure in &control.failures {
         print_line(&format!("  {failure}"));
@@ -276,7 +277,7 @@ fn print_shrinking(console: &Console, system: &TestedSystem, results: &MutantRes
     let holds = second
         .map_or_else(String::new, |second| format!(", {holds} of {} also fail under {second}", all.len()));
     console.say(format!(
-        "shrunk failures: median {} and {}, at most {} and {}; median {} ms of processor time, at most {} ms; {minimal} of \
+        "shrunk failures: median {} and {}, at most {} and {}; median {} ms of CPU time, at most {} ms; {minimal} of \
          {count} are minimal{holds}",
         pluralize(operations.p50, "operation"),
         pluralize(faults.p50, "fault"),

@@ -133,7 +133,7 @@ fn finish(
     let (search, verdict) = (&tally.search, tally.verdict());
     let (runs, corpus, states) = (tally.runs, search.corpus(), search.states());
     let text = format!(
-        "{verdict}: {runs} runs reached {states} states of the cluster; {corpus} plans in the corpus"
+        "{verdict}: {runs} runs reached {states} states of the cluster; {corpus} plans were kept for mutation"
     );
     job.console.verdict(verdict, &text);
     // The table has the events of the built-in protocols.

@@ -61,32 +61,32 @@ pub(super) struct SoakCommand {
     /// Start no further seeds after this time; without --seeds, the number of seeds is then unlimited
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     budget: Option<Duration>,
-    /// Run only share I of N, counted from 0; if only N is given, JOB_COMPLETION_INDEX holds I
+    /// Split the seeds into N shards and run only shard I, counted from 0; with N alone, I is read from JOB_COMPLETION_INDEX
     #[arg(long, value_name = "I/N", value_parser = shard)]
     shard: Option<ShardFlag>,
     /// Start a new soak, even if an unfinished one could be resumed
     #[arg(long)]
     anew: bool,
-    /// Run every seed twice and compare the digests
+    /// Run every seed twice, and fail if the two runs differ
     #[arg(long)]
     check_determinism: bool,
-    /// Change plans that reached new coverage, instead of running one plan per seed; ends with a table of the coverage
+    /// Coverage-guided search: mutate the runs that reached new states, instead of drawing each run at random
     #[arg(long, conflicts_with_all = ["check_determinism", "shard"])]
     guided: bool,
-    /// Fail only for causes that this file does not name; each line has a mode and a cause, such as `paxos missed-write`
+    /// Known failures, which do not change the exit code; each line has a mode and a cause, such as `paxos missed-write`
     #[arg(long, value_name = "FILE", value_parser = known_causes, conflicts_with = "guided")]
     known: Option<KnownCauses>,
-    /// The tolerated share of seeds in which too little happened to judge, in percent
+    /// The percentage of seeds that may be vacuous, which means that too little happened to judge
     #[arg(long, value_name = "PERCENT", default_value = "5", value_parser = percent)]
     vacuous_max: f64,
-    /// Fail if an assertion in the programs that must hold sometimes, or must be reached, is met in no seed
+    /// Fail if no seed satisfies one of the programs' Antithesis assertions of the kinds "sometimes" and "reachable"
     #[arg(long, conflicts_with = "guided")]
     require_assertions: bool,
     #[command(flatten)]
     shrink: ShrinkFlag,
     #[command(flatten)]
     results: ResultsFlag,
-    /// Copy the results to an object store while the soak runs, such as s3://bucket/prefix; if the folder is lost, the soak
+    /// Copy the results to an object store while the soak runs, such as s3://bucket/prefix; if the directory is lost, the soak
     /// is resumed from there
     #[arg(long, value_name = "URL")]
     upload: Option<String>,
@@ -109,7 +109,7 @@ enum ShardFlag {
 
 fn shard(text: &str) -> Result<ShardFlag, String> {
     match text.parse() {
-        Ok(0) => Err("the number of shares must be at least 1".into()),
+        Ok(0) => Err("the number of shards must be at least 1".into()),
         Ok(count) => Ok(ShardFlag::FromEnvironment(count)),
         Err(_) => text.parse().map(ShardFlag::Given),
     }
@@ -409,11 +409,13 @@ impl SoakJob<'_> {
             let left = self.shrink.saturating_sub(stopwatch.wall());
             let folder = PathBuf::from(&failure.folder);
             let Ok(stored) = crate::replay::read_for(self.system, &folder) else { continue };
-            let shrink =
-                |budget: ShrinkBudget<'_>| ShrunkRun::new(self.system, &stored.plan, &folder, budget);
+            let Some(record) = &stored.record else { continue };
+            let shrink = |budget: ShrinkBudget<'_>| {
+                ShrunkRun::new(self.system, &stored.plan, &record.run, &folder, budget)
+            };
             let shrunk = with_shrink_budget(self.console, self.jobs, left, shrink);
             let Ok(Some(shrunk)) = shrunk.inspect_err(print_not_stored) else { continue };
-            let size = crate::shrink::PlanSize::from(&shrunk.shrunk.plan);
+            let size = shrunk.size();
             self.console.say(format!("{}, seed {:#x}: shrunk to {size}", failure.cause, failure.seed));
             shrunk.print(self.console);
         }

@@ -119,7 +119,7 @@ fn summary_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
         (
             "time",
             format!(
-                "{} simulated in {}, with {} of processor time",
+                "{} simulated in {}, with {} of CPU time",
                 duration(summary.simulated_ms),
                 duration(summary.elapsed_ms),
                 duration(summary.cpu_ms)
@@ -128,7 +128,7 @@ fn summary_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
         (
             "speed",
             format!(
-                "{:.0} seeds and {:.0} operations per minute of processor time",
+                "{:.0} seeds and {:.0} operations per minute of CPU time",
                 summary.seeds_per_cpu_minute, summary.operations_per_cpu_minute
             ),
         ),

@@ -1,8 +1,7 @@
 // The banner: the verdict, one sentence, the command that runs it again, and what was run.
 
 function showBanner() {
-  const words = verdictWords();
-  byId("verdict-words").replaceChildren(...words);
+  byId("verdict-words").textContent = report.heading;
   byId("headline").textContent = headline();
   document.title = `${report.meta.verdict}: ${report.meta.workload}${report.meta.seed ? `, seed ${report.meta.seed}` : ""} · Squall`;
   showGap();
@@ -10,16 +9,6 @@ function showBanner() {
   showOrigin();
   byId("facts").replaceChildren(...facts().map(([name, value]) => element("div", "", [element("dt", "", name), element("dd", "", value)])));
   showColophon();
-}
-
-/** Capitals for our words only: a key in capitals would be another key. */
-function verdictWords() {
-  if (!violation) return [element("span", "caps", report.meta.verdict)];
-  if (violation.check === "monitor") return [element("span", "caps", `invariant broken: ${violation.kind.replaceAll("-", " ")}`)];
-  const kind = [violation.check, `not-${violation.check}`].includes(violation.kind) ? "violated" : `violated: ${violation.kind.replaceAll("-", " ")}`;
-  const words = [element("span", "caps", `${violation.check} ${kind}`)];
-  if (violation.key) words.push(element("span", "caps", " on key "), element("span", "", violation.key));
-  return words;
 }
 
 /** One sentence: what is wrong, or what was judged, or why nothing was. */

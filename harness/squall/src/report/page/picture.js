@@ -227,7 +227,7 @@ function drawNearestRun() {
     addArrow("passing", [event.node, event.at_us], event.arrival, false, `in the passing run: ${event.text}`);
   }
   const along = sheet.axis.place(partsAt);
-  addBox("parting", [along, along], [sheet.faultsAt - BAND, sheet.breadth], `the passing run parts from this one at ${instant(partsAt)}`);
+  addBox("parting", [along, along], [sheet.faultsAt - BAND, sheet.breadth], `the passing run diverges from this one at ${instant(partsAt)}`);
 }
 
 /** Draws the number of each step of the story at its event. Numbers that would cover each other stand side by side. */

@@ -34,7 +34,7 @@ function showNearest({ change, plan, difference }) {
   byId("nearest").hidden = false;
   fill(byId("nearest"), [
     element("p", "", ["The same plan, but ", element("strong", "", change), ". ", element("code", "", plan)]),
-    element("p", "lead", `The runs part at ${instant(difference.at_us)}: ${grouped(difference.common)} events are the same, ${grouped(difference.different)} differ. Only the failing run has those with −, only the passing one those with +.`),
+    element("p", "lead", `The runs diverge at ${instant(difference.at_us)}: ${grouped(difference.common)} events are the same, ${grouped(difference.different)} differ. Only the failing run has those with −, only the passing one those with +.`),
     element("ol", "log", difference.events.slice(0, DIFFERENCES_LISTED).map(line)),
   ]);
 }
