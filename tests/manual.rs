@@ -1,6 +1,6 @@
 //! The manual is true: its links lead somewhere, its tables agree with the code, and its commands give the output shown.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -187,7 +187,7 @@ fn the_table_of_faults_agrees_with_the_catalogue() {
 }
 
 #[test]
-fn the_tables_of_workloads_modes_and_scenarios_agree_with_the_lists() {
+fn the_tables_of_names_agree_with_the_lists() {
     let lists: Value = serde_json::from_str(&printed("list --json")).expect("JSON");
     let listed = |key: &str| -> BTreeSet<String> {
         let entries = lists[key].as_array().expect("a list").iter();
@@ -198,6 +198,13 @@ fn the_tables_of_workloads_modes_and_scenarios_agree_with_the_lists() {
     assert_eq!(names(&workloads, "For programs and servers"), listed("program_workloads"));
     assert_eq!(names(&cluster, "Modes"), listed("modes"));
     assert_eq!(names(&cluster, "Scenarios"), listed("scenarios"));
+    assert_eq!(names(&page("docs/history-formats.md"), "Formats"), listed("formats"));
+    assert_eq!(names(&page("docs/models.md"), "Built-in models"), listed("models"));
+    let levels = page("docs/levels.md");
+    assert_eq!(
+        &names(&levels, "Levels that are decided") | &names(&levels, "Bracketed levels"),
+        listed("levels")
+    );
 }
 
 #[test]
@@ -232,6 +239,11 @@ fn the_tables_of_results_name_every_field() {
         (names(&text, "The line of `--json`"), line, ""),
         (names(&text, "The file `run.json`"), stored("run.json"), "story"),
         (names(&plans, "The plan of a whole run"), stored("plan.json"), "schedule lost_messages"),
+        (
+            names(&text, "The line of `check --json`"),
+            output("check results/latest/history.jsonl --json"),
+            "assumptions assumed_initial unused_fields",
+        ),
         (names(&text, "Exported events"), output("export results/latest --to jsonl"), ""),
         (
             names(&text, "The file `summary.json`"),
@@ -243,6 +255,36 @@ fn the_tables_of_results_name_every_field() {
         let fields = object.as_object().expect("an object").keys().cloned();
         assert_eq!(described, fields.chain(optional.split_whitespace().map(str::to_owned)).collect());
     }
+}
+
+/// Commands that need a user's files cannot run here, but their subcommands and options must exist.
+#[test]
+fn every_command_in_a_document_has_known_options() {
+    let (mut commands, mut unknown) = (0, Vec::new());
+    let mut helps = BTreeMap::new();
+    for document in documents() {
+        let text = fs::read_to_string(&document).expect("a text");
+        let in_blocks = text.split("```").skip(1).step_by(2).flat_map(str::lines);
+        for line in in_blocks.chain(prose(&text).flat_map(quoted)) {
+            let mut words =
+                line.trim_start_matches("$ ").split(' ').take_while(|word| !["--", "#"].contains(word));
+            let (Some("squall"), Some(command)) = (words.next(), words.next()) else { continue };
+            // The options of `squall test` are those of cargo.
+            if command == "test" || !command.starts_with(|first: char| first.is_ascii_lowercase()) {
+                continue;
+            }
+            let help =
+                helps.entry(command.to_owned()).or_insert_with(|| printed(&format!("{command} --help")));
+            let is_unknown =
+                |word: &&str| word.starts_with("--") && !help.split_whitespace().any(|known| known == *word);
+            unknown.extend(
+                words.filter(is_unknown).map(|word| format!("{}: {word} in {line}", document.display())),
+            );
+            commands += 1;
+        }
+    }
+    assert!(commands > 100, "only {commands} commands found");
+    assert!(unknown.is_empty(), "unknown options:\n  {}", unknown.join("\n  "));
 }
 
 /// In a `console` block, `$ cat FILE` creates the file that it shows. The lines below `$ squall` are parts of its output.
@@ -276,7 +318,7 @@ fn run_commands(name: &str) {
 
 #[test]
 fn the_commands_of_the_guides_give_the_output_shown() {
-    for name in ["built-in-cluster", "ci", "debugging", "exploring", "plans"] {
+    for name in ["built-in-cluster", "ci", "debugging", "exploring", "histories", "plans"] {
         run_commands(&format!("docs/{name}.md"));
     }
 }
