@@ -62,7 +62,7 @@ fn damage_takes_synced_data() {
     expect("correct", "", "at 500ms: truncate n1 by 9 records for 100ms", 1, "data loses the last");
     expect("correct", "", "at 100ms: lying-sync n1 for 800ms", 1, "not linearizable");
     assert!(run("correct", "", "at 500ms: bit-flip n1 for 100ms").1.contains("a bit flips in byte"));
-    expect("correct", "survives = 'fire'", "run", 2, "\"fire\" is no damage to a disk");
+    expect("correct", "survives = 'fire'", "run", 2, "\"fire\" is not a fault that corrupts a disk");
 }
 
 #[test]
