@@ -1,6 +1,6 @@
 //! The processor on which the programs of a thread take turns with their conductor.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use libc::cpu_set_t;
 
@@ -20,12 +20,12 @@ pub(super) fn bind_thread() {
 struct Processor {
     /// The processors that the thread may use otherwise.
     before: cpu_set_t,
+    reserved: Option<usize>,
 }
 
 impl Processor {
     /// Binds the current thread to one of its processors. Threads that do so get different ones, as far as there are enough.
     fn reserve() -> Self {
-        static RESERVED: AtomicUsize = AtomicUsize::new(0);
         // SAFETY: a set of processors is an array of bits, for which zeros are valid.
         let (mut before, mut chosen): (cpu_set_t, cpu_set_t) = unsafe { std::mem::zeroed() };
         // SAFETY: `before` is a set of this size.
@@ -33,20 +33,37 @@ impl Processor {
         // SAFETY: the index is that of a bit in the set.
         let has = |processor: &usize| unsafe { libc::CPU_ISSET(*processor, &before) };
         let allowed: Vec<usize> = (0..8 * size_of::<cpu_set_t>()).filter(has).collect();
-        if !allowed.is_empty() {
-            let processor = allowed[RESERVED.fetch_add(1, Ordering::Relaxed) % allowed.len()];
+        // The kernel has put the new thread where other processes leave room.
+        // SAFETY: the call has no arguments.
+        let (current, mut all) = (unsafe { libc::sched_getcpu() } as usize, reservations());
+        let load = |processor: &usize| {
+            (all.iter().filter(|other| *other == processor).count(), *processor != current)
+        };
+        let reserved = allowed.into_iter().min_by_key(load);
+        if let Some(processor) = reserved {
+            all.push(processor);
             // SAFETY: as above.
             unsafe { libc::CPU_SET(processor, &mut chosen) };
             bind(&chosen);
         }
-        Self { before }
+        Self { before, reserved }
     }
 }
 
 impl Drop for Processor {
     fn drop(&mut self) {
         bind(&self.before);
+        let mut all = reservations();
+        if let Some(index) = all.iter().position(|processor| Some(*processor) == self.reserved) {
+            all.swap_remove(index);
+        }
     }
+}
+
+/// Returns the processor of each thread that conducts programs.
+fn reservations() -> MutexGuard<'static, Vec<usize>> {
+    static RESERVED: Mutex<Vec<usize>> = Mutex::new(Vec::new());
+    RESERVED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Binds the current thread to a set of processors. If that fails, it only runs slower.
