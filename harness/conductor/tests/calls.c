@@ -218,12 +218,18 @@ static void busy_waiting(void) {
     while (read(ends[0], small, 1) < 0) {}
     SHOW(seen);
 }
+static void closing_all(void) {
+    int high = dup2(1, 1000);
+    SHOW(syscall(436, ends[0], ~0U, 0)), SHOW(fcntl(ends[1], F_GETFD)), SHOW(fcntl(high, F_GETFD));
+    execlp("date", "date", "+runs", NULL);
+}
 
 #define CASE(name) {#name, name}
 static const struct { const char *name; void (*run)(void); } CASES[] = {
     CASE(long_writes), CASE(long_output), CASE(splices), CASE(socket_timeouts), CASE(whole_reads), CASE(polls), CASE(locks), CASE(fifos),
     CASE(system_v), CASE(shared_futex), CASE(inherited_priority), CASE(interruptions), CASE(awaited_signals), CASE(kills),
     CASE(executions), CASE(posix_timers), CASE(timer_descriptors), CASE(asynchronous_io), CASE(busy_waiting), CASE(restricted_paths),
+    CASE(closing_all),
 };
 
 int main(int count, char **words) {

@@ -56,6 +56,7 @@ impl Program {
             Handler::Wait => self.wait_in_call(thread),
             Handler::Socket => self.handle_socket(thread),
             Handler::Open => self.open_file(thread),
+            Handler::Close => self.close_range(thread),
             Handler::Name => self.change_names(thread),
             Handler::Length => self.resize_file(thread),
             Handler::FileTimes => self.handle_file_times(thread),

@@ -38,6 +38,7 @@ pub(super) enum Handler {
     Wait,
     Socket,
     Open,
+    Close,
     Name,
     Length,
     FileTimes,
@@ -88,6 +89,9 @@ mod tests {
                 "TCP and UDP to other nodes pass through the simulated network. Chosen ports are reproducible."
             }
             Handler::Open => "Are followed only if they may create or truncate a file.",
+            Handler::Close => {
+                "Spares the descriptor 900, by which clocks are read. `CLOSE_RANGE_CLOEXEC` over it fails with `EINVAL`."
+            }
             Handler::Name => "Change the names on the simulated disk.",
             Handler::Length => "Change a length on the simulated disk. Reserved space uses no memory.",
             Handler::FileTimes => "Files of the run have simulated times. Files of the host keep theirs.",

@@ -2,14 +2,15 @@
 //!
 //! That is cheaper than an attempt. It is wrong only where signals matter, because a copy shows those of the conductor.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::os::fd::{AsRawFd, FromRawFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 
-use libc::{c_int, c_short, pid_t, pollfd};
+use libc::{c_int, c_short, pid_t, pollfd, user_regs_struct};
 
 use super::blocking::{Blocked, Cause};
 use super::thread::{Handled, State, Thread};
+use super::time_page::DESCRIPTOR;
 use super::transfers::{self, DESCRIPTORS_MAX};
 use super::{Program, ptrace};
 
@@ -180,6 +181,37 @@ impl Program {
             return self.first_attempt(thread, blocked);
         }
         Handled::Stops(State::Blocked(blocked))
+    }
+
+    /// Handles a call that closes a range of descriptors, and spares that of the time page. Without this call, the C library would
+    /// close what `/proc/self/fd` shows until nothing is left, which never happens.
+    pub(super) fn close_range(&mut self, thread: &mut Thread) -> Handled {
+        let (call, spared) = (thread.registers, DESCRIPTOR as u32);
+        let (first, last) = (call.rdi as u32, call.rsi as u32);
+        if !(first..=last).contains(&spared) {
+            return Handled::Continues;
+        }
+        // Programs then mark each descriptor by itself, as on Linux 5.10.
+        if call.rdx as u32 & libc::CLOSE_RANGE_CLOEXEC != 0 {
+            return thread.fail(libc::EINVAL);
+        }
+        let open = fs::read_dir(format!("/proc/{}/fd", thread.id)).into_iter().flatten().flatten();
+        let open: Vec<u32> = open.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+        let parts = [first..=spared - 1, spared + 1..=last];
+        let mut parts = parts.iter().filter(|part| open.iter().any(|number| part.contains(number)));
+        let Some(part) = parts.next() else { return thread.skip(0) };
+        let (rdi, rsi) = ((*part.start()).into(), (*part.end()).into());
+        ptrace::set_registers(thread.id, &user_regs_struct { rdi, rsi, ..call });
+        let after = match self.execute(thread) {
+            // The thread makes its call again, and then only the other part has descriptors.
+            Ok(0) if parts.next().is_some() => {
+                user_regs_struct { rip: call.rip - 2, rax: call.orig_rax, ..call }
+            }
+            Ok(result) => user_regs_struct { rax: result.cast_unsigned(), ..call },
+            Err(handled) => return handled,
+        };
+        ptrace::set_registers(thread.id, &after);
+        Handled::Continues
     }
 
     /// Copies those of the descriptors that are open.

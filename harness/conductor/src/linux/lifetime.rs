@@ -26,7 +26,15 @@ impl Program {
         let (own_id, process) = (status.own_id().unwrap_or(id), status.process().unwrap_or(id));
         self.processes.entry(process).or_insert(Process { own_id, handle: None });
         let (registers, state) = (ptrace::registers(id), State::Ready(0));
-        self.threads.push_back(Thread { id, own_id, process, registers, state, may_have_signal: false });
+        self.threads.push_back(Thread {
+            id,
+            own_id,
+            process,
+            registers,
+            state,
+            may_have_signal: false,
+            interruptions: 0,
+        });
     }
 
     /// Prepares a program that a process has just loaded. If that fails, the whole program ends.

@@ -135,6 +135,8 @@ pub struct Program {
     staller: Option<Staller>,
     /// The number of events after which a blocked call may succeed.
     progress: u64,
+    /// The progress at which all packets had last arrived.
+    settled: Option<u64>,
     /// True if the program reads signals from a descriptor.
     has_signal_descriptor: bool,
     /// True if the program may have written to its streams since they were emptied.
@@ -247,6 +249,7 @@ impl Program {
             files: None,
             staller: None,
             progress: 0,
+            settled: None,
             has_signal_descriptor: false,
             has_written: false,
             unsupported: None,
@@ -287,8 +290,8 @@ impl Program {
         let _descriptors = launch::keep_descriptors();
         let _ticking = Ticking::begin();
         // A thread that goes on may ask for what has arrived without waiting.
-        self.settle_network();
         self.progress += 1;
+        self.settle_network_once();
         while self.end.is_none() {
             self.feed_input();
             let Some(index) = self.next_thread() else {
@@ -343,7 +346,7 @@ impl Program {
         loop {
             // A thread may wait for room in the pipe of a stream.
             self.collect_streams();
-            self.settle_network();
+            self.settle_network_once();
             let progress = self.progress;
             let woken = self
                 .signalled_thread()

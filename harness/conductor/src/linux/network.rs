@@ -24,6 +24,13 @@ const THREAD_END_MS_MAX: u64 = 500;
 const ARRIVAL_MAX: Duration = Duration::from_secs(1);
 
 impl Program {
+    /// Does the same as [`settle_network`](Self::settle_network), unless nothing has happened since its last call.
+    pub(super) fn settle_network_once(&mut self) {
+        if self.settled.replace(self.progress) != Some(self.progress) {
+            self.settle_network();
+        }
+    }
+
     /// Waits until everything that was sent to the program, and by it, has arrived.
     pub(super) fn settle_network(&self) {
         if self.membership.is_some() {

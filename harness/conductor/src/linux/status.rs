@@ -1,7 +1,12 @@
 //! The kernel's description of a thread in `/proc`: its state, its numbers and its signals.
 
+use std::fs::File;
+use std::io::Read;
+
 use libc::{c_int, pid_t};
 
+/// The room for a usual description, so that one call reads it.
+const TEXT_BYTES: usize = 4_096;
 /// The signals that do nothing unless a program catches them.
 const HARMLESS: u64 = bit(libc::SIGCHLD) | bit(libc::SIGCONT) | bit(libc::SIGURG) | bit(libc::SIGWINCH);
 
@@ -12,7 +17,9 @@ pub(super) struct Status(String);
 impl Status {
     pub(super) fn read(thread: pid_t) -> Self {
         // The name of the thread may be any bytes.
-        let bytes = std::fs::read(format!("/proc/{thread}/status")).unwrap_or_default();
+        let mut bytes = Vec::with_capacity(TEXT_BYTES);
+        let _ = File::open(format!("/proc/{thread}/status"))
+            .and_then(|file| file.take(u64::MAX).read_to_end(&mut bytes));
         Self(String::from_utf8_lossy(&bytes).into_owned())
     }
 

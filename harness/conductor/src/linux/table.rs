@@ -356,7 +356,7 @@ pub(super) const TABLE: &[(u32, &str, Class)] = &[
     (433, "fspick", Passes),
     (434, "pidfd_open", Passes),
     (435, "clone3", Passes),
-    (436, "close_range", Missing),
+    (436, "close_range", Simulated(Close)),
     (437, "openat2", Simulated(Open)),
     (438, "pidfd_getfd", Passes),
     (439, "faccessat2", Passes),

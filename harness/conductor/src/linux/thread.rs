@@ -21,6 +21,8 @@ pub(super) struct Thread {
     pub(super) state: State,
     /// True if a signal may have been sent to the thread since the conductor looked.
     pub(super) may_have_signal: bool,
+    /// The number of times that the thread was interrupted in its computation since its last simulated call.
+    pub(super) interruptions: u64,
 }
 
 /// The way in which a stopped thread continues.

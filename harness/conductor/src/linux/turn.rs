@@ -111,7 +111,7 @@ impl Program {
         match stop {
             Stop::Interrupted | Stop::Boundary if watch.has_slept => self.take_out(thread),
             Stop::Interrupted if watch.has_computed => {
-                self.was_interrupted = true;
+                (self.was_interrupted, thread.interruptions) = (true, thread.interruptions + 1);
                 Event::Pause.until(self.time.now_ns() + PAUSE_NS)
             }
             _ => Handled::Becomes(State::Stopped(stop)),
@@ -145,8 +145,10 @@ impl Program {
         }
         let now_ns = ptrace::processor_time_ns(thread.id);
         let used_ns = now_ns.saturating_sub(*watch.used_ns.get_or_insert(now_ns));
-        let endless =
-            || (used_ns > ENDLESS_NS).then(|| "it has computed for a minute without waiting".into());
+        let endless = || {
+            (used_ns + thread.interruptions * COMPUTING_NS_MAX > ENDLESS_NS)
+                .then(|| "it has computed for a minute without waiting".into())
+        };
         if let Some(reason) = self.excess().or_else(endless) {
             self.give_up(thread, reason);
             return Some(Handled::Ends);
@@ -161,7 +163,7 @@ impl Program {
 
     /// Counts the stop before a system call, which is the given one of its turn. Time passes for a thread that makes many.
     fn count_call(&mut self, thread: &mut Thread, stops: u32) -> Handled {
-        self.stops += 1;
+        (self.stops, thread.interruptions) = (self.stops + 1, 0);
         thread.registers = ptrace::registers(thread.id);
         if stops.is_multiple_of(STOPS_PER_MOMENT) {
             self.time.pass(MOMENT_NS << self.busy_turns.min(DOUBLINGS_MAX));
