@@ -147,6 +147,11 @@ impl SealedMachine {
         match self.0 {}
     }
 
+    /// Returns the changes of files that the last power loss has taken.
+    pub fn take_losses(&self) -> Vec<String> {
+        match self.0 {}
+    }
+
     /// Makes the files of the disk durable, and sets its rules.
     ///
     /// # Errors

@@ -146,6 +146,25 @@ fn a_sync_takes_time_and_large_files_lose_data_too() {
 }
 
 #[test]
+fn a_power_loss_names_what_it_takes() {
+    if !can_run() {
+        return;
+    }
+    let command =
+        shell("printf abc >log; echo same >kept; sync; printf 'k1\\0007' >>log; echo x >new; mkdir d");
+    let losses = |seed| {
+        let machine = machine_for(&command);
+        run(&machine, &command);
+        machine.lose_power(seed, Tearing::None).expect("files in memory");
+        machine.take_losses()
+    };
+    let all = ["the directory d", "bytes 3 to 6 of log: k1 7", "the file new with its 2 bytes"];
+    let found: Vec<_> = (0..LOSSES).map(losses).collect();
+    assert!(found.iter().any(|losses| *losses == all), "{found:?}");
+    assert!(found.iter().flatten().all(|loss| !loss.contains("kept")), "{found:?}");
+}
+
+#[test]
 fn a_power_loss_during_a_sync_may_leave_a_rewritten_file_incomplete() {
     if !can_run() {
         return;

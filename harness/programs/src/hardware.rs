@@ -129,9 +129,9 @@ impl Machines for Hardware {
         self.change(server, |own| own.stalls = stalls);
     }
 
-    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) {
+    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<String> {
         let tearing = match (loss, self.file_system) {
-            (DiskLoss::Nothing, _) | (_, None) => return,
+            (DiskLoss::Nothing, _) | (_, None) => return Vec::new(),
             (DiskLoss::Unsynced, _) => Tearing::None,
             (DiskLoss::Torn, _) => Tearing::Sectors,
         };
@@ -139,7 +139,7 @@ impl Machines for Hardware {
         if self.run.real_time.is_some() {
             gaps.remark("in real time, a power loss only ends the processes, and loses no writes".into());
         }
-        let Some(machine) = self.machine(server) else { return };
+        let Some(machine) = self.machine(server) else { return Vec::new() };
         match machine.lose_power(self.decide.at("machine.power", &[node, starts]).u64(), tearing) {
             Ok(None) => {}
             Ok(Some(file)) => gaps.remark(format!(
@@ -148,6 +148,7 @@ impl Machines for Hardware {
             )),
             Err(error) => gaps.note(format!("the power loss of n{node} was not simulated: {error}")),
         }
+        machine.take_losses()
     }
 
     fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {

@@ -36,6 +36,8 @@ pub(super) struct Disk {
     last_synced: u64,
     /// The first file on another file system that a program has synced.
     pub(super) synced_elsewhere: Option<PathBuf>,
+    /// The changes that the last power loss has taken, in words.
+    pub(super) losses: Vec<String>,
 }
 
 /// A sync that has begun.
@@ -67,6 +69,7 @@ impl Disk {
             recent_writes: VecDeque::new(),
             last_synced: 0,
             synced_elsewhere: None,
+            losses: Vec::new(),
         })
     }
 
@@ -194,6 +197,7 @@ impl Disk {
         for path in self.files.all()?.into_values() {
             self.files.image.describe(&path, &fs::symlink_metadata(&path)?);
         }
+        self.losses = super::losses::describe(&mut self.files.image, self.root, &self.files.path)?;
         self.remove_all()?;
         let DiskFiles { image, path, .. } = std::mem::take(&mut self.files);
         let (image, numbers) = image.write_out(self.root, &path)?;

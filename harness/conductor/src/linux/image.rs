@@ -49,6 +49,11 @@ impl Image {
         self.0.get(&file)
     }
 
+    /// Returns the file to which a name in a directory leads.
+    pub(super) fn entry(&self, directory: u64, name: &std::ffi::OsStr) -> Option<u64> {
+        self.0.get(&directory)?.entries.get(name).copied()
+    }
+
     /// Notes the kind and the permissions of the file at a path. They need no sync.
     pub(super) fn describe(&mut self, path: &Path, file: &Metadata) {
         let inode = self.inode(file.ino());

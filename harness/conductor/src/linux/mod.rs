@@ -28,6 +28,7 @@ mod launch;
 mod layout;
 mod lifetime;
 mod loaded;
+mod losses;
 mod mappings;
 mod names;
 mod netlink;

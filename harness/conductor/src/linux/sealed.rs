@@ -137,6 +137,11 @@ impl SealedMachine {
         Ok(disk.synced_elsewhere.clone())
     }
 
+    /// Returns the changes of files that the last power loss has taken, as words that follow "loses".
+    pub fn take_losses(&self) -> Vec<String> {
+        std::mem::take(&mut self.disk().losses)
+    }
+
     /// Makes the files of the disk durable as they are now, also those that it has not followed, and sets its rules. No program
     /// may run on the machine.
     ///

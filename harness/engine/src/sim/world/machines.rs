@@ -34,8 +34,9 @@ pub trait Machines: Debug + Send + Sync {
     /// Sets the fault that stalls the threads of a node, with the longest stall in microseconds.
     fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>);
 
-    /// Lets a disk suffer the crash of its node, which has been started so many times and whose programs have ended.
-    fn crash(&self, server: usize, starts: u64, loss: DiskLoss);
+    /// Lets a disk suffer the crash of its node, which has been started so many times and whose programs have ended. Returns the changes
+    /// of files that it has lost, as words that follow "loses".
+    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<String>;
 
     /// Damages the disk of a node that is down. Returns the damage in words; `None` if there was nothing to damage.
     fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String>;
@@ -94,10 +95,10 @@ impl MachineFaults {
         self.machines.can_stall()
     }
 
-    /// Passes on the crash of a server, whose programs have ended.
-    pub(super) fn crash(&mut self, server: usize, starts: u64, loss: DiskLoss) {
+    /// Passes on the crash of a server, whose programs have ended. Returns the losses of its disk.
+    pub(super) fn crash(&mut self, server: usize, starts: u64, loss: DiskLoss) -> Vec<String> {
         self.servers[server].failed_by = None;
-        self.machines.crash(server, starts, loss);
+        self.machines.crash(server, starts, loss)
     }
 }
 

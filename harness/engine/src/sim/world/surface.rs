@@ -96,7 +96,7 @@ impl<N: Server> Surface for World<N> {
         }
         server.crash(loss, &self.config.decide);
         server.crashed_by = Some(fault);
-        self.machines.iter_mut().for_each(|machines| machines.crash(index, server.incarnation, loss));
+        let losses = self.machines.as_mut().map(|machines| machines.crash(index, server.incarnation, loss));
         self.add_to_digest(DigestEvent::Crash, index as u64);
         let lost = match loss {
             DiskLoss::Nothing => "its disk loses nothing",
@@ -104,6 +104,7 @@ impl<N: Server> Surface for World<N> {
             DiskLoss::Torn => "its disk tears an unsynced record",
         };
         self.add_node_event(index, "crash", lost.into());
+        losses.into_iter().flatten().for_each(|words| self.add_node_event(index, "lost", words));
     }
 
     fn start(&mut self, index: usize) {
