@@ -14,6 +14,7 @@ struct Ended {
     code: i32,
     text: String,
     log: String,
+    history: String,
 }
 
 fn can_run() -> bool {
@@ -30,9 +31,10 @@ fn run(keys: &str, plan: &str, options: &str) -> Ended {
         folder.path(),
         &format!("run --programs cluster.toml --clients 2 --shrink 0s {faults} {options}"),
     );
-    let log = fs::read_to_string(folder.path().join("results/latest/log.txt")).unwrap_or_default();
+    let [log, history] = ["log.txt", "history.jsonl"]
+        .map(|name| fs::read_to_string(folder.path().join("results/latest").join(name)).unwrap_or_default());
     let text = stderr(&output).split_whitespace().collect::<Vec<_>>().join(" ");
-    Ended { code: output.status.code().expect("a code"), text, log }
+    Ended { code: output.status.code().expect("a code"), text, log, history }
 }
 
 fn probe(mode: &str, plan: &str, options: &str) -> Ended {
@@ -43,7 +45,7 @@ fn probe(mode: &str, plan: &str, options: &str) -> Ended {
 #[test]
 fn nodes_have_names_addresses_and_the_same_ports() {
     if can_run() {
-        let Ended { code, text, log } = probe("calm", "", "--duration 1s --check-determinism");
+        let Ended { code, text, log, .. } = probe("calm", "", "--duration 1s --check-determinism");
         assert!(log.contains("all is as on a network"), "{text}\n{log}");
         assert!(code == 0 && text.contains("n2 has tried to reach 10.0.0.77"), "{text}");
     }
@@ -91,6 +93,19 @@ fn a_cluster_is_set_up_checked_and_prepared_in_this_order() {
     assert_eq!(said("n3"), ["watches n1,n2"]);
     assert!(log.rfind("n2 INFO output: sidecar 1") < log.find("formed"), "{log}");
     assert_eq!(run(&keys, crashes, "--duration 500ms").log, log, "another process has the same setup");
+}
+
+#[test]
+fn faults_aim_at_the_server_that_says_that_it_leads() {
+    if can_run() {
+        let command = format!(
+            "sh -c 'test {{number}} = 2 && (sleep 0.6; echo I lead now) & exec {SCRIPT} idle {{name}}'"
+        );
+        let keys = format!("nodes = 3\nport = 80\nleader = 'I lead'\ncommand = \"{command}\"");
+        let plan = "on leader-elected: pause it for 100ms\nat 900ms: isolate leader for 100ms";
+        let Ended { text, history, .. } = run(&keys, plan, "--duration 1200ms");
+        assert!(history.contains("pause n2") && history.contains("isolate n2"), "{text}");
+    }
 }
 
 #[test]

@@ -39,6 +39,8 @@ pub struct ClusterFile {
     /// The port for clients, if each machine has an address of its own.
     port: Option<u16>,
     pub(crate) life_cycle: LifeCycle,
+    /// The text that a server writes when it becomes the leader.
+    pub(crate) leader_text: Option<String>,
     environment: BTreeMap<String, String>,
     client: Option<ClientProtocol>,
     /// The folder with the test commands, and their names.
@@ -99,6 +101,7 @@ struct Description {
     after_start: Option<Words>,
     #[serde(default)]
     restart: bool,
+    leader: Option<String>,
 }
 
 /// The nodes that serve no clients.
@@ -246,6 +249,7 @@ impl ClusterFile {
             commands,
             port: description.port.map(u16::from),
             life_cycle,
+            leader_text: description.leader.filter(|text| !text.is_empty()),
             environment,
             client,
             tests,

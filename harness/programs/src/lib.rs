@@ -240,6 +240,7 @@ impl ServerSystem {
             routes: ports.routes(self.cluster.machines()),
             ports,
             readiness: Arc::clone(&readiness),
+            elections: 0.into(),
             folder: data.as_ref().map(|data| data.path().to_owned()),
             decide: Decide::new(plan.key),
             hardware: Arc::clone(&hardware),

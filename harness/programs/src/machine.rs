@@ -3,6 +3,7 @@
 use std::fs;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use squall_conductor::{Command, SealedMachine};
@@ -50,6 +51,8 @@ pub(crate) struct Machine {
     has_reached_others: bool,
     /// The time of the last attempt to reach the server, in real time.
     probed: Duration,
+    /// The number of the run's election that the server has won last; 0 for none.
+    pub(crate) election: u64,
     /// The number of programs that were started.
     started: u64,
     /// The time of the current turn.
@@ -69,6 +72,7 @@ impl Machine {
             network: None,
             has_reached_others: false,
             probed: Duration::ZERO,
+            election: 0,
             started: 0,
             now: NodeTime::default(),
             may_have_sent: false,
@@ -197,6 +201,13 @@ impl Machine {
             let now = self.now.steady;
             self.network().note_turn(running.side, &mut running.program, now);
         }
+        if let Some(text) = self.cluster().leader_text.as_deref().filter(|_| running.side == Side::Server)
+            && [&output, &running.program.new_errors]
+                .iter()
+                .any(|new| String::from_utf8_lossy(new).contains(text))
+        {
+            self.election = self.run.elections.fetch_add(1, Ordering::Relaxed) + 1;
+        }
         for line in running.assertions.take_lines() {
             if let Some(broken) = self.run.programs.note_assertion(&line) {
                 self.failure.get_or_insert(("assertion", broken));
@@ -271,6 +282,11 @@ impl Machine {
     /// Notes the end of an attempt at a task: its success, or words about its failure.
     pub(crate) fn note_attempt(&self, task: Task, result: Result<(), String>) {
         self.run.readiness.note_attempt(self.number, task, result);
+    }
+
+    /// Returns true if this server is the last one that has said that it has become the leader.
+    pub(crate) fn is_leader(&self) -> bool {
+        self.election > 0 && self.election == self.run.elections.load(Ordering::Relaxed)
     }
 
     /// Returns true if clients must still wait for the cluster.

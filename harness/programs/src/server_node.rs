@@ -153,7 +153,11 @@ impl<C: Clients> DrivenNode for ServerNode<C> {
     }
 
     fn is_leader(&self) -> bool {
-        false
+        self.machine.is_leader()
+    }
+
+    fn term(&self) -> u64 {
+        self.machine.election
     }
 
     fn kind(piece: &Piece) -> &'static str {

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use squall_conductor::Routes;
 use squall_workloads::Decide;
@@ -27,6 +28,8 @@ pub(crate) struct ServerRun {
     /// The folder with the data of all servers, in real time. In simulated time, each machine has its own.
     pub(crate) folder: Option<PathBuf>,
     pub(crate) decide: Decide,
+    /// The number of times that a server has said that it has become the leader.
+    pub(crate) elections: AtomicU64,
     pub(crate) hardware: Arc<Hardware>,
 }
 
