@@ -80,7 +80,7 @@ impl Dialog {
         let question = format!("{{\"key\":{{{}}}}}", self.calls[call as usize]);
         self.exchange(&question, &["key", "read_only", "indeterminate"], |_, answer| {
             let flag = |name: &str| {
-                field(answer, name).unwrap_or("false").parse().or(Err("a flag is true or false"))
+                field(answer, name).unwrap_or("false").parse().or(Err("a flag must be true or false"))
             };
             let key = match field(answer, "key")
                 .ok_or(r#"expected {"key": ...}, with null if there are no keys"#)?
@@ -112,7 +112,7 @@ impl Dialog {
                 return Err("the program had called this operation read-only, so it must return the same state or none");
             }
             let why = field(answer, "why").map(serde_json::from_str::<Option<String>>).transpose();
-            let why = why.or(Err("the field why is a text"))?.flatten();
+            let why = why.or(Err("the field `why` must be a string"))?.flatten();
             Ok(Successors { states, why: why.map(|why| shortened(&why, SHOWN_CHARS).into()) })
         })?;
         self.bytes += ENTRY_BYTES + successors.why.as_ref().map_or(0, |why| why.len());
