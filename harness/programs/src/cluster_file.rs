@@ -41,6 +41,8 @@ pub struct ClusterFile {
     pub(crate) life_cycle: LifeCycle,
     /// The text that a server writes when it becomes the leader.
     pub(crate) leader_text: Option<String>,
+    /// The time in which the servers must serve again after faults, if the file names one.
+    pub(crate) recovery_ms: Option<u64>,
     environment: BTreeMap<String, String>,
     client: Option<ClientProtocol>,
     /// The folder with the test commands, and their names.
@@ -102,6 +104,7 @@ struct Description {
     #[serde(default)]
     restart: bool,
     leader: Option<String>,
+    recovery_timeout_s: Option<NonZeroU32>,
 }
 
 /// The nodes that serve no clients.
@@ -249,6 +252,7 @@ impl ClusterFile {
             commands,
             port: description.port.map(u16::from),
             life_cycle,
+            recovery_ms: description.recovery_timeout_s.map(|seconds| u64::from(seconds.get()) * 1_000),
             leader_text: description.leader.filter(|text| !text.is_empty()),
             environment,
             client,

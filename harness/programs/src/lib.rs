@@ -190,6 +190,12 @@ impl ServerSystem {
         self.cluster.nodes
     }
 
+    /// Returns the time in which the servers must serve again after faults, in milliseconds, if their file names one.
+    #[doc(hidden)]
+    pub fn recovery_ms(&self) -> Option<u64> {
+        self.cluster.recovery_ms
+    }
+
     /// Runs the setup of the cluster, which the first run would do otherwise.
     ///
     /// # Errors

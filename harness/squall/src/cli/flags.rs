@@ -53,7 +53,7 @@ pub(crate) struct ExperimentFlags {
     #[arg(long, value_name = "NAME")]
     reads: Option<String>,
     /// The time within which the cluster must serve again after all faults have ended; a run that takes longer is invalid
-    /// [default: 2s; 5s in mode sharded]
+    /// [default: 2s; 5s in mode sharded; 10s for servers]
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     recovery: Option<u64>,
     /// A planted bug to switch on; repeat the flag for several; `squall list bugs` shows all bugs

@@ -64,7 +64,7 @@ pub(super) fn experiment_of(
             let config = RunConfig {
                 clients: COMMAND_CLIENTS,
                 timeout_ms: COMMAND_MS,
-                recovery_ms: COMMAND_MS,
+                recovery_ms: system.recovery_ms().unwrap_or(COMMAND_MS),
                 survives: system.survives(),
                 ..config(SERVERS_MODE, system.nodes(), &commands)
             };
@@ -111,5 +111,6 @@ where
     ServerSystem: SystemUnderTest<W>,
 {
     let config = config(SERVERS_MODE, ServerSystem::nodes(&system), &workload);
-    experiment(RunConfig { survives: system.survives(), ..config }, None, system, workload)
+    let recovery_ms = system.recovery_ms().unwrap_or(config.recovery_ms);
+    experiment(RunConfig { recovery_ms, survives: system.survives(), ..config }, None, system, workload)
 }
