@@ -243,7 +243,7 @@ fn squall(results: &tempfile::TempDir, arguments: &[&str]) -> (Option<i32>, Stri
 }
 
 #[test]
-fn the_result_is_explained_without_terms_of_model_checking() {
+fn the_result_is_explained_in_plain_words() {
     let (clean, text) = command(&[]);
     insta::assert_snapshot!("explore_clean", text);
     let (bug, text) = command(&["--bug", "own-ballot-not-persisted"]);
