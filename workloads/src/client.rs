@@ -37,6 +37,11 @@ pub enum OpError {
 }
 
 impl OpError {
+    /// Returns [`Definite`](Self::Definite) with the text of an error, such as that of a connection which was refused.
+    pub fn definite(error: impl std::fmt::Display) -> Self {
+        Self::Definite(error.to_string())
+    }
+
     /// Returns the reason why the operation has no result, in words.
     pub fn message(&self) -> &str {
         match self {

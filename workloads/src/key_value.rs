@@ -1,4 +1,4 @@
-//! The key-value workloads `register`, `append` and `kv`.
+//! The key-value workloads `register`, `get-put`, `append` and `kv`.
 //!
 //! Written values are unique in the run, so a read identifies the write that it observed. A compare-and-set expects
 //! the value that its client observed last.
@@ -31,6 +31,8 @@ pub enum Flavour {
 pub struct KeyValue {
     flavour: Flavour,
     keys: Keys,
+    /// False if registers are only read and written.
+    has_cas: bool,
     /// Creates the check that replaces the usual ones.
     own_check: Option<Arc<dyn CheckFactory>>,
 }
@@ -45,6 +47,11 @@ pub trait CheckFactory: std::fmt::Debug + Send + Sync + std::panic::RefUnwindSaf
 /// Creates the workload `register` over `keys` registers at a time.
 pub fn register(keys: u32) -> KeyValue {
     KeyValue::new(Flavour::Register, keys)
+}
+
+/// Creates the workload `get-put` over `keys` registers at a time. It is `register` without compare-and-set.
+pub fn get_put(keys: u32) -> KeyValue {
+    KeyValue { has_cas: false, ..register(keys) }
 }
 
 /// Creates the workload `append` over `keys` lists at a time.
@@ -71,7 +78,7 @@ impl KeyValue {
     ///
     /// If `keys` is 0.
     pub fn new(flavour: Flavour, keys: u32) -> Self {
-        Self { flavour, keys: Keys::new(keys), own_check: None }
+        Self { flavour, keys: Keys::new(keys), has_cas: true, own_check: None }
     }
 
     /// Returns the flavour of the workload, which decides the operations that it issues.
@@ -81,6 +88,7 @@ impl KeyValue {
 
     fn function(&self, draw: &mut Draw) -> Function {
         let mix: &[(u64, Function)] = match self.flavour {
+            Flavour::Register if !self.has_cas => &[(55, Function::Read), (45, Function::Write)],
             Flavour::Register => &[(45, Function::Read), (35, Function::Write), (20, Function::Cas)],
             Flavour::Append => &[(45, Function::Read), (55, Function::Append)],
             Flavour::Kv => &[
@@ -149,6 +157,7 @@ impl Workload for KeyValue {
 
     fn name(&self) -> &str {
         match self.flavour {
+            Flavour::Register if !self.has_cas => "get-put",
             Flavour::Register => "register",
             Flavour::Append => "append",
             Flavour::Kv => "kv",

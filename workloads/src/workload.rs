@@ -179,6 +179,10 @@ pub struct RunRules {
     pub is_one_operation_enough: bool,
     /// True if the last server suffers no faults, and all clients connect to it.
     pub spares_last_server: bool,
+    /// True if the workload has no operation without effect. The system then has a fixed time to start.
+    pub has_no_ping: bool,
+    /// True if no client runs.
+    pub has_no_clients: bool,
     /// The time that the system has for its first answer, beyond the usual.
     pub start_extra_ms: u64,
     /// The time that the final reads have, beyond the usual.
