@@ -52,10 +52,10 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "client decide lost_writes planted_transactions",
             "simulated_history workload",
             "script simulated_transactions",
-            "bank config counter key_value log maelstrom mutex registers set test_commands transactions",
+            "bank config counter custom key_value log maelstrom mutex none queue registers set test_commands transactions",
         ],
     ),
-    ("harness/still", &["not_simulated simulated", "linux other_platforms"]),
+    ("harness/still", &["confinement not_simulated simulated", "unconfined", "linux other_platforms"]),
     (
         "harness/explore",
         &[
@@ -68,7 +68,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "built_in own",
         ],
     ),
-    ("harness/host", &["disk links wakeups", "kernel", "fs hosts net"]),
+    ("harness/host", &["disk links wakeups", "kernel process", "fs hosts net"]),
     ("harness/conductor", &["command machine_faults writers", "linux other_platforms"]),
     (
         "harness/programs",

@@ -10,6 +10,8 @@ mod check_inputs;
 mod cli;
 mod cli_texts;
 mod common;
+#[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
+mod confinement;
 mod conversion;
 mod deploy;
 mod divergence;
@@ -32,6 +34,7 @@ mod maelstrom;
 mod manual;
 mod model_programs;
 mod numbers;
+mod own_operations;
 mod own_systems;
 mod panics;
 mod programs;

@@ -203,24 +203,23 @@ fn a_correct_system_of_one_server_survives_all_faults() {
 }
 
 #[test]
-fn a_socket_of_tokio_is_named_as_the_mistake() {
+fn a_socket_of_tokio_under_turmoil_is_named_as_the_mistake() {
     let folder = command::folder();
-    let store = || Store { opens_socket: true, ..Store::default() };
-    for (simulator, sockets) in
-        [(Simulator::Turmoil, "turmoil::net"), (Simulator::Tokio, "squall::host::net")]
-    {
-        let trial = short_trial(store).simulator(simulator).results(folder.path());
-        let message = failure(|| trial.assert_valid());
-        assert!(message.contains(sockets), "{message}");
-    }
+    let trial =
+        short_trial(|| Store { opens_socket: true, ..Store::default() }).simulator(Simulator::Turmoil);
+    let message = failure(|| trial.results(folder.path()).assert_valid());
+    assert!(message.starts_with("unknown") && message.contains("turmoil"), "{message}");
 }
 
 #[test]
 fn a_socket_of_turmoil_selects_its_simulator() {
     let trial = short_trial(|| Store { opens_socket_of_turmoil: true, ..Store::default() });
     assert_eq!(trial.run().violations, []);
-    let message = &trial.simulator(Simulator::Tokio).run().violations[0].message;
-    assert!(message.starts_with("n1 panicked") && message.contains("Simulator::Turmoil"), "{message}");
+    let message = &trial.simulator(Simulator::Tokio).run().remarks[0];
+    assert!(
+        message.starts_with("error in the setup: n1 panicked") && message.contains("Simulator::Turmoil"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -248,7 +247,8 @@ fn the_log_and_the_state_of_a_node_are_recorded() {
         outcome.node_events.into_iter().map(|event| (event.kind, event.detail)).collect::<Vec<_>>()
     };
     let first = events(1);
-    assert_eq!(first[0], ("log", "INFO all::own_systems: start{boot=0 term=2}: listens port=7".into()));
+    let logged = "INFO all::own_systems: start{boot=0 term=2}: listens port=7 (tests/own_systems.rs:";
+    assert!(first[0].0 == "log" && first[0].1.starts_with(logged), "{first:?}");
     assert!(first[1].0 == "show" && first[1].1.starts_with("lot = "), "{first:?}");
     assert_eq!(first.len(), 2, "{first:?}");
     assert_eq!(events(1), first);

@@ -58,7 +58,10 @@ where
         replaced.map(|fault| planned.fault = fault).is_some()
     });
     let options = RunOptions { simulator: Simulator::Tokio, ..RunOptions::default() };
-    system.run(&append(2), &plan, options).verdict > Verdict::Vacuous
+    // On ext4, the next sync of the log would cover the name of the log.
+    let mut rules = squall::trial::TrialRules::default();
+    rules.has_strict_disks = true;
+    system.run_by(&append(2), &plan, options, &rules).verdict > Verdict::Vacuous
 }
 
 /// Returns the number of seeds whose runs are invalid under all faults, and prints the first of them.

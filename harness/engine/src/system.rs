@@ -74,8 +74,10 @@ impl NodeContext {
 /// A distributed system that Squall can test. The [crate documentation](crate) has an example.
 ///
 /// Every run creates a new instance, so that runs share no state. A crash of a node drops the future that
-/// [`serve`](Self::serve) returned, with everything in it. The node's files in [`squall_host::fs`] survive, as
+/// [`serve`](Self::serve) returned, with everything in it. The node's files survive, as
 /// far as they were synced. So does everything in `self`.
+///
+/// On Linux each node has threads of its own, so nodes, clients and [`probe`](Self::probe) share no thread-local variables.
 pub trait System: 'static {
     /// The connection of a client to a node. It implements [`Client`](squall_workloads::Client).
     type Client: 'static;
@@ -95,11 +97,15 @@ pub trait System: 'static {
     ///
     /// `process` identifies the client in the history. After an operation with an unknown outcome, a client
     /// continues as a new process with a new connection.
+    ///
+    /// A system that is tested [without clients](squall_workloads::none) has `type Client = ();` and leaves this method out.
     fn connect(
         self: Rc<Self>,
         node: NodeName,
         process: ProcessId,
-    ) -> impl Future<Output = Result<Self::Client, OpError>> + 'static;
+    ) -> impl Future<Output = Result<Self::Client, OpError>> + 'static {
+        async move { panic!("{process:?} cannot connect to {node}, because the system has no method `connect`") }
+    }
 
     /// Returns the current role of a node. Faults such as `isolate leader` act on the node whose role is `leader`.
     fn role(&self, _node: &NodeName) -> Option<Cow<'static, str>> {

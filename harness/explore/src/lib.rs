@@ -42,6 +42,6 @@ pub use hosted::{
     RecordOf, SentMessage, Story, StoryStep, System, TimerOf, TimerPurpose,
 };
 pub use model::{Choice, Input, Model, Start, Step};
-pub use own::{OperationOf, OwnExploration, Protocol, ReplyOf, explore};
+pub use own::{OperationOf, OwnExploration, Protocol, ReplyOf, check_all_schedules, explore};
 pub use search::{End, FaultLevel, Limits, Progress, Search};
 pub use walk::{Walk, WalkLimits};

@@ -1,29 +1,21 @@
-//! The hosts of a run: each has a real tokio runtime with a paused clock, which advances by one millisecond per step.
+//! The hosts of a run: each has a real tokio runtime, whose clock advances by one millisecond per step.
 //!
-//! Hosts run one after the other on one thread, in a fixed order. A host that is paused or slow does not run in some
-//! steps. Its clock then jumps, as for a process that was stopped: timers that became due in the meantime fire together.
-//! The clock of an idle host may also stay behind, but it catches up before any task can see it.
+//! Hosts run one after the other, in a fixed order. A host that is paused or slow does not run in some steps. Its clock then
+//! jumps, as for a process that was stopped: timers that became due in the meantime fire together.
 
-use std::error::Error;
-use std::future::{Future, poll_fn};
-use std::io;
+use std::cell::RefCell;
+use std::future::Future;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll, Wake, Waker};
-use std::time::Duration;
+use std::rc::Rc;
+use std::task::{Context, Poll};
 
-use tokio::runtime::{Builder, Runtime};
-use tokio::task::{JoinHandle, LocalSet};
-use tokio::time::{Instant, Sleep};
+use tokio::runtime::Builder;
 
-use crate::disk::{DiskFaults, Loss};
+use crate::disk::{DiskConfig, DiskFaults, Loss};
 use crate::kernel::{self, Draw};
 use crate::links::Links;
-use crate::wakeups::{STEP, Wakeups, unreported};
-
-/// The software of a host, as a future. An error ends it as failed.
-pub type Software = Pin<Box<dyn Future<Output = Result<(), Box<dyn Error>>>>>;
+use crate::process::launch_here;
+pub use crate::process::{Ending, Launch, Process, Software};
 
 /// The end of a host's software by a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,76 +55,15 @@ impl std::fmt::Debug for HostsConfig {
     }
 }
 
-/// The runtime of a host, from one start to the next crash.
-#[derive(Debug)]
-struct RunningSoftware {
-    tasks: LocalSet,
-    signal: Arc<TaskSignal>,
-    /// The timer that ends a step. Setting it again costs less than a new timer for each step.
-    end_of_step: Pin<Box<Sleep>>,
-    runtime: Runtime,
-    /// `None` after the software has ended.
-    main: Option<JoinHandle<Result<(), String>>>,
-    wakeups: Wakeups,
-    /// The time that has passed on the clock of the host, in milliseconds.
-    clock_ms: u64,
-    /// The time by which the clock of the runtime is behind that of the host.
-    lag: Duration,
-}
-
-/// The waker of a host's local tasks. In most steps none of them is awake, and then they are not polled.
-#[derive(Debug, Default)]
-struct TaskSignal {
-    is_idle: AtomicBool,
-    /// The waker of the future that the host's runtime blocks on. It is the same in every step.
-    runtime: OnceLock<Waker>,
-}
-
-impl Wake for TaskSignal {
-    fn wake(self: Arc<Self>) {
-        self.is_idle.store(false, Ordering::Relaxed);
-        self.runtime.get().into_iter().for_each(Waker::wake_by_ref);
-    }
-}
-
-impl RunningSoftware {
-    /// Returns true if no task would run while the clock of the runtime catches up.
-    fn is_idle(&self) -> bool {
-        self.signal.is_idle.load(Ordering::Relaxed) && self.wakeups.is_idle_for(self.lag, &self.runtime)
-    }
-
-    /// Lets the clock of the runtime catch up. It jumps over all but the last millisecond, in which the tasks run.
-    fn step(&mut self) {
-        let Self { tasks, signal, end_of_step, runtime, wakeups, lag, .. } = self;
-        let jump = std::mem::take(lag) - STEP;
-        wakeups.record(|| {
-            let mut end = std::pin::pin!(async {
-                if !jump.is_zero() {
-                    tokio::time::advance(jump).await;
-                }
-                end_of_step.as_mut().reset(Instant::now() + STEP);
-                end_of_step.as_mut().await;
-            });
-            runtime.block_on(poll_fn(|context| {
-                let ended = unreported(|| end.as_mut().poll(context));
-                if ended.is_pending() && !signal.is_idle.load(Ordering::Relaxed) {
-                    signal.is_idle.store(true, Ordering::Relaxed);
-                    signal.runtime.get_or_init(|| context.waker().clone());
-                    // The set is ready if it has no tasks.
-                    let _ = Pin::new(&mut *tasks).poll(&mut Context::from_waker(&Arc::clone(signal).into()));
-                }
-                ended
-            }));
-        });
-        wakeups.end_step(end_of_step.deadline());
-    }
-}
-
 /// A host and what runs on it.
 struct Host {
     name: String,
-    start: Box<dyn FnMut() -> Software>,
-    running: Option<RunningSoftware>,
+    software: Rc<dyn Fn() -> Software>,
+    process: Option<Box<dyn Process>>,
+    /// The time that has passed on the clock of the host, in milliseconds.
+    clock_ms: u64,
+    /// True if the software has ended by itself.
+    has_ended: bool,
 }
 
 /// The hosts of a run and the clients that use them. The thread has one such value at a time.
@@ -140,6 +71,7 @@ pub struct Hosts {
     hosts: Vec<Host>,
     key: u64,
     starts: u64,
+    launch: fn(Launch) -> Box<dyn Process>,
 }
 
 impl std::fmt::Debug for Hosts {
@@ -155,25 +87,36 @@ impl Hosts {
     ///
     /// If the thread has hosts already.
     pub fn new(config: HostsConfig) -> Self {
+        Self::with(config, &DiskConfig::default(), None)
+    }
+
+    /// Creates hosts with these disks. `launch` starts their software; without it, software runs on the current thread.
+    pub fn with(
+        config: HostsConfig,
+        disks: &DiskConfig,
+        launch: Option<fn(Launch) -> Box<dyn Process>>,
+    ) -> Self {
         let HostsConfig { names, key, links, draw, sync_ms } = config;
-        kernel::start(names, links, draw, sync_ms);
-        Self { hosts: Vec::new(), key, starts: 0 }
+        kernel::start(names, links, draw, sync_ms, disks);
+        Self { hosts: Vec::new(), key, starts: 0, launch: launch.unwrap_or(launch_here) }
     }
 
     /// Adds the software of the next host, and starts it. `start` is called at every start.
     pub fn add(&mut self, name: &str, start: Box<dyn FnMut() -> Software>) {
-        self.hosts.push(Host { name: name.into(), start, running: None });
+        let start = RefCell::new(start);
+        let software = Rc::new(move || start.borrow_mut()());
+        self.hosts.push(Host { name: name.into(), software, process: None, clock_ms: 0, has_ended: false });
         self.start(self.hosts.len() - 1, 0);
     }
 
     /// Returns true if the software of a host runs or has ended by itself.
     pub fn is_up(&self, host: usize) -> bool {
-        self.hosts[host].running.is_some()
+        self.hosts[host].process.is_some()
     }
 
     /// Returns true if the software of a host has ended by itself.
     pub fn has_ended(&self, host: usize) -> bool {
-        self.hosts[host].running.as_ref().is_some_and(|running| running.main.is_none())
+        self.hosts[host].has_ended
     }
 
     /// Begins a step: everything arrives that is due at this time.
@@ -187,31 +130,51 @@ impl Hosts {
     ///
     /// The error with which the software has ended.
     pub fn run(&mut self, host: usize, until_ms: u64) -> Result<(), String> {
-        let Host { name, running, .. } = &mut self.hosts[host];
-        let Some(running) = running else { return Ok(()) };
-        if until_ms <= running.clock_ms {
-            return Ok(());
-        }
-        running.lag += Duration::from_millis(until_ms - running.clock_ms);
-        running.clock_ms = until_ms;
-        if running.is_idle() {
-            return Ok(());
-        }
+        let Host { name, process, clock_ms, has_ended, .. } = &mut self.hosts[host];
+        let Some(process) = process.as_mut().filter(|_| until_ms > *clock_ms) else { return Ok(()) };
+        *clock_ms = until_ms;
         in_kernel(|kernel| kernel.select(host));
-        running.step();
-        let Some(main) = running.main.take_if(|main| main.is_finished()) else { return Ok(()) };
-        match running.runtime.block_on(main) {
+        let Some(ending) = process.run(until_ms) else { return Ok(()) };
+        *has_ended = true;
+        match ending {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => Err(format!("the software of {name} ended with an error: {error}")),
             Err(panic) => Err(format!("the software of {name} panicked: {panic}")),
         }
     }
 
-    /// Ends the software of a host.
+    /// Ends the software of a host. Its destructors run, but reach neither the network nor the disk.
     pub fn crash(&mut self, host: usize, crash: Crash) {
-        let loss = if let Crash::Machine(loss) = crash { Some(loss) } else { None };
-        in_kernel(|kernel| kernel.crash(host, loss));
-        self.stop(host);
+        self.stop(host, if let Crash::Machine(loss) = crash { Some(loss) } else { None });
+    }
+
+    /// Ends the software of a host like [`crash`](Self::crash), with a power loss if there is a `loss`. Returns true if that has hit
+    /// a disk with data.
+    pub fn stop(&mut self, host: usize, loss: Option<Loss>) -> bool {
+        let mut process = self.hosts[host].process.take();
+        self.hosts[host].has_ended = false;
+        in_kernel(|kernel| kernel.select(host));
+        process.iter_mut().for_each(|process| process.before_crash());
+        let (has_hit_data, disk) = in_kernel(|kernel| {
+            let scratch = kernel.disk_of(host).scratch();
+            (kernel.crash(host, loss), kernel.set_dying(host, true, scratch))
+        });
+        drop(process);
+        in_kernel(|kernel| {
+            let scratch = kernel.set_dying(host, false, disk);
+            kernel.disk_of(host).note_unwritten(scratch);
+        });
+        has_hit_data
+    }
+
+    /// Returns the changes that the last crash of a host has lost, in words, if the disk keeps the places of changes.
+    pub fn take_lost_changes(&mut self, host: usize) -> Vec<String> {
+        in_kernel(|kernel| std::mem::take(&mut kernel.disk_of(host).lost))
+    }
+
+    /// Returns the host and the port of a socket on a loopback address that another host has tried to reach.
+    pub fn unreachable_port(&self) -> Option<(usize, u16)> {
+        in_kernel(|kernel| kernel.unreachable_port)
     }
 
     /// Starts the software of a host that is down. Its clock begins at this time.
@@ -222,18 +185,9 @@ impl Hosts {
             kernel.select(host);
         });
         self.starts += 1;
-        let runtime = runtime(self.key, self.starts);
-        let tasks = LocalSet::new();
-        let context = runtime.enter();
-        let end_of_step = Box::pin(tokio::time::sleep(Duration::ZERO));
-        let mut wakeups = Wakeups::new(Instant::now());
-        let software = wakeups.record(&mut self.hosts[host].start);
-        drop(context);
-        let main = Some(tasks.spawn_local(async { software.await.map_err(|error| error.to_string()) }));
-        let (signal, lag) = (Arc::default(), Duration::ZERO);
-        let running =
-            RunningSoftware { tasks, signal, end_of_step, runtime, main, wakeups, clock_ms: now_ms, lag };
-        self.hosts[host].running = Some(running);
+        let (runtime, software) = (runtime(self.key, self.starts), Rc::clone(&self.hosts[host].software));
+        self.hosts[host].clock_ms = now_ms;
+        self.hosts[host].process = Some((self.launch)(Launch { host, now_ms, runtime, software }));
     }
 
     /// Sets the faults of a host's disk that are active.
@@ -255,31 +209,16 @@ impl Hosts {
     pub fn damage_disk(&mut self, host: usize, damage: DiskDamage, pick: impl FnMut(u64) -> u64) -> bool {
         in_kernel(|kernel| match damage {
             DiskDamage::BitFlip => kernel.disk_of(host).flip_bit(pick),
-            DiskDamage::Wipe => {
-                kernel.disk_of(host).wipe();
-                true
-            }
+            DiskDamage::Wipe => kernel.disk_of(host).wipe(),
         })
-    }
-
-    /// Drops everything that runs on a host.
-    fn stop(&mut self, host: usize) {
-        if let Some(RunningSoftware { tasks, end_of_step, runtime, main, .. }) =
-            self.hosts[host].running.take()
-        {
-            in_kernel(|kernel| kernel.select(host));
-            let context = runtime.enter();
-            drop((main, tasks, end_of_step));
-            drop(context);
-            drop(runtime);
-        }
     }
 }
 
 impl Drop for Hosts {
     fn drop(&mut self) {
         for host in 0..self.hosts.len() {
-            self.stop(host);
+            in_kernel(|kernel| kernel.disk_of(host).forget_places());
+            self.stop(host, None);
         }
         kernel::stop();
     }
@@ -289,16 +228,14 @@ fn in_kernel<R>(act: impl FnOnce(&mut kernel::Kernel) -> R) -> R {
     kernel::with(act).expect("the kernel runs as long as its hosts")
 }
 
-/// Creates the runtime of a host.
+/// Returns the builder of a host's runtime.
 #[cfg_attr(not(tokio_unstable), expect(unused_variables, reason = "only unstable tokio takes a seed"))]
-fn runtime(key: u64, start: u64) -> Runtime {
+fn runtime(key: u64, start: u64) -> Builder {
     let mut builder = Builder::new_current_thread();
-    builder.enable_time().start_paused(true);
+    builder.enable_time();
     #[cfg(tokio_unstable)]
     builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&[key.to_le_bytes(), start.to_le_bytes()].concat()));
     builder
-        .build()
-        .unwrap_or_else(|error: io::Error| panic!("a runtime without threads needs no system call: {error}"))
 }
 
 /// A future that runs on a host without a runtime of its own, such as a client: its sockets belong to this host.

@@ -28,8 +28,8 @@
 //! A wrong clock changes `SystemTime`, and at a wrong rate also `tokio::time`. After a pause, all timers that became due fire at
 //! once, and requests that have waited may come before them.
 //!
-//! Files suffer as well. A loss of power takes the last changes that were not synced: contents need [`fs::File::sync_all`], and
-//! new names need a sync of their directory. The first lost write may be torn. A sync can be slow or fail; after a failure the
+//! Files suffer as well. A loss of power takes changes that were not synced, by the rules of ext4: contents need
+//! [`fs::File::sync_all`], and a rename needs a later sync. A lost write may be torn. A sync can be slow or fail; after a failure the
 //! data is lost even if the next sync succeeds, so the software should end, and read its files anew. Writes fail on a full disk.
 //! Software that ends after such an error is started again.
 //!
@@ -39,14 +39,17 @@
 //!
 //! A thread has one simulation at a time. This crate knows no faults: it asks [`links::Links`] about every message.
 
-mod disk;
+#[doc(hidden)]
+pub mod disk;
 pub mod fs;
 #[doc(hidden)]
 pub mod hosts;
-mod kernel;
+#[doc(hidden)]
+pub mod kernel;
 #[doc(hidden)]
 pub mod links;
 pub mod net;
+mod process;
 pub(crate) mod wakeups;
 
 pub use disk::{DiskFaults, Loss};

@@ -226,6 +226,8 @@ fn traced_event(entry: &TraceEntry) -> DescribedEvent {
         Some(peer) => format!("from {peer}: "),
         None => String::new(),
     };
+    // Without bytes, only its kind tells a message from another.
+    let detail = if detail.is_empty() { entry.kind } else { detail };
     let text = format!("{} {node} {what} {link}{detail}", seconds(*time));
     DescribedEvent { time_us: entry.time, node: entry.node.clone(), text }
 }

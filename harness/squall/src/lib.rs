@@ -23,13 +23,16 @@
 //!
 //! # Testing your own system
 //!
-//! Any software that is written for [tokio](https://docs.rs/tokio) can run in the simulation. Either it takes its sockets and
-//! files from [`squall::host`](host), or the command `squall test` replaces those of tokio. Each node is a host with a runtime, a
+//! Any software that is written for [tokio](https://docs.rs/tokio) can run in the simulation. On Linux, its files, sockets and
+//! threads are simulated as they are, also those of an embedded store. On other platforms it takes sockets and files from
+//! [`squall::host`](host), or the command `squall test` replaces those of tokio. Each node is a host with a runtime, a
 //! clock and a disk of its own, on which all kinds of faults act. Software for [turmoil](https://docs.rs/turmoil) runs with
 //! `.simulator(Simulator::Turmoil)`. Two traits connect software with Squall:
 //!
 //! - [`System`] lists the nodes, runs the software of one node, and connects a client to a node.
 //! - [`Client`](workloads::Client) executes one operation and returns its result.
+//!
+//! [`workloads::custom`] makes a workload of your own operations. With [`workloads::none`], a system needs no clients.
 //!
 //! The smallest example has a single node, and its clients access the data directly. `examples/systems` has a guide,
 //! and examples with real servers.
@@ -167,7 +170,7 @@
 //! On Linux, software gets the time and random numbers of the run, so `HashMap`, `rand`, `Instant` and `SystemTime` are
 //! the same in every run of a seed. If the message says *not deterministic*, your software decides something else outside
 //! the simulation: by an unbiased `select!` or tokio's `watch` channel (`squall test` makes them repeatable, and so does
-//! `RUSTFLAGS="--cfg tokio_unstable"`), in another thread, or with a static variable. The failure is stored nevertheless.
+//! `RUSTFLAGS="--cfg tokio_unstable"`), or with a static variable. The failure is stored nevertheless.
 //!
 //! # What is documented
 //!

@@ -3,7 +3,7 @@
 #[doc(no_inline)]
 pub use squall_checker::kv::{KvOp, KvRet, KvSpec};
 #[doc(no_inline)]
-pub use squall_checker::{ProcessId, Value};
+pub use squall_checker::{ProcessId, Spec, Value, Violation};
 #[doc(no_inline)]
 pub use squall_engine::driven::{Boot, DrivenNode, Io, RequestId, driven};
 #[doc(no_inline)]
@@ -11,7 +11,7 @@ pub use squall_engine::system::{NodeContext, NodeName, System};
 #[doc(no_inline)]
 pub use squall_engine::trial::{Simulator, has_bug};
 #[doc(no_inline)]
-pub use squall_workloads::{self as workloads, Client, OpError};
+pub use squall_workloads::{self as workloads, Client, OpError, decide::Draw};
 
 #[doc(no_inline)]
 pub use crate::testing::{Trial, trial};

@@ -261,7 +261,12 @@ where
     let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client, swarm: true };
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
     Experiment::own(
-        Arc::new(TrialSubject { system: Arc::new(system), workload, bugs: Vec::new() }),
+        Arc::new(TrialSubject {
+            system: Arc::new(system),
+            workload,
+            bugs: Vec::new(),
+            rules: Default::default(),
+        }),
         settings,
         options,
     )

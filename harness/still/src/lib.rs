@@ -32,6 +32,9 @@
 //! - Set the time at every simulated step. Between two steps, each reading moves the clocks by 50 ns, and a sleep moves
 //!   them by its length without waiting. A loop that waits for a time therefore ends.
 //!
+//! In a *confined* run, the nodes also have simulated files, sockets and threads, and other calls that reach the real machine are
+//! noticed. `linux/confined/mod.rs` says how.
+//!
 //! # Limits
 //!
 //! [`COVERAGE`] says what is simulated on this platform, and what is not.
@@ -44,13 +47,16 @@
 //!
 //! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
+mod confinement;
 mod not_simulated;
 
 #[cfg_attr(
     not(all(
         target_os = "linux",
         target_pointer_width = "64",
-        any(target_arch = "x86_64", target_arch = "aarch64")
+        any(target_arch = "x86_64", target_arch = "aarch64"),
+        target_env = "gnu",
+        not(target_feature = "crt-static")
     )),
     expect(dead_code, reason = "only the replaced functions read the clocks and draw numbers")
 )]
@@ -72,11 +78,23 @@ mod platform;
 #[path = "other_platforms.rs"]
 mod platform;
 
+#[cfg(not(all(
+    target_os = "linux",
+    target_pointer_width = "64",
+    any(target_arch = "x86_64", target_arch = "aarch64"),
+    target_env = "gnu",
+    not(target_feature = "crt-static")
+)))]
+mod unconfined;
+
 use std::marker::PhantomData;
 use std::time::Duration;
 
+pub use confinement::{Confinement, Escape, Stall};
 pub use not_simulated::NotSimulated;
 pub use platform::COVERAGE;
+#[doc(hidden)]
+pub use platform::confined::{Process, beat, confine, escape, is_confined, place, watch};
 pub use simulated::EPOCH_S;
 
 /// Checks that time and randomness are simulated in this program.

@@ -166,7 +166,7 @@ impl BuiltInCluster {
             settings,
             history: history.clone(),
         };
-        let outcome = run(cluster, Rc::new(clients), workload, plan, options);
+        let outcome = run(cluster, Rc::new(clients), workload, plan, options, &Default::default());
         (outcome, history.and_then(|history| Some(Situation { history: history.take(), ..copy()? })))
     }
 

@@ -90,6 +90,11 @@ impl DrivenEvent {
         Self { kind, detail, source: Source::Reported }
     }
 
+    /// Describes the failure of a node, if the event is one.
+    pub(super) fn as_failure(&self) -> Option<String> {
+        (self.source == Source::Failure).then(|| format!("{}: {}", self.kind, self.detail))
+    }
+
     /// Creates the event that a node has failed.
     pub(super) fn failure(kind: &'static str, detail: String) -> Self {
         Self { kind, detail, source: Source::Failure }
@@ -168,6 +173,15 @@ pub(super) struct Host<N> {
 }
 
 impl<N: DrivenNode> Host<N> {
+    pub(super) fn node(&self) -> &N {
+        &self.node
+    }
+
+    /// Returns true if an ordered link has delivered this message or a later one.
+    pub(super) fn is_overtaken(&self, from: NodeId, number: MessageNumber) -> bool {
+        self.state.received.get(&from).is_some_and(|last| number <= *last)
+    }
+
     /// Lets the node act, and adds its effects to those of the step.
     fn act(
         &mut self,

@@ -5,6 +5,7 @@
 //! faults.
 
 mod client;
+mod exploration;
 mod host;
 mod io;
 mod message;
@@ -16,6 +17,7 @@ use squall_checker::Spec;
 use squall_cluster::ids::{ClientId, TransactionId};
 use squall_cluster::node::Stored;
 
+pub use exploration::{DrivenExploration, Explorable};
 pub use io::Io;
 pub use system::{Driven, driven};
 

@@ -10,12 +10,13 @@ use squall_workloads::{Decide, Workload, maelstrom};
 use crate::built_in::RunningCluster;
 use crate::sim::{Latency, Machines, World, WorldConfig};
 use crate::trial::{
-    DRIVEN_MODE, Outcome, Plan, RunOptions, Service, Simulator, SystemUnderTest, in_simulated_thread, run,
+    DRIVEN_MODE, Outcome, Plan, RunOptions, Service, SimulatedThread, Simulator, SystemUnderTest, TrialRules,
+    run,
 };
 
 use super::client::DrivenClients;
 use super::host::{FailureMonitor, Host, HostConfig, StartNode};
-use super::{Boot, DrivenNode};
+use super::{Boot, DrivenExploration, DrivenNode, Explorable};
 
 /// The default time between two ticks.
 const TICK: Micros = Micros::from_millis(10);
@@ -99,6 +100,24 @@ impl<N: DrivenNode> Driven<N> {
         Self { machines: Some(machines), ..self }
     }
 
+    /// Begins to set up model checking of these nodes: every interleaving of a few operations, whose history must be
+    /// linearizable by `spec`.
+    ///
+    /// Messages arrive in any order, twice or never. A tick counts as a fault, and so does a crash, which loses all records that
+    /// are not synced. Time stands still, and [`Io::random`](super::Io::random) gives one sequence of numbers.
+    pub fn explore(&self, spec: N::Spec) -> DrivenExploration<N>
+    where
+        N: Explorable,
+    {
+        let hosts = (1..=self.nodes).map(|id| self.host(NodeId(id), self.nodes, Decide::new(0)));
+        DrivenExploration::new(spec, hosts.collect())
+    }
+
+    fn host(&self, id: NodeId, nodes: u32, decide: Decide) -> HostConfig<N> {
+        let (tick, has_ordered_links, start) = (self.tick, self.has_ordered_links, Arc::clone(&self.start));
+        HostConfig { id, nodes, tick, has_ordered_links, decide, start }
+    }
+
     fn world(&self, plan: &Plan<()>, clients: u64, options: RunOptions) -> World<Host<N>> {
         let decide = Decide::new(plan.key);
         let config = WorldConfig {
@@ -109,14 +128,7 @@ impl<N: DrivenNode> Driven<N> {
             has_connected_clients: true,
             has_ordered_links: self.has_ordered_links,
         };
-        let host = |id| HostConfig {
-            id,
-            nodes: plan.config.nodes,
-            tick: self.tick,
-            has_ordered_links: self.has_ordered_links,
-            decide,
-            start: Arc::clone(&self.start),
-        };
+        let host = |id| self.host(id, plan.config.nodes, decide);
         let servers = (1..=plan.config.nodes).map(NodeId).map(|id| (id, host(id), Vec::new())).collect();
         let client = |index: u64| {
             let index = u32::try_from(index).expect("few clients");
@@ -143,13 +155,19 @@ impl<N: DrivenNode, W: Workload<Spec = N::Spec> + Clone> SystemUnderTest<W> for 
     }
 
     fn run(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions) -> Outcome {
-        in_simulated_thread(plan.key, &plan.config.bugs, || {
+        self.run_by(workload, plan, options, &TrialRules::default())
+    }
+
+    fn run_by(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions, rules: &TrialRules) -> Outcome {
+        let nodes = &|| (1..=plan.config.nodes).map(|node| format!("n{node}")).collect();
+        SimulatedThread { key: plan.key, config: &plan.config, options, rules, nodes }.run(|| {
+            squall_still::watch(true);
             let clients = plan.script.len() as u64;
             let world = self.world(&plan.without_script(), clients, options);
             let cluster = Rc::new(RunningCluster::new(Rc::new(world.into()), options.simulator));
             let connector =
                 Rc::new(DrivenClients { cluster: Rc::clone(&cluster), clients, service: self.service });
-            run(cluster, connector, Rc::new(workload.clone()), plan, options)
+            run(cluster, connector, Rc::new(workload.clone()), plan, options, rules)
         })
     }
 

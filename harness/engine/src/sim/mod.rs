@@ -31,14 +31,14 @@ pub use lost_message::LostMessage;
 pub use message_counts::MessageCounts;
 pub(crate) use network::Latency;
 pub(crate) use node_log::NodeLog;
-pub(crate) use panics::Panic;
 pub use panics::{NEEDS_TURMOIL, PanicRecorder};
+pub(crate) use panics::{Panic, SETUP_CHECK};
 pub use planned_schedule::{PlannedAction, PlannedEvent, PlannedSchedule};
 pub(crate) use recorded_world::RecordedWorld;
 pub(crate) use simulation::{CLIENTS, HostFuture, Simulation};
 #[doc(hidden)]
 pub use squall_still::elapsed;
-pub(crate) use tokio_world::{TokioWorld, TokioWorldConfig};
+pub(crate) use tokio_world::{TokioWorld, TokioWorldConfig, open_static_descriptors};
 pub use trace::{TraceEntry, packed_trace};
 pub(crate) use turmoil_hosts::{TurmoilFaults, TurmoilSurface};
 pub use world::NodeEvent;

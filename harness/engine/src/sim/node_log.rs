@@ -6,6 +6,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Write as _};
+use std::rc::Rc;
 
 use squall_cluster::node::Micros;
 use tracing::field::{Field, Visit};
@@ -14,12 +15,17 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::DefaultGuard;
 use tracing::{Event, Metadata, Subscriber};
 
+use super::panics::from_its_package;
 use super::trace::TraceEntry;
 use super::world::{NODE_EVENTS_MAX, NodeEvent};
 
 thread_local! {
     /// The log of the run on this thread; `None` if it has none.
-    static LOG: RefCell<Option<LogState>> = const { RefCell::new(None) };
+    static LOG: RefCell<Option<Rc<RefCell<LogState>>>> = const { RefCell::new(None) };
+    /// The spans that this thread has entered.
+    static ENTERED: RefCell<Vec<u64>> = const { RefCell::new(Vec::new()) };
+    /// Keeps the subscriber of the run on a thread of a node.
+    static SUBSCRIBER: RefCell<Option<DefaultGuard>> = const { RefCell::new(None) };
 }
 
 #[derive(Debug, Default)]
@@ -29,7 +35,6 @@ struct LogState {
     lines: Vec<NodeEvent>,
     spans: BTreeMap<u64, OpenSpan>,
     last_span: u64,
-    entered: Vec<u64>,
 }
 
 /// A span that software has created and not closed yet.
@@ -51,9 +56,19 @@ impl NodeLog {
     /// Starts to collect what software logs on this thread.
     pub(crate) fn start() -> Self {
         let level = std::env::var("SQUALL_LOG").ok().and_then(|level| level.parse().ok());
-        LOG.set(Some(LogState::default()));
+        LOG.set(Some(Rc::default()));
         let subscriber = LogSubscriber { level: level.unwrap_or(LevelFilter::INFO) };
         Self { _subscriber: tracing::subscriber::set_default(subscriber) }
+    }
+
+    /// Returns a function with which another thread of the run writes to this log.
+    pub(crate) fn share() -> impl FnOnce() {
+        let (log, subscriber) =
+            (LOG.with_borrow(Clone::clone), tracing::dispatcher::get_default(Clone::clone));
+        move || {
+            LOG.set(log);
+            SUBSCRIBER.set(Some(tracing::dispatcher::set_default(&subscriber)));
+        }
     }
 
     /// Sets the server whose software runs from now on; `None` for clients, whose lines are not kept.
@@ -62,8 +77,8 @@ impl NodeLog {
     }
 
     /// Returns the server whose software runs. A panic may ask for it while the log is in use.
-    pub(super) fn selected() -> Option<usize> {
-        LOG.try_with(|log| log.try_borrow().ok()?.as_ref()?.server).ok()?
+    pub(crate) fn selected() -> Option<usize> {
+        LOG.try_with(|log| log.try_borrow().ok()?.as_ref()?.try_borrow().ok()?.server).ok()?
     }
 
     /// Adds a line of the selected server. Its kind is `log` or `show`.
@@ -107,7 +122,7 @@ impl Drop for NodeLog {
 }
 
 fn with_log<R>(act: impl FnOnce(&mut LogState) -> R) -> Option<R> {
-    LOG.with_borrow_mut(|log| log.as_mut().map(act))
+    LOG.try_with(|log| log.borrow().as_ref().map(|log| act(&mut log.borrow_mut()))).ok()?
 }
 
 /// The part of a log line that names the values of fields: the message first, then `name=value`.
@@ -169,23 +184,30 @@ impl Subscriber for LogSubscriber {
         let mut fields = FieldText::default();
         event.record(&mut fields);
         let spans = with_log(|log| {
-            let text =
-                |id| log.spans.get(id).map(|span| format!("{}{{{}}}: ", span.name, span.fields.trim_start()));
-            log.entered.iter().filter_map(text).collect::<String>()
+            let text = |id: &u64| {
+                log.spans.get(id).map(|span| format!("{}{{{}}}: ", span.name, span.fields.trim_start()))
+            };
+            ENTERED
+                .try_with(|entered| entered.borrow().iter().filter_map(text).collect::<String>())
+                .unwrap_or_default()
         });
         let (metadata, spans) = (event.metadata(), spans.unwrap_or_default());
         let FieldText { message, others } = fields;
-        NodeLog::add("log", format!("{} {}: {spans}{message}{others}", metadata.level(), metadata.target()));
+        let place = metadata.file().zip(metadata.line());
+        let place = place.map(|(file, line)| format!(" ({}:{line})", from_its_package(file).display()));
+        let (level, target, place) = (metadata.level(), metadata.target(), place.unwrap_or_default());
+        NodeLog::add("log", format!("{level} {target}: {spans}{message}{others}{place}"));
     }
 
     fn enter(&self, span: &Id) {
-        with_log(|log| log.entered.push(span.into_u64()));
+        let _ = ENTERED.try_with(|entered| entered.borrow_mut().push(span.into_u64()));
     }
 
     fn exit(&self, span: &Id) {
-        with_log(|log| {
-            if let Some(position) = log.entered.iter().rposition(|id| *id == span.into_u64()) {
-                log.entered.remove(position);
+        let _ = ENTERED.try_with(|entered| {
+            let entered = &mut *entered.borrow_mut();
+            if let Some(position) = entered.iter().rposition(|id| *id == span.into_u64()) {
+                entered.remove(position);
             }
         });
     }

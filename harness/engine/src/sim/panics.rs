@@ -6,6 +6,7 @@
 use std::cell::RefCell;
 use std::panic::{self, PanicHookInfo};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Once;
 
 use squall_checker::Violation;
@@ -13,12 +14,19 @@ use squall_cluster::node::Micros;
 
 use super::node_log::NodeLog;
 
-/// Texts of panics that show the wrong kind of socket, each with its remedy.
-const HINTS: [(&str, &str); 2] = [
+/// The check of a violation that is a mistake in the setup of a test. It makes a run unknown.
+pub(crate) const SETUP_CHECK: &str = "setup";
+
+/// Texts of panics that show a mistake in the setup, each with its remedy.
+const HINTS: [(&str, &str); 3] = [
     (
         "IO is disabled",
-        " The software opens a real socket of tokio::net. Run the test with `squall test`, or use squall::host::net (with \
-         Simulator::Turmoil: turmoil::net).",
+        " The software opens a socket of tokio::net where that is not simulated. Run the test with `squall test`, or use \
+         squall::host::net (with Simulator::Turmoil: turmoil::net).",
+    ),
+    (
+        "can call blocking only when running on the multi-threaded runtime",
+        ". Run the test with `squall test`, whose tokio has block_in_place on every host.",
     ),
     ("scoped thread local", NEEDS_TURMOIL),
 ];
@@ -29,7 +37,7 @@ pub const NEEDS_TURMOIL: &str =
 
 thread_local! {
     /// The recorded panics; `None` while this thread runs no simulation.
-    static PANICS: RefCell<Option<Vec<Panic>>> = const { RefCell::new(None) };
+    static PANICS: RefCell<Option<Rc<RefCell<Vec<Panic>>>>> = const { RefCell::new(None) };
 }
 
 /// A panic of the software under test, or the error with which it has ended.
@@ -62,7 +70,7 @@ impl From<&PanicHookInfo<'_>> for Panic {
 }
 
 /// Shortens the absolute path of a library's file, so that it is the same on every machine: `raft-0.7.0/src/raft.rs`.
-fn from_its_package(file: &str) -> PathBuf {
+pub(super) fn from_its_package(file: &str) -> PathBuf {
     let parts: Vec<_> = Path::new(file).iter().collect();
     let sources = parts.iter().rposition(|part| *part == "src").filter(|_| Path::new(file).is_absolute());
     parts[sources.map_or(0, |at| at.saturating_sub(1))..].iter().collect()
@@ -72,12 +80,13 @@ impl Panic {
     /// Returns the violation. Its kind names the place, so that shrinking does not slip from one panic to another.
     pub(crate) fn into_violation(self, servers: &[String], now: Micros) -> Violation {
         let (Self { server, place, text }, ms) = (self, now.0 / 1_000);
+        let check = if HINTS.iter().any(|(_, hint)| text.ends_with(hint)) { SETUP_CHECK } else { "panic" };
         let Some(place) = place else {
-            return Violation::new("panic", "error", format!("at {ms} ms, {text}"));
+            return Violation::new(check, "error", format!("at {ms} ms, {text}"));
         };
         let node = server.map_or("the software", |server| &servers[server]);
         Violation::new(
-            "panic",
+            check,
             &format!("panic-at-{place}"),
             format!("{node} panicked at {ms} ms, in {place}: {text}"),
         )
@@ -95,35 +104,40 @@ impl PanicRecorder {
         HOOK.call_once(|| {
             let before = panic::take_hook();
             panic::set_hook(Box::new(move |info| {
-                let is_recorded = PANICS.with_borrow_mut(|panics| {
-                    let Some(panics) = panics else { return false };
-                    panics.push(Panic::from(info));
-                    true
-                });
-                if !is_recorded {
+                if with_panics(|panics| panics.push(Panic::from(info))).is_none() {
                     before(info);
                 }
             }));
         });
         assert!(PANICS.take().is_none(), "one simulation at a time per thread");
-        PANICS.set(Some(Vec::new()));
+        PANICS.set(Some(Rc::default()));
         Self(())
+    }
+
+    /// Returns a function with which another thread of the run records its panics here.
+    pub(crate) fn share() -> impl FnOnce() {
+        let panics = PANICS.with_borrow(Clone::clone);
+        move || PANICS.set(panics)
     }
 
     /// Returns the number of panics since the last call of [`take`](Self::take).
     pub(crate) fn count() -> usize {
-        PANICS.with_borrow(|panics| panics.as_ref().map_or(0, Vec::len))
+        with_panics(|panics| panics.len()).unwrap_or(0)
     }
 
     /// Forgets all panics but the first `count`, because a fault explains the others.
     pub(crate) fn excuse_from(count: usize) {
-        PANICS.with_borrow_mut(|panics| panics.iter_mut().for_each(|panics| panics.truncate(count)));
+        with_panics(|panics| panics.truncate(count));
     }
 
     /// Returns all panics since the last call.
     pub(crate) fn take(&self) -> Vec<Panic> {
-        PANICS.with_borrow_mut(|panics| panics.as_mut().map(std::mem::take).unwrap_or_default())
+        with_panics(std::mem::take).unwrap_or_default()
     }
+}
+
+fn with_panics<R>(act: impl FnOnce(&mut Vec<Panic>) -> R) -> Option<R> {
+    PANICS.try_with(|panics| panics.borrow().as_ref().map(|panics| act(&mut panics.borrow_mut()))).ok()?
 }
 
 impl Drop for PanicRecorder {

@@ -31,4 +31,9 @@ pub(crate) trait RecordedWorld: Surface {
     fn bounds_hit(&self) -> Vec<String>;
     /// Returns a line about the state of each server, such as its role and its ballot.
     fn node_states(&self) -> Vec<String>;
+
+    /// Returns the server and the port of a socket on a loopback address that another host has tried to reach.
+    fn unreachable_port(&self) -> Option<(usize, u16)> {
+        None
+    }
 }

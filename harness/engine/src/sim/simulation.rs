@@ -53,9 +53,9 @@ impl Simulation {
         Self::new(Engine::EventLoop { servers, clients })
     }
 
-    /// Returns a simulation that runs the hosts of a world.
-    pub(crate) fn hosts(world: Rc<RefCell<TokioWorld>>) -> Self {
-        Self::new(Engine::Hosts(world))
+    /// Returns a simulation that runs the hosts of a world. Their threads share `panics`, so it has begun before them.
+    pub(crate) fn hosts(world: Rc<RefCell<TokioWorld>>, panics: PanicRecorder) -> Self {
+        Self { engine: Engine::Hosts(world), steps: 0, panics }
     }
 
     fn new(engine: Engine) -> Self {

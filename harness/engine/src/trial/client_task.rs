@@ -98,7 +98,7 @@ where
     /// Executes the client in all phases of the run.
     pub(crate) async fn run(self, script: ClientScript<W::Step>) {
         let mut session = self.connect(ProcessId(self.client.into()), self.home).await;
-        if self.client == 0 {
+        if self.client == 0 && !self.workload.run_rules().has_no_ping {
             self.ping(&mut session).await;
         }
         let phase = &self.shared.phase;

@@ -202,6 +202,7 @@ impl RunConfig {
         // A single client shows no concurrency, but it is Maelstrom's default for a single node.
         let (nodes_max, clients_min, clients_max) = match self.mode.as_str() {
             MAELSTROM_MODE => (limits::PROGRAMS_MAX, 1, limits::PROGRAM_CLIENTS_MAX),
+            HOSTED_MODE | OWN_MODE | DRIVEN_MODE => (limits::NODES_MAX, 1, limits::CLIENTS_MAX),
             _ => (limits::NODES_MAX, 2, limits::CLIENTS_MAX),
         };
         let bounds = [

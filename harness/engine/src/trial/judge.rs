@@ -3,13 +3,17 @@
 //! A violation makes a run invalid. A valid run with too little activity is vacuous: it shows nothing about the system.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
-use squall_checker::{Bounds, Completion, Operation, Verdict};
+use cpu_time::ThreadTime;
+use squall_checker::{Bounds, CheckOutcome, Completion, History, Operation, Verdict};
 use squall_workloads::Workload;
 
 use super::outcome::{FaultRecord, OperationCounts, Outcome};
 use super::plan::Minima;
 use super::recorder::{EVENTS_MAX, OpOf, Recorder, RetOf};
+use super::rules::TrialRules;
 
 type OperationOf<W> = Operation<OpOf<W>, RetOf<W>>;
 
@@ -20,6 +24,7 @@ pub(crate) fn judge<W: Workload>(
     recorder: Recorder<W>,
     minima: Option<Minima>,
     chaos_operations: usize,
+    trial: &TrialRules,
     outcome: &mut Outcome,
 ) {
     let Outcome { verdict, remarks, violations, .. } = outcome;
@@ -28,14 +33,27 @@ pub(crate) fn judge<W: Workload>(
         remarks.push(format!("the history reached its bound of {EVENTS_MAX} events; clients stopped there"));
     }
     let (lines, history) = recorder.finish();
-    let spec = workload.spec();
-    let bounds = Bounds::default();
+    let (checks, is_late) = check(workload, &history, trial);
     let violations_inside = std::mem::take(violations);
-    for check in workload.checks().iter().map(|check| check.check(&spec, &history, &bounds)) {
+    for check in checks {
         *verdict = check.verdict.max(*verdict);
         remarks.extend(check.reason.iter().map(|reason| format!("{}: {reason}", check.check)));
         violations.extend(check.violations.iter().cloned());
         outcome.checks.push(check);
+    }
+    if let Some(time) = trial.check_max.filter(|_| *verdict == Verdict::Unknown) {
+        let bound = if is_late {
+            format!("within {} CPU seconds", time.as_secs())
+        } else {
+            "within its bounds".into()
+        };
+        remarks.push(format!(
+            "the checker's search for an order of {} operations did not end {bound}. Use fewer .clients(…) or a shorter \
+             .duration_ms(…), let results reveal the state soon (a queue needs more removals than additions), give the Spec \
+             partitions, or raise .check_s(…)",
+            history.operations().len()
+        ));
+        outcome.is_repeatable &= !is_late;
     }
     violations.extend(violations_inside);
     if !violations.is_empty() {
@@ -56,6 +74,31 @@ pub(crate) fn judge<W: Workload>(
     }
     outcome.operations = count_by_outcome(workload, history.operations());
     outcome.lines = lines;
+}
+
+/// Runs the checks of a workload. Also returns true if their time has run out.
+fn check<W: Workload>(
+    workload: &W,
+    history: &History<OpOf<W>, RetOf<W>>,
+    trial: &TrialRules,
+) -> (Vec<CheckOutcome>, bool) {
+    let used = || ThreadTime::try_now().map_or(Duration::ZERO, |now| now.as_duration());
+    let (end, is_late) = (trial.check_max.map(|time| used().saturating_add(time)), AtomicBool::new(false));
+    let should_stop = || {
+        squall_still::beat();
+        is_late.fetch_or(end.is_some_and(|end| used() > end), Relaxed);
+        is_late.load(Relaxed)
+    };
+    let mut bounds =
+        Bounds { should_stop: &should_stop, progress: Some(&trial.activity.search), ..Bounds::default() };
+    if end.is_some() {
+        bounds.steps_max = u64::MAX / 2;
+    }
+    let spec = workload.spec();
+    trial.activity.checks.fetch_add(1, Relaxed);
+    let checks = workload.checks().iter().map(|check| check.check(&spec, history, &bounds)).collect();
+    trial.activity.checks.fetch_sub(1, Relaxed);
+    (checks, is_late.into_inner())
 }
 
 fn count_by_outcome<W: Workload>(workload: &W, operations: &[OperationOf<W>]) -> OperationCounts {

@@ -12,6 +12,7 @@ use super::judge::judge;
 use super::outcome::Outcome;
 use super::plan::{Minima, Plan};
 use super::recorder::{OpOf, Recorder};
+use super::rules::TrialRules;
 
 /// The operations of a run: their history, and those that clients must still issue.
 pub(crate) struct WorkloadOperations<W: Workload> {
@@ -63,7 +64,13 @@ pub(crate) trait Operations {
     fn record_fault(&mut self, time: Micros, what: &str, description: String, target: Option<String>);
 
     /// Checks the history and adds the result to the outcome of the run; see [`judge`]. The history is empty afterwards.
-    fn judge(&mut self, minima: Option<Minima>, chaos_operations: usize, outcome: &mut Outcome);
+    fn judge(
+        &mut self,
+        minima: Option<Minima>,
+        chaos_operations: usize,
+        trial: &TrialRules,
+        outcome: &mut Outcome,
+    );
 }
 
 impl<W: Workload> Operations for WorkloadOperations<W> {
@@ -105,8 +112,14 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
         self.recorder.nemesis(time, what, description, target);
     }
 
-    fn judge(&mut self, minima: Option<Minima>, chaos_operations: usize, outcome: &mut Outcome) {
+    fn judge(
+        &mut self,
+        minima: Option<Minima>,
+        chaos_operations: usize,
+        trial: &TrialRules,
+        outcome: &mut Outcome,
+    ) {
         let recorder = std::mem::replace(&mut self.recorder, Recorder::new(Rc::clone(&self.workload), 0));
-        judge(&*self.workload, recorder, minima, chaos_operations, outcome);
+        judge(&*self.workload, recorder, minima, chaos_operations, trial, outcome);
     }
 }

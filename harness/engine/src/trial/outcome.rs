@@ -96,6 +96,33 @@ pub struct FaultRecord {
 }
 
 impl Outcome {
+    /// Returns the outcome of a valid run of these servers in which nothing has happened.
+    pub(super) fn empty(nodes: Vec<String>) -> Self {
+        Self {
+            verdict: Verdict::Valid,
+            violations: Vec::new(),
+            remarks: Vec::new(),
+            checks: Vec::new(),
+            digest: String::new(),
+            operations: OperationCounts::default(),
+            faults: Vec::new(),
+            outside_model: false,
+            phases: vec![(RunPhase::Start, 0)],
+            simulated_us: 0,
+            recovery_us: None,
+            lines: Vec::new(),
+            node_events: Vec::new(),
+            nodes,
+            messages: Vec::new(),
+            node_states: Vec::new(),
+            coverage: Coverage::default(),
+            trace: Vec::new(),
+            processor_time: Duration::ZERO,
+            is_repeatable: true,
+            calls_digest: 0,
+        }
+    }
+
     /// Returns the history as text, with one line per event. The text is the same in every run of a plan, so that
     /// tests can compare it with a snapshot: `insta::assert_snapshot!(outcome.history_text())`.
     pub fn history_text(&self) -> String {

@@ -27,6 +27,12 @@ pub(super) fn switch_on(bugs: &[String]) {
     OWN_BUGS.set(bugs.to_vec());
 }
 
+/// Returns a function that switches the bugs of this thread on for another thread of the run.
+pub(super) fn share_bugs() -> impl FnOnce() {
+    let bugs = OWN_BUGS.with_borrow(Clone::clone);
+    move || OWN_BUGS.set(bugs)
+}
+
 /// A planted bug, such as `local-reads`, or `local-reads except n2`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlantedBug {

@@ -85,7 +85,7 @@ impl RunSummary<'_> {
         let check =
             outcome.violations.first().map_or(String::new(), |first| complaint(&config.workload, first));
         let counts = outcome.operations;
-        let sizes = [
+        let mut sizes = vec![
             config.mode.clone(),
             pluralize(u64::from(config.nodes), "node"),
             pluralize(u64::from(config.clients), "client"),
@@ -95,7 +95,11 @@ impl RunSummary<'_> {
         let shrunk = self.shrunk.map_or(String::new(), |sizes| format!("; shrunk to {sizes}"));
         let outside = if outcome.outside_model { "; outside the fault model" } else { "" };
         let unsure = if outcome.is_repeatable { "" } else { "; not reproducible" };
-        let (verdict, workload) = (outcome.verdict, config.workload_name());
+        let (verdict, mut workload) = (outcome.verdict, config.workload_name());
+        if workload == "none" {
+            workload = "the system";
+            sizes.drain(2..4);
+        }
         format!(
             "{verdict}: {workload}{check}, seed {seed:#x} ({}{outside}{unsure}{shrunk})",
             sizes.join(", ")

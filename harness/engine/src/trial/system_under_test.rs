@@ -1,24 +1,18 @@
 //! The systems that a trial can test: the built-in cluster, and every user's own system or driven nodes.
 
-use std::panic::resume_unwind;
 use std::rc::Rc;
-use std::thread;
 
-use cpu_time::ThreadTime;
 use squall_workloads::{Client, Workload};
 
-use crate::sim::NodeLog;
 use crate::system::System;
 
 use super::config::HOSTED_MODE;
 use super::options::{RunOptions, Simulator};
 use super::outcome::Outcome;
 use super::plan::Plan;
-use super::planted_bug::switch_on;
+use super::rules::TrialRules;
 use super::run::run;
-
-/// The size of the stack on which a user's system runs, as large as that of a main thread.
-const STACK_BYTES: usize = 8 << 20;
+use super::simulated_thread::SimulatedThread;
 
 /// A system that can run plans, any number of times and on any thread.
 ///
@@ -44,6 +38,18 @@ pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
     ///
     /// If the options select the event loop and the system has tasks of its own.
     fn run(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions) -> Outcome;
+
+    /// Runs a plan like [`run`](Self::run), by the rules of a trial.
+    #[doc(hidden)]
+    fn run_by(
+        &self,
+        workload: &W,
+        plan: &Plan<W::Step>,
+        options: RunOptions,
+        _rules: &TrialRules,
+    ) -> Outcome {
+        self.run(workload, plan, options)
+    }
 
     /// Returns the simulator in which trials run the system if they do not select one.
     fn default_simulator(&self) -> Simulator {
@@ -76,42 +82,18 @@ where
     }
 
     fn run(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions) -> Outcome {
+        self.run_by(workload, plan, options, &TrialRules::default())
+    }
+
+    fn run_by(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions, rules: &TrialRules) -> Outcome {
         assert!(
             options.simulator != Simulator::EventLoop,
             "the event loop runs only state machines: use Simulator::Turmoil or Simulator::Tokio"
         );
-        in_simulated_thread(plan.key, &plan.config.bugs, || {
+        let nodes = &|| self().nodes().iter().map(ToString::to_string).collect();
+        SimulatedThread { key: plan.key, config: &plan.config, options, rules, nodes }.run(|| {
             let system = Rc::new(self());
-            run(system.clone(), system, Rc::new(workload.clone()), plan, options)
+            run(system.clone(), system, Rc::new(workload.clone()), plan, options, rules)
         })
     }
-}
-
-/// Calls `run` on a new thread, and adds its log and its processor time to the outcome. The thread's clocks and random numbers
-/// are those of the simulated run with this key.
-///
-/// `HashMap` and `rand` draw random numbers once per thread, so each run needs a new thread.
-pub(crate) fn in_simulated_thread(
-    key: u64,
-    bugs: &[String],
-    run: impl FnOnce() -> Outcome + Send,
-) -> Outcome {
-    let run_simulated = || {
-        let _run = squall_still::Run::enter(key);
-        fastrand::seed(key);
-        switch_on(bugs);
-        let log = NodeLog::start();
-        let mut outcome = run();
-        outcome.remarks.extend(log.finish(&outcome.nodes, &outcome.trace, &mut outcome.node_events));
-        outcome
-    };
-    let run_here = || {
-        let mut outcome = run_simulated();
-        outcome.processor_time += ThreadTime::try_now().map(|now| now.as_duration()).unwrap_or_default();
-        outcome
-    };
-    thread::scope(|scope| {
-        let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, run_here);
-        thread.expect("the system has threads").join().unwrap_or_else(|panic| resume_unwind(panic))
-    })
 }

@@ -146,33 +146,21 @@ impl<P: Protocol> OwnExploration<P> {
         let Self { system, faults, kinds, worlds_max } = self;
         assert!(!system.scripts.is_empty(), "an exploration needs a client; add one with `client`");
         let disks = (1..).zip(&system.servers).map(|(id, _)| P::first_disk(NodeId(id))).collect();
-        let mut explorer = Explorer::new(Hosted::new(system, kinds, disks));
-        for seed in 0..100 {
-            let walk = explorer.walk(seed, WalkLimits { length: 200, faults, duplicates: true });
-            if let Some(breach) = walk.breach {
-                let breach = explorer.shrink(breach);
-                return Err(explain(&explorer, &breach));
-            }
-        }
-        let limits = Limits { faults, worlds: worlds_max, ..Limits::default() };
-        let search = explorer.search(limits, &mut |_| true);
-        match &search.end {
-            End::Closed => {}
-            End::Breach(breach) => return Err(explain(&explorer, breach)),
-            End::Bound => {
-                let fields = explorer.most_different_fields();
-                return Err(format!(
-                    "{worlds_max} distinct states were tried, and more are left. Use fewer operations or faults. If a \
-                     field counts something that no step reads, reset it in `Explored::forget_unread`. The fields with the \
-                     most values: {fields}"
-                ));
-            }
-        }
-        let goals = &explorer.model().system().sometimes;
-        match goals.iter().find(|(_, _, is_reached)| !is_reached.get()) {
-            Some((goal, ..)) => Err(format!("no interleaving leads to the goal: {goal}")),
-            None => Ok(search),
-        }
+        let bound = |explorer: &Explorer<_>| {
+            format!(
+                "Use fewer operations or faults. If a field counts something that no step reads, reset it in \
+                 `Explored::forget_unread`. The fields with the most values: {}",
+                explorer.most_different_fields()
+            )
+        };
+        let missed = |system: &OwnSystem<P>| {
+            system
+                .sometimes
+                .iter()
+                .find(|(_, _, is_reached)| !is_reached.get())
+                .map(|(goal, ..)| goal.clone())
+        };
+        check_all_schedules(Hosted::new(system, kinds, disks), faults, worlds_max, bound, missed)
     }
 
     /// Tries every schedule, and panics if one breaks a rule.
@@ -187,8 +175,41 @@ impl<P: Protocol> OwnExploration<P> {
     }
 }
 
+/// Tries some random schedules of a system, and then all. `advice` says what helps if there are too many, and `missed_goal`
+/// returns a goal that none has reached.
+///
+/// # Errors
+///
+/// A text that says what is wrong, with the steps that lead to it.
+#[doc(hidden)]
+pub fn check_all_schedules<T: System>(
+    system: Hosted<T>,
+    faults: u8,
+    worlds_max: usize,
+    advice: impl FnOnce(&Explorer<Hosted<T>>) -> String,
+    missed_goal: impl FnOnce(&T) -> Option<String>,
+) -> Result<Search, String> {
+    let mut explorer = Explorer::new(system);
+    for seed in 0..100 {
+        let walk = explorer.walk(seed, WalkLimits { length: 200, faults, duplicates: true });
+        if let Some(breach) = walk.breach {
+            let breach = explorer.shrink(breach);
+            return Err(explain(&explorer, &breach));
+        }
+    }
+    let search = explorer.search(Limits { faults, worlds: worlds_max, ..Limits::default() }, &mut |_| true);
+    match (&search.end, missed_goal(explorer.model().system())) {
+        (End::Breach(breach), _) => Err(explain(&explorer, breach)),
+        (End::Bound, _) => {
+            Err(format!("{worlds_max} distinct states were tried, and more are left. {}", advice(&explorer)))
+        }
+        (End::Closed, Some(goal)) => Err(format!("no order of events leads to the goal: {goal}")),
+        (End::Closed, None) => Ok(search),
+    }
+}
+
 /// Describes a schedule that breaks a rule, one step per line.
-fn explain<P: Protocol>(explorer: &Explorer<Hosted<OwnSystem<P>>>, breach: &Counterexample) -> String {
+fn explain<T: System>(explorer: &Explorer<Hosted<T>>, breach: &Counterexample) -> String {
     let story = explorer.story(breach);
     let steps = (1..).zip(&story.steps).map(|(number, step)| format!("\n  {number:>2}. {step}"));
     format!("{}{}", story.breach, steps.collect::<String>())

@@ -1,103 +1,116 @@
-//! The content of a file: what software reads, and what a loss of power would leave.
+//! The bytes of a file, in pages that copies share. A page that is missing or short ends in zeros, so holes cost nothing.
 
-use super::Loss;
+use std::collections::BTreeMap;
+use std::rc::Rc;
 
-/// A change of a file that was not synced.
-#[derive(Clone, Debug)]
-enum Change {
-    Write { at: u64, bytes: Vec<u8> },
-    SetLength(u64),
-}
+use squall_durability::PAGE_BYTES;
 
-/// The content of a file.
+/// The bytes of one page.
+pub(super) type Page = Rc<Vec<u8>>;
+
+/// The bytes of a file.
 #[derive(Clone, Debug, Default)]
-pub(super) struct FileContent {
-    /// The content that software reads.
-    current: Vec<u8>,
-    /// The content that survives a loss of power for certain.
-    durable: Vec<u8>,
-    /// The changes since then that are still to be written, each with its number.
-    unsynced: Vec<(u64, Change)>,
+pub(super) struct Content {
+    pub(super) length: u64,
+    pages: BTreeMap<u64, Page>,
 }
 
-fn index(at: u64) -> usize {
-    usize::try_from(at).expect("files fit the memory")
+/// Converts a number of bytes that are in memory.
+pub(super) fn index(bytes: u64) -> usize {
+    usize::try_from(bytes).expect("the bytes fit the memory")
 }
 
-fn apply(content: &mut Vec<u8>, change: &Change) {
-    match change {
-        Change::Write { at, bytes } => {
-            let (start, end) = (index(*at), index(*at) + bytes.len());
-            if content.len() < end {
-                content.resize(end, 0);
-            }
-            content[start..end].copy_from_slice(bytes);
-        }
-        Change::SetLength(length) => content.resize(index(*length), 0),
-    }
+/// Splits `count` bytes from the place `at` into pieces: the page, the place in it, the place among the bytes, and the length.
+fn pieces(at: u64, count: usize) -> impl Iterator<Item = (u64, usize, usize, usize)> {
+    let mut done = 0;
+    std::iter::from_fn(move || {
+        let place = at + done as u64;
+        let length = index(PAGE_BYTES - place % PAGE_BYTES).min(count - done);
+        done += length;
+        (length > 0).then_some((place / PAGE_BYTES, index(place % PAGE_BYTES), done - length, length))
+    })
 }
 
-impl FileContent {
-    pub(super) fn len(&self) -> u64 {
-        self.current.len() as u64
+impl Content {
+    /// Returns the number of bytes that the file takes on the disk.
+    pub(super) fn used_bytes(&self) -> u64 {
+        self.pages.len() as u64 * PAGE_BYTES
     }
 
+    /// Returns the places of the pages that are no holes.
+    pub(super) fn written_pages(&self) -> Vec<u64> {
+        self.pages.keys().map(|page| page * PAGE_BYTES).collect()
+    }
+
+    pub(super) fn has_page(&self, page: u64) -> bool {
+        self.pages.contains_key(&page)
+    }
+
+    /// Fills the beginning of `buffer`, and returns the number of bytes.
     pub(super) fn read(&self, at: u64, buffer: &mut [u8]) -> usize {
-        let rest = self.current.get(index(at)..).unwrap_or_default();
-        let count = rest.len().min(buffer.len());
-        buffer[..count].copy_from_slice(&rest[..count]);
+        let count = index(self.length.saturating_sub(at).min(buffer.len() as u64));
+        for (page, from, to, length) in pieces(at, count) {
+            let stored = self.pages.get(&page).and_then(|page| page.get(from..)).unwrap_or_default();
+            let (filled, zeros) = buffer[to..to + length].split_at_mut(stored.len().min(length));
+            filled.copy_from_slice(&stored[..filled.len()]);
+            zeros.fill(0);
+        }
         count
     }
 
-    fn change(&mut self, number: u64, change: Change) {
-        apply(&mut self.current, &change);
-        self.unsynced.push((number, change));
-    }
-
-    pub(super) fn write(&mut self, at: u64, bytes: &[u8], number: u64) {
-        self.change(number, Change::Write { at, bytes: bytes.to_vec() });
-    }
-
-    pub(super) fn set_len(&mut self, length: u64, number: u64) {
-        self.change(number, Change::SetLength(length));
-    }
-
-    /// Makes the changes up to this number durable.
-    pub(super) fn keep(&mut self, covers: u64) {
-        let kept = self.unsynced.partition_point(|(number, _)| *number <= covers);
-        for (_, change) in self.unsynced.drain(..kept) {
-            apply(&mut self.durable, &change);
-        }
-    }
-
-    /// Gives up writing the changes up to this number. Software still reads them.
-    pub(super) fn forget(&mut self, covers: u64) {
-        self.unsynced.retain(|(number, _)| *number > covers);
-    }
-
-    /// Loses some of the last changes.
-    pub(super) fn lose_power(&mut self, loss: Loss, pick: &mut impl FnMut(u64) -> u64) {
-        let kept = index(pick(self.unsynced.len() as u64 + 1));
-        let lost = self.unsynced.split_off(kept);
-        self.keep(u64::MAX);
-        if let (Loss::Torn, Some((_, Change::Write { at, bytes }))) = (loss, lost.first()) {
-            let beginning = index(pick(bytes.len() as u64 + 1));
-            let mut torn = bytes.clone();
-            if pick(2) == 0 {
-                torn.truncate(beginning);
-            } else {
-                // The length of the file was written, and the rest of its content was not.
-                torn[beginning..].fill(0);
+    pub(super) fn write(&mut self, at: u64, bytes: &[u8]) {
+        for (page, to, from, length) in pieces(at, bytes.len()) {
+            let page = Rc::make_mut(self.pages.entry(page).or_default());
+            if page.len() < to + length {
+                page.resize(to + length, 0);
             }
-            apply(&mut self.durable, &Change::Write { at: *at, bytes: torn });
+            page[to..to + length].copy_from_slice(&bytes[from..from + length]);
+            self.length = self.length.max(at + (from + length) as u64);
         }
-        self.current.clone_from(&self.durable);
     }
 
+    pub(super) fn set_len(&mut self, length: u64) {
+        self.pages.split_off(&length.div_ceil(PAGE_BYTES));
+        let rest = index(length % PAGE_BYTES);
+        if let Some(last) = self.pages.get_mut(&(length / PAGE_BYTES)).filter(|last| last.len() > rest) {
+            Rc::make_mut(last).truncate(rest);
+        }
+        self.length = length;
+    }
+
+    /// Returns a page, up to the end of the file.
+    pub(super) fn page(&self, page: u64) -> Page {
+        let length = index(self.length.saturating_sub(page * PAGE_BYTES).min(PAGE_BYTES));
+        let mut copy = self.pages.get(&page).cloned().unwrap_or_default();
+        if copy.len() < length {
+            Rc::make_mut(&mut copy).resize(length, 0);
+        }
+        copy
+    }
+
+    /// Takes the first `bytes` of a page.
+    pub(super) fn put_page(&mut self, page: u64, copy: Page, bytes: u64) {
+        let count = copy.len().min(index(bytes));
+        if count == copy.len() && self.pages.get(&page).is_none_or(|old| old.len() <= count) {
+            self.pages.insert(page, copy);
+        } else {
+            self.write(page * PAGE_BYTES, &copy[..count]);
+        }
+    }
+
+    /// Flips one of the bits that were written.
     pub(super) fn flip_bit(&mut self, mut pick: impl FnMut(u64) -> u64) {
-        let bit = index(pick(self.len() * 8));
-        self.current[bit / 8] ^= 1 << (bit % 8);
-        self.durable.clone_from(&self.current);
-        self.unsynced.clear();
+        let mut bit = index(pick(self.pages.values().map(|page| page.len() as u64 * 8).sum()));
+        for page in self.pages.values_mut() {
+            if bit < page.len() * 8 {
+                return Rc::make_mut(page)[bit / 8] ^= 1 << (bit % 8);
+            }
+            bit -= page.len() * 8;
+        }
+    }
+
+    /// Returns true if the file has written bytes.
+    pub(super) fn has_bytes(&self) -> bool {
+        self.pages.values().any(|page| !page.is_empty())
     }
 }

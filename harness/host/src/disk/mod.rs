@@ -1,24 +1,28 @@
-//! The disk of one host: files and directories as inodes, with everything that a loss of power would undo.
+//! The disk of one host: files and directories in memory, and its faults.
 //!
-//! Software sees every change at once. The disk itself has what was synced: a sync of a file makes its content durable, a
-//! sync of a directory makes names durable. A loss of power keeps some of the other changes, always those that were made
-//! first. After a failed sync the changes that it covered are never written, even if a later sync succeeds: that is what
-//! Linux does (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
+//! Software sees every change at once. The journal of `squall-durability` decides when a change is durable, and what a power loss
+//! leaves. Programs under test have the same rules.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
+use std::path::Path;
+
+use squall_durability::{Journal, Rules, Tearing, WHOLE};
 
 mod content;
+mod log;
 mod names;
+mod tree;
 
-use content::FileContent;
-pub(crate) use names::{Metadata, Names};
+use log::ChangeLog;
+pub use log::Locate;
+use tree::{File, Tree};
 
 /// The number of an inode.
-pub(crate) type Inode = u64;
+pub type Inode = u64;
 
-/// The number of bytes that fit on a disk.
-const CAPACITY_BYTES: u64 = 256 << 20;
+/// The number of bytes that fit on a disk. Holes in files take none.
+const CAPACITY_BYTES: u64 = 1 << 30;
 
 /// The effect of a loss of power on changes that were not synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,69 +46,133 @@ pub struct DiskFaults {
     pub is_full: bool,
 }
 
+/// The settings of the disks of a run.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct DiskConfig {
+    /// True for the rules of POSIX, false for those of ext4.
+    pub is_strict: bool,
+    /// The directory in which relative paths begin; empty for the root.
+    pub working_directory: String,
+    /// The way to find the places of changes, if power losses are to name them.
+    pub locate: Option<Locate>,
+}
+
+/// The size and the kind of what a path names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Metadata {
+    /// The number of bytes in a file.
+    pub length: u64,
+    /// True for a directory.
+    pub is_directory: bool,
+}
+
 /// The disk of one host.
-#[derive(Debug, Default)]
-pub(crate) struct Disk {
-    names: Names,
-    files: BTreeMap<Inode, FileContent>,
+#[derive(Debug)]
+pub struct Disk {
+    tree: Tree,
+    journal: Journal<Tree>,
+    log: ChangeLog,
     /// The number of handles of each open file.
     open: BTreeMap<Inode, usize>,
-    last_inode: Inode,
-    last_change: u64,
+    /// The writes that software has handed to a background task: the file, the place if it is not the end, and the bytes.
+    deferred: Vec<(Inode, Option<u64>, Vec<u8>)>,
+    /// True if a file may have lost its last name.
+    has_garbage: bool,
+    /// The number of bytes that certainly still fit.
+    room_bytes: u64,
     pub(crate) faults: DiskFaults,
     /// The number of operations that a fault has changed, since the last call of `take_strikes`.
     strikes: u64,
     /// True if the software has got an error from a fault since its start.
     pub(crate) has_failed: bool,
+    /// The changes that the last power loss has undone, in words.
+    pub(crate) lost: Vec<String>,
 }
 
 /// A sync that has begun and takes some time.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SyncTicket {
-    /// The file; `None` for a directory.
-    inode: Option<Inode>,
+pub struct SyncTicket {
+    inode: Inode,
     /// The last change that the sync covers.
-    covers: u64,
-}
-
-/// Returns the error of a disk that cannot do what it should.
-fn io_error(kind: io::ErrorKind, text: &str) -> io::Error {
-    io::Error::new(kind, text.to_owned())
-}
-
-impl SyncTicket {
-    /// Returns the last change that the sync covers.
-    pub(crate) fn covers(&self) -> u64 {
-        self.covers
-    }
+    pub(crate) covers: u64,
+    ticket: squall_durability::SyncTicket,
 }
 
 impl Disk {
-    /// Returns the file with this path. Creates it if `create` is true.
-    pub(crate) fn open(&mut self, path: &str, create: bool, is_new: bool) -> io::Result<Inode> {
-        let found = self.names.find(path);
-        let inode = match found {
-            Ok(_) if is_new => return Err(io::ErrorKind::AlreadyExists.into()),
-            Ok(inode) => inode,
-            Err(error) if error.kind() == io::ErrorKind::NotFound && create => {
-                self.check_room(0)?;
-                let inode = self.next_inode();
-                self.last_change += 1;
-                self.names.link(path, inode, self.last_change)?;
-                self.files.insert(inode, FileContent::default());
-                inode
-            }
-            Err(error) => return Err(error),
-        };
-        *self.open.entry(inode).or_default() += 1;
-        Ok(inode)
+    pub(crate) fn new(config: &DiskConfig) -> Self {
+        let rules = if config.is_strict { Rules::Strict } else { Rules::Ext4 };
+        let mut disk = Self::with_tree(Tree::new(&config.working_directory), rules);
+        disk.log.locate = config.locate;
+        disk
     }
 
-    pub(crate) fn clone_handle(&mut self, inode: Inode) {
+    fn with_tree(tree: Tree, rules: Rules) -> Self {
+        Self {
+            tree,
+            journal: Journal::new(rules),
+            log: ChangeLog::default(),
+            open: BTreeMap::new(),
+            deferred: Vec::new(),
+            has_garbage: false,
+            room_bytes: 0,
+            faults: DiskFaults::default(),
+            strikes: 0,
+            has_failed: false,
+            lost: Vec::new(),
+        }
+    }
+
+    /// Returns a copy for the destructors of software that has crashed. Its syncs fail, so that nothing is acknowledged.
+    pub(crate) fn scratch(&self) -> Self {
+        let faults = DiskFaults { syncs_fail: true, ..DiskFaults::default() };
+        Self { faults, log: self.log.scratch(), ..Self::with_tree(self.tree.clone(), self.journal.rules()) }
+    }
+
+    /// Takes the writes to such a copy as the loss of the crash, if the disk itself has lost no write: they were in a buffer.
+    pub(crate) fn note_unwritten(&mut self, mut scratch: Self) {
+        if !self.lost.iter().any(|lost| lost.starts_with("the write")) {
+            self.lost.extend(scratch.log.take_unwritten());
+        }
+    }
+
+    /// Stops to record the places of changes, because the run is over.
+    pub(crate) fn forget_places(&mut self) {
+        self.log.locate = None;
+    }
+
+    /// Calls `act` with the real file system below this disk.
+    pub fn over_real_files<R>(&mut self, act: impl FnOnce(&mut Self) -> R) -> R {
+        self.tree.sees_real_files = true;
+        let result = act(self);
+        self.tree.sees_real_files = false;
+        result
+    }
+
+    /// Returns the path of a real file whose bytes are not on this disk.
+    pub fn real_path(&self, inode: Inode) -> Option<&Path> {
+        self.tree.files.get(&inode)?.real.as_deref()
+    }
+
+    /// Copies the bytes of a real file to this disk, on which they are durable.
+    pub fn copy_real_file(&mut self, inode: Inode, path: &str) -> io::Result<()> {
+        self.log.note_path(inode, path);
+        let file = self.file(inode)?;
+        if let Some(real) = &file.real {
+            file.current.write(0, &std::fs::read(real)?);
+            (file.durable, file.real) = (file.current.clone(), None);
+        }
+        Ok(())
+    }
+
+    /// Adds a handle of a file, which keeps its bytes even without a name.
+    pub fn open(&mut self, inode: Inode) {
         *self.open.entry(inode).or_default() += 1;
     }
 
-    pub(crate) fn close(&mut self, inode: Inode) {
+    /// Removes a handle of a file.
+    pub fn close(&mut self, inode: Inode) {
         if let Some(handles) = self.open.get_mut(&inode) {
             *handles -= 1;
             if *handles == 0 {
@@ -113,157 +181,184 @@ impl Disk {
         }
     }
 
-    fn next_inode(&mut self) -> Inode {
-        self.last_inode += 1;
-        self.last_inode
+    fn file(&mut self, inode: Inode) -> io::Result<&mut File> {
+        self.tree.files.get_mut(&inode).ok_or_else(|| io::ErrorKind::IsADirectory.into())
     }
 
-    fn file(&mut self, inode: Inode) -> io::Result<&mut FileContent> {
-        self.files.get_mut(&inode).ok_or_else(|| io::ErrorKind::IsADirectory.into())
+    /// Returns the size and the kind of an inode.
+    pub fn metadata(&self, inode: Inode) -> Metadata {
+        let file = self.tree.files.get(&inode);
+        Metadata { length: file.map_or(0, |file| file.current.length), is_directory: file.is_none() }
+    }
+
+    /// Returns the places of the pages of a file that are no holes.
+    pub fn written_pages(&self, inode: Inode) -> Vec<u64> {
+        self.tree.files.get(&inode).map(|file| file.current.written_pages()).unwrap_or_default()
     }
 
     /// Reads from a place of a file. Returns the number of bytes, which is 0 at the end.
-    pub(crate) fn read(&mut self, inode: Inode, at: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        Ok(self.file(inode)?.read(at, buffer))
+    pub fn read(&mut self, inode: Inode, at: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        Ok(self.file(inode)?.current.read(at, buffer))
     }
 
     /// Writes to a place of a file, or to its end. Returns the place behind the written bytes.
-    pub(crate) fn write(&mut self, inode: Inode, at: Option<u64>, bytes: &[u8]) -> io::Result<u64> {
+    pub fn write(&mut self, inode: Inode, at: Option<u64>, bytes: &[u8]) -> io::Result<u64> {
         self.check_room(bytes.len() as u64)?;
-        self.last_change += 1;
-        let change = self.last_change;
-        let file = self.file(inode)?;
-        let at = at.unwrap_or(file.len());
-        file.write(at, bytes, change);
-        Ok(at + bytes.len() as u64)
+        self.store(inode, at, bytes)
     }
 
-    pub(crate) fn set_len(&mut self, inode: Inode, length: u64) -> io::Result<()> {
-        let before = self.file(inode)?.len();
-        self.check_room(length.saturating_sub(before))?;
-        self.last_change += 1;
-        let change = self.last_change;
-        self.file(inode)?.set_len(length, change);
+    /// Writes like [`write`](Self::write), but also to a full disk: the bytes have their room already.
+    pub fn store(&mut self, inode: Inode, at: Option<u64>, bytes: &[u8]) -> io::Result<u64> {
+        let content = &mut self.file(inode)?.current;
+        let at = at.unwrap_or(content.length);
+        let written = at..at + bytes.len() as u64;
+        content.write(at, bytes);
+        self.journal.note_write(inode, &written);
+        self.log.note_write(inode, written.clone());
+        Ok(written.end)
+    }
+
+    /// Takes a write that reaches the file only with [`land_writes`](Self::land_writes).
+    pub(crate) fn defer_write(&mut self, inode: Inode, at: Option<u64>, bytes: &[u8]) -> io::Result<()> {
+        self.check_room(bytes.len() as u64)?;
+        self.deferred.push((inode, at, bytes.into()));
+        self.log.note_write(inode, {
+            let at = at.unwrap_or(self.metadata(inode).length);
+            at..at + bytes.len() as u64
+        });
+        Ok(())
+    }
+
+    /// Carries out the deferred writes to one file, or to all.
+    pub(crate) fn land_writes(&mut self, only: Option<Inode>) {
+        // The log has them with their places.
+        let locate = self.log.locate.take();
+        for (inode, at, bytes) in std::mem::take(&mut self.deferred) {
+            if only.is_none_or(|only| only == inode) {
+                let _ = self.store(inode, at, &bytes);
+            } else {
+                self.deferred.push((inode, at, bytes));
+            }
+        }
+        self.log.locate = locate;
+    }
+
+    /// Cuts a file off, or extends it with a hole.
+    pub fn set_len(&mut self, inode: Inode, length: u64) -> io::Result<()> {
+        let before = self.file(inode)?.current.length;
+        if length > before {
+            self.check_room(0)?;
+        }
+        if length != before {
+            self.file(inode)?.current.set_len(length);
+            self.journal.note_length(&mut self.tree, inode, length);
+        }
         Ok(())
     }
 
     fn check_room(&mut self, more: u64) -> io::Result<()> {
-        let used: u64 = self.files.values().map(FileContent::len).sum();
+        // A write may begin and end in a new page.
+        let more = more + 2 * squall_durability::PAGE_BYTES;
+        if self.room_bytes < more {
+            self.remove_unreachable();
+            let used: u64 = self.tree.files.values().map(|file| file.current.used_bytes()).sum();
+            self.room_bytes = CAPACITY_BYTES.saturating_sub(used);
+        }
         if self.faults.is_full {
             self.strikes += 1;
             self.has_failed = true;
         }
-        if self.faults.is_full || used + more > CAPACITY_BYTES {
-            return Err(io_error(io::ErrorKind::StorageFull, "no space left on the simulated disk"));
+        if self.faults.is_full || self.room_bytes < more {
+            return Err(io::Error::new(io::ErrorKind::StorageFull, "no space left on the simulated disk"));
         }
+        self.room_bytes -= more;
         Ok(())
     }
 
     /// Begins to sync a file or a directory.
-    pub(crate) fn begin_sync(&mut self, inode: Inode) -> SyncTicket {
+    pub(crate) fn begin_sync(&mut self, inode: Inode, is_data_only: bool) -> io::Result<SyncTicket> {
         self.strikes += u64::from(self.faults.sync_delay_ms > 0);
-        let inode = self.files.contains_key(&inode).then_some(inode);
-        SyncTicket { inode, covers: self.last_change }
+        let ticket = self.journal.begin_sync(&mut self.tree, inode, &WHOLE, is_data_only)?;
+        Ok(SyncTicket { inode, covers: self.log.last, ticket })
     }
 
     /// Ends a sync: what it covers is durable now.
-    pub(crate) fn finish_sync(&mut self, SyncTicket { inode, covers }: SyncTicket) -> io::Result<()> {
+    pub fn finish_sync(&mut self, SyncTicket { inode, covers, ticket }: SyncTicket) -> io::Result<()> {
+        self.strikes += u64::from(self.faults.syncs_fail || self.faults.syncs_lie);
         if self.faults.syncs_fail {
-            self.strikes += 1;
-            self.has_failed = true;
-            if let Some(file) = inode.and_then(|inode| self.files.get_mut(&inode)) {
-                file.forget(covers);
-            }
-            return Err(io_error(io::ErrorKind::Other, "input/output error of the simulated disk"));
-        }
-        if self.faults.syncs_lie {
-            self.strikes += 1;
+            self.journal.fail_sync(ticket);
+        } else if self.faults.syncs_lie {
             return Ok(());
         }
-        match inode {
-            Some(inode) => {
-                if let Some(file) = self.files.get_mut(&inode) {
-                    file.keep(covers);
-                }
-            }
-            None => {
-                self.names.keep(covers);
-                self.remove_unreachable();
-            }
+        let is_failure = self.faults.syncs_fail || !self.journal.finish_sync(&mut self.tree, ticket);
+        self.log.note_sync(inode, covers, is_failure);
+        if is_failure {
+            self.has_failed = true;
+            return Err(io::Error::other("input/output error of the simulated disk"));
+        }
+        if std::mem::take(&mut self.has_garbage) {
+            self.remove_unreachable();
         }
         Ok(())
     }
 
     /// Loses the power: some of the changes that were not synced are gone. `pick` returns a random number below its argument.
-    pub(crate) fn lose_power(&mut self, loss: Loss, mut pick: impl FnMut(u64) -> u64) {
-        self.open.clear();
-        self.names.lose_power(&mut pick);
+    /// Returns true if software has written to the disk.
+    pub(crate) fn lose_power(&mut self, loss: Loss, mut pick: impl FnMut(u64) -> u64) -> bool {
+        let mut before = self.log.locate.map(|_| self.tree.clone());
+        let tearing = if loss == Loss::Torn { Tearing::Bytes } else { Tearing::None };
+        self.journal.lose_power(&mut self.tree, tearing, &mut pick).expect("memory can be read");
+        self.tree.restore();
+        self.lost = before.iter_mut().flat_map(|before| self.log.take_lost(before, &mut self.tree)).collect();
         self.remove_unreachable();
-        for file in self.files.values_mut() {
-            file.lose_power(loss, &mut pick);
-        }
+        self.log.last > 0
     }
 
     /// Closes all files, because the process has ended.
     pub(crate) fn close_all(&mut self) {
         self.open.clear();
+        self.deferred.clear();
         self.has_failed = false;
     }
 
     fn remove_unreachable(&mut self) {
-        let named: BTreeSet<Inode> = self.names.inodes().collect();
-        self.files.retain(|inode, _| named.contains(inode) || self.open.contains_key(inode));
+        let Self { tree, journal, open, .. } = self;
+        let named = tree.named();
+        tree.files.retain(|inode, _| {
+            let is_kept = named.contains(inode) || open.contains_key(inode) || journal.has_change_of(*inode);
+            if !is_kept {
+                journal.forget(*inode);
+            }
+            is_kept
+        });
     }
 
-    /// Flips one bit of a synced file. Returns false if there is none.
+    /// Flips one bit of a file. Returns false if there is none.
     pub(crate) fn flip_bit(&mut self, mut pick: impl FnMut(u64) -> u64) -> bool {
-        let mut files: Vec<&mut FileContent> =
-            self.files.values_mut().filter(|file| file.len() > 0).collect();
-        if files.is_empty() {
+        self.remove_unreachable();
+        let files = self.tree.files.iter().filter(|(_, file)| file.current.has_bytes());
+        let inodes: Vec<Inode> = files.map(|(inode, _)| *inode).collect();
+        if inodes.is_empty() {
             return false;
         }
-        let chosen = usize::try_from(pick(files.len() as u64)).expect("an index");
-        files[chosen].flip_bit(pick);
+        let chosen = inodes[content::index(pick(inodes.len() as u64))];
+        let ticket = self.journal.begin_sync(&mut self.tree, chosen, &WHOLE, false);
+        let _ = ticket.map(|ticket| self.journal.finish_sync(&mut self.tree, ticket));
+        let file = self.file(chosen).expect("it is a file");
+        file.current.flip_bit(pick);
+        file.durable.clone_from(&file.current);
         true
     }
 
-    /// Removes everything from the disk.
-    pub(crate) fn wipe(&mut self) {
-        *self = Self { faults: self.faults, strikes: self.strikes, ..Self::default() };
+    /// Removes everything from the disk. Returns false if software has never written to it.
+    pub(crate) fn wipe(&mut self) -> bool {
+        let mut empty = Self::with_tree(Tree::new(&self.tree.working_directory), self.journal.rules());
+        (empty.faults, empty.strikes, empty.log.locate) = (self.faults, self.strikes, self.log.locate);
+        std::mem::replace(self, empty).log.last > 0
     }
 
     /// Returns the number of operations that faults have changed since the last call.
     pub(crate) fn take_strikes(&mut self) -> u64 {
         std::mem::take(&mut self.strikes)
-    }
-
-    /// Changes a name: creates or removes a directory, removes or renames a file.
-    pub(crate) fn change_names<R>(
-        &mut self,
-        act: impl FnOnce(&mut Names, &mut dyn FnMut() -> Inode, u64) -> io::Result<R>,
-    ) -> io::Result<R> {
-        self.last_change += 1;
-        let last_inode = &mut self.last_inode;
-        let mut next_inode = || {
-            *last_inode += 1;
-            *last_inode
-        };
-        act(&mut self.names, &mut next_inode, self.last_change)
-    }
-
-    pub(crate) fn metadata(&mut self, path: &str) -> io::Result<Metadata> {
-        let inode = self.names.find(path)?;
-        Ok(self.metadata_of(inode))
-    }
-
-    pub(crate) fn metadata_of(&self, inode: Inode) -> Metadata {
-        let file = self.files.get(&inode);
-        Metadata { length: file.map_or(0, FileContent::len), is_directory: file.is_none() }
-    }
-
-    /// Returns the names in a directory, in the order of the alphabet, each with what it names.
-    pub(crate) fn list(&self, path: &str) -> io::Result<Vec<(String, Metadata)>> {
-        let entries = self.names.list(path)?;
-        Ok(entries.into_iter().map(|(name, inode)| (name, self.metadata_of(inode))).collect())
     }
 }

@@ -26,8 +26,9 @@ pub struct DirEntry {
 pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     let path = path.as_ref();
     let name = text(path)?;
-    let entries = on_disk(|disk| disk.list(name))?.into_iter();
-    let entry = |(name, metadata)| DirEntry { path: path.join::<String>(name), metadata: Metadata(metadata) };
+    let entries = on_disk(|disk| disk.find(name).and_then(|directory| disk.list(directory)))?.into_iter();
+    let entry =
+        |(name, _, metadata)| DirEntry { path: path.join::<String>(name), metadata: Metadata(metadata) };
     Ok(ReadDir(entries.map(entry).collect::<Vec<_>>().into_iter()))
 }
 

@@ -3,6 +3,8 @@
 use std::io::{self, SeekFrom};
 use std::path::Path;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -14,11 +16,14 @@ use crate::kernel;
 use super::{Metadata, text};
 
 /// An open file or directory, like `tokio::fs::File`. Renaming or removing the file does not change the handle.
+///
+/// As in tokio, a write may return before the file has its bytes. The next call of the handle, such as `flush`, waits for them.
 #[derive(Debug)]
 pub struct File {
     host: usize,
     inode: Inode,
-    position: u64,
+    /// The place of the next read or write, which clones share.
+    position: Arc<AtomicU64>,
     options: OpenOptions,
 }
 
@@ -64,6 +69,15 @@ impl OpenOptions {
         create_new
     }
 
+    /// Accepts the permissions of a new file, which change nothing.
+    pub fn mode(&mut self, _: u32) -> &mut Self {
+        self
+    }
+
+    fn writes(&self) -> bool {
+        self.write || self.append
+    }
+
     /// Opens a file of the current host.
     ///
     /// # Errors
@@ -71,11 +85,26 @@ impl OpenOptions {
     /// If there is no such file and `create` is not set, or the disk is full.
     pub async fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
         let path = text(path.as_ref())?;
+        let changes = self.truncate || self.create || self.create_new;
+        let is_contradiction = self.append && self.truncate && !self.create_new;
+        if !self.writes() && (changes || !self.read) || is_contradiction {
+            let message = "creating or truncating a file needs write access, and opening it some access";
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
+        }
         let (host, inode) = kernel::with(|kernel| {
-            let creates = self.create || self.create_new;
-            Ok::<_, io::Error>((kernel.current_host(), kernel.disk().open(path, creates, self.create_new)?))
+            let (host, disk) = (kernel.current_host(), kernel.disk());
+            let inode = match disk.find(path) {
+                Ok(inode) if self.writes() && disk.metadata(inode).is_directory => {
+                    return Err(io::ErrorKind::IsADirectory.into());
+                }
+                Ok(inode) if !self.create_new => inode,
+                Err(error) if !self.create && !self.create_new => return Err(error),
+                _ => disk.create_file(path)?,
+            };
+            disk.open(inode);
+            Ok((host, inode))
         })??;
-        let file = File { host, inode, position: 0, options: *self };
+        let file = File { host, inode, position: Arc::default(), options: *self };
         if self.truncate {
             file.on_disk(|disk| disk.set_len(inode, 0))?;
         }
@@ -113,18 +142,24 @@ impl File {
     ///
     /// If the disk fails. What was not durable then never will be, even if a later call succeeds.
     pub async fn sync_all(&self) -> io::Result<()> {
-        let (ticket, duration_ms) = kernel::with(|kernel| kernel.begin_sync(self.host, self.inode))?;
+        self.sync(false).await
+    }
+
+    async fn sync(&self, is_data_only: bool) -> io::Result<()> {
+        self.on_disk(|_| Ok(()))?;
+        let (ticket, duration_ms) =
+            kernel::with(|kernel| kernel.begin_sync(self.host, self.inode, is_data_only))??;
         tokio::time::sleep(Duration::from_millis(duration_ms)).await;
         self.on_disk(|disk| disk.finish_sync(ticket))
     }
 
-    /// Does the same as [`sync_all`](Self::sync_all).
+    /// Writes the content to the disk, like `fdatasync`.
     ///
     /// # Errors
     ///
     /// As [`sync_all`](Self::sync_all).
     pub async fn sync_data(&self) -> io::Result<()> {
-        self.sync_all().await
+        self.sync(true).await
     }
 
     /// Cuts the file off, or extends it with zeros.
@@ -133,6 +168,9 @@ impl File {
     ///
     /// If the disk is full.
     pub async fn set_len(&self, length: u64) -> io::Result<()> {
+        if !self.options.writes() {
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, "the file is not open for writing"));
+        }
         self.on_disk(|disk| disk.set_len(self.inode, length))
     }
 
@@ -142,7 +180,7 @@ impl File {
     ///
     /// If there is no simulation.
     pub async fn metadata(&self) -> io::Result<Metadata> {
-        self.on_disk(|disk| Ok(Metadata(disk.metadata_of(self.inode))))
+        self.on_disk(|disk| Ok(Metadata(disk.metadata(self.inode))))
     }
 
     /// Returns another handle of the file.
@@ -152,19 +190,23 @@ impl File {
     /// If there is no simulation.
     pub async fn try_clone(&self) -> io::Result<Self> {
         self.on_disk(|disk| {
-            disk.clone_handle(self.inode);
+            disk.open(self.inode);
             Ok(())
         })?;
-        Ok(Self { ..*self })
+        Ok(Self { position: Arc::clone(&self.position), ..*self })
     }
 
     fn on_disk<R>(&self, act: impl FnOnce(&mut crate::disk::Disk) -> io::Result<R>) -> io::Result<R> {
-        kernel::with(|kernel| act(kernel.disk_of(self.host)))?
+        kernel::with(|kernel| {
+            let disk = kernel.disk_of(self.host);
+            disk.land_writes(Some(self.inode));
+            act(disk)
+        })?
     }
 
     pub(super) fn read_all(&self) -> io::Result<Vec<u8>> {
         self.on_disk(|disk| {
-            let length = usize::try_from(disk.metadata_of(self.inode).length).expect("files fit the memory");
+            let length = usize::try_from(disk.metadata(self.inode).length).expect("files fit the memory");
             let mut content = vec![0; length];
             disk.read(self.inode, 0, &mut content)?;
             Ok(content)
@@ -185,7 +227,7 @@ impl Drop for File {
 
 impl AsyncRead for File {
     fn poll_read(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         _: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
@@ -196,48 +238,50 @@ impl AsyncRead for File {
             )));
         }
         let unfilled = buffer.initialize_unfilled();
-        let count = self.on_disk(|disk| disk.read(self.inode, self.position, unfilled))?;
+        let count = self.on_disk(|disk| disk.read(self.inode, self.position.load(Relaxed), unfilled))?;
         buffer.advance(count);
-        self.position += count as u64;
+        self.position.fetch_add(count as u64, Relaxed);
         Poll::Ready(Ok(()))
     }
 }
 
 impl AsyncWrite for File {
-    fn poll_write(mut self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if !self.options.write && !self.options.append {
+    fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        if !self.options.writes() {
             return Poll::Ready(Err(io::Error::new(
                 io::ErrorKind::PermissionDenied,
                 "the file is not open for writing",
             )));
         }
-        let at = (!self.options.append).then_some(self.position);
-        self.position = self.on_disk(|disk| disk.write(self.inode, at, bytes))?;
+        let length = self.on_disk(|disk| Ok(disk.metadata(self.inode).length))?;
+        let at = (!self.options.append).then(|| self.position.load(Relaxed));
+        kernel::with(|kernel| kernel.write_soon(self.host, self.inode, at, bytes))??;
+        self.position.store(at.unwrap_or(length) + bytes.len() as u64, Relaxed);
         Poll::Ready(Ok(bytes.len()))
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
+        Poll::Ready(self.on_disk(|_| Ok(())))
     }
 
-    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_flush(context)
     }
 }
 
 impl AsyncSeek for File {
-    fn start_seek(mut self: Pin<&mut Self>, position: SeekFrom) -> io::Result<()> {
+    fn start_seek(self: Pin<&mut Self>, position: SeekFrom) -> io::Result<()> {
         let (base, offset) = match position {
             SeekFrom::Start(at) => (at, 0),
-            SeekFrom::Current(offset) => (self.position, offset),
-            SeekFrom::End(offset) => (self.on_disk(|disk| Ok(disk.metadata_of(self.inode).length))?, offset),
+            SeekFrom::Current(offset) => (self.position.load(Relaxed), offset),
+            SeekFrom::End(offset) => (self.on_disk(|disk| Ok(disk.metadata(self.inode).length))?, offset),
         };
         let before = || io::Error::new(io::ErrorKind::InvalidInput, "a place before the file");
-        self.position = base.checked_add_signed(offset).ok_or_else(before)?;
+        self.position.store(base.checked_add_signed(offset).ok_or_else(before)?, Relaxed);
         Ok(())
     }
 
     fn poll_complete(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<u64>> {
-        Poll::Ready(Ok(self.position))
+        Poll::Ready(Ok(self.position.load(Relaxed)))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Every host has a disk of its own, which outlives its software. It begins with the directories `/data`, `/tmp`,
 //! `/var/lib` and `/var/log`. What was not synced may be lost with the power of the host: the content of a file until
-//! [`File::sync_all`], its name until its directory is opened and synced.
+//! [`File::sync_all`], a new name until the next sync.
 
 mod directory;
 mod file;
@@ -10,7 +10,7 @@ mod file;
 use std::io;
 use std::path::Path;
 
-use crate::disk::{self, Disk, Inode, Names};
+use crate::disk::{self, Disk};
 use crate::kernel;
 
 pub use directory::{DirEntry, ReadDir, read_dir};
@@ -65,14 +65,6 @@ fn text(path: &Path) -> io::Result<&str> {
     path.to_str().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "simulated paths are UTF-8"))
 }
 
-fn change(
-    path: &Path,
-    act: impl FnOnce(&mut Names, &str, &mut dyn FnMut() -> Inode, u64) -> io::Result<()>,
-) -> io::Result<()> {
-    let path = text(path)?;
-    on_disk(|disk| disk.change_names(|names, next_inode, number| act(names, path, next_inode, number)))
-}
-
 /// Reads a whole file.
 ///
 /// # Errors
@@ -120,7 +112,7 @@ pub async fn copy(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<u6
 ///
 /// If it exists, or its parent does not.
 pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
-    change(path.as_ref(), |names, path, next_inode, number| names.make_directory(path, next_inode(), number))
+    on_disk(|disk| disk.make_directory(text(path.as_ref())?))
 }
 
 /// Creates a directory and its parents, as far as they do not exist.
@@ -148,7 +140,7 @@ pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
 ///
 /// If there is no such file.
 pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
-    change(path.as_ref(), |names, path, _, number| names.remove(path, false, number))
+    on_disk(|disk| disk.remove(text(path.as_ref())?, false))
 }
 
 /// Removes an empty directory.
@@ -157,7 +149,7 @@ pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
 ///
 /// If there is no such directory, or it is not empty.
 pub async fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
-    change(path.as_ref(), |names, path, _, number| names.remove(path, true, number))
+    on_disk(|disk| disk.remove(text(path.as_ref())?, true))
 }
 
 /// Removes a directory with everything in it.
@@ -191,8 +183,16 @@ pub async fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
 ///
 /// If there is no such file.
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
-    let to = text(to.as_ref())?;
-    change(from.as_ref(), |names, from, _, number| names.rename(from, to, number))
+    on_disk(|disk| disk.rename(text(from.as_ref())?, text(to.as_ref())?))
+}
+
+/// Returns the absolute path without `.` and `..`.
+///
+/// # Errors
+///
+/// If the path names nothing.
+pub async fn canonicalize(path: impl AsRef<Path>) -> io::Result<std::path::PathBuf> {
+    on_disk(|disk| disk.canonicalize(text(path.as_ref())?)).map(Into::into)
 }
 
 /// Returns the size and the kind of what a path names.
@@ -202,7 +202,7 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
 /// If it does not exist.
 pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     let path = text(path.as_ref())?;
-    on_disk(|disk| disk.metadata(path)).map(Metadata)
+    on_disk(|disk| disk.find(path).map(|inode| Metadata(disk.metadata(inode))))
 }
 
 /// Returns true if a path names something.

@@ -7,39 +7,60 @@ use std::task::{Context, Poll, Waker};
 
 use crate::links::Message;
 
-use super::{Event, Kernel, Power, address};
+use super::streams::wait;
+use super::{Event, Kernel, Power, Readiness, address};
 
 /// The number of datagrams that wait for the software of a host. Further ones are dropped.
 const WAITING_MAX: usize = 4_096;
+/// The largest content of a datagram, in bytes.
+const DATAGRAM_BYTES_MAX: usize = 65_507;
+/// The number of the error `EMSGSIZE`.
+const TOO_LONG: i32 = if cfg!(target_os = "linux") { 90 } else { 40 };
 
 /// A bound UDP socket.
 #[derive(Debug, Default)]
 pub(crate) struct DatagramSocket {
     waiting: VecDeque<(SocketAddr, Vec<u8>)>,
     readers: Vec<Waker>,
+    /// True if it is bound to a loopback address, which other hosts do not reach.
+    is_local: bool,
 }
 
 impl Kernel {
     /// Opens a UDP socket of the current host. Returns its host and its port.
-    pub(crate) fn bind_datagrams(&mut self, wanted: SocketAddr) -> io::Result<(usize, u16)> {
+    pub fn bind_datagrams(&mut self, wanted: SocketAddr) -> io::Result<(usize, u16)> {
         let host = self.current;
         let port = self
             .choose_port(wanted.port(), |kernel, port| kernel.datagram_sockets.contains_key(&(host, port)))?;
-        self.datagram_sockets.insert((host, port), DatagramSocket::default());
+        self.datagram_sockets.insert(
+            (host, port),
+            DatagramSocket { is_local: wanted.ip().is_loopback(), ..DatagramSocket::default() },
+        );
         Ok((host, port))
     }
 
-    pub(crate) fn close_datagrams(&mut self, socket: (usize, u16)) {
+    /// Returns the state of a UDP socket, and wakes the task at the next datagram.
+    pub fn watch_datagrams(&mut self, socket: (usize, u16), context: &Context<'_>) -> Readiness {
+        let Some(socket) = self.datagram_sockets.get_mut(&socket) else { return Readiness::CLOSED };
+        wait(&mut socket.readers, context);
+        Readiness { can_read: !socket.waiting.is_empty(), can_write: true, ..Readiness::default() }
+    }
+
+    /// Closes a UDP socket.
+    pub fn close_datagrams(&mut self, socket: (usize, u16)) {
         self.datagram_sockets.remove(&socket);
     }
 
     /// Sends a datagram. Nothing says whether it arrives.
-    pub(crate) fn send_datagram(
+    pub fn send_datagram(
         &mut self,
         (from, port): (usize, u16),
         to: SocketAddr,
         bytes: &[u8],
     ) -> io::Result<()> {
+        if bytes.len() > DATAGRAM_BYTES_MAX {
+            return Err(io::Error::from_raw_os_error(TOO_LONG));
+        }
         let receiver = self.host_at(to.ip())?;
         let source = SocketAddr::new(if to.ip().is_loopback() { to.ip() } else { address(from) }, port);
         for arrival in self.links.send(Message { from, to: receiver, kind: "udp", bytes }) {
@@ -65,14 +86,16 @@ impl Kernel {
             return;
         }
         let Some(socket) = self.datagram_sockets.get_mut(&(to, port)) else { return };
-        if socket.waiting.len() < WAITING_MAX {
+        if socket.is_local && from != to {
+            self.unreachable_port = Some((to, port));
+        } else if socket.waiting.len() < WAITING_MAX {
             socket.waiting.push_back((source, bytes));
             self.woken.append(&mut socket.readers);
         }
     }
 
     /// Returns the next datagram from `peer`, or from any sender. It stays in the socket if `peeks` is true.
-    pub(crate) fn poll_datagram(
+    pub fn poll_datagram(
         &mut self,
         socket: (usize, u16),
         peer: Option<SocketAddr>,
@@ -90,9 +113,7 @@ impl Kernel {
             (Some(datagram), _) => Poll::Ready(Ok(datagram)),
             (None, None) => Poll::Pending,
             (None, Some(context)) => {
-                if !socket.readers.iter().any(|reader| reader.will_wake(context.waker())) {
-                    socket.readers.push(context.waker().clone());
-                }
+                wait(&mut socket.readers, context);
                 Poll::Pending
             }
         }

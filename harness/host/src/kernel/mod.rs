@@ -1,29 +1,32 @@
 //! The operating systems of all hosts of a run: their addresses and ports, and the messages that are under way.
 //!
-//! There is one kernel per thread, and sockets refer to it by numbers, so that they can be moved between tasks like real
+//! The threads of a run share one kernel, and sockets refer to it by numbers, so that they can be moved between tasks like real
 //! ones. Nothing here knows the runtimes: a host that is paused or busy still receives.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::rc::Rc;
 use std::task::Waker;
 
-use crate::disk::{Disk, Inode, Loss, SyncTicket};
+use crate::disk::{Disk, DiskConfig, Inode, Loss, SyncTicket};
 use crate::links::{Links, Message};
 
 mod datagrams;
+mod readiness;
 mod streams;
 
 pub(crate) use datagrams::DatagramSocket;
+pub use readiness::Readiness;
 use streams::{Connection, Listener};
-pub(crate) use streams::{ConnectionId, Side};
+pub use streams::{ConnectionId, Side};
 
 /// The first port that the system chooses for a socket without one.
 const FIRST_FREE_PORT: u16 = 49_152;
 
 thread_local! {
-    static KERNEL: RefCell<Option<Kernel>> = const { RefCell::new(None) };
+    static KERNEL: RefCell<Option<Rc<RefCell<Kernel>>>> = const { RefCell::new(None) };
 }
 
 /// The state of a host, as far as its network sees it.
@@ -47,6 +50,8 @@ struct Machine {
     disk: Disk,
     /// The number of times that the machine has lost its power.
     power_losses: u64,
+    /// True while the destructors of software run that has crashed.
+    is_dying: bool,
 }
 
 /// A message under way, or a deadline of the protocol.
@@ -56,12 +61,14 @@ enum Event {
     Head { connection: ConnectionId, side: Side },
     /// This side learns that the other one does not know the connection.
     Reset { connection: ConnectionId, side: Side, error: io::ErrorKind },
+    /// The deferred writes of a host reach their files.
+    Writes { host: usize },
     /// A datagram arrives.
     Datagram { from: (usize, SocketAddr), to: (usize, u16), bytes: Vec<u8> },
 }
 
 /// The operating systems of all hosts of a run.
-pub(crate) struct Kernel {
+pub struct Kernel {
     now_ms: u64,
     /// The index of the host whose software runs.
     current: usize,
@@ -80,6 +87,16 @@ pub(crate) struct Kernel {
     datagram_sockets: BTreeMap<(usize, u16), DatagramSocket>,
     /// The tasks that continue when the kernel is no longer in use.
     woken: Vec<Waker>,
+    /// The number of decisions in this millisecond.
+    decisions: u64,
+    /// The host and the port of a socket on a loopback address that another host has tried to reach.
+    pub(crate) unreachable_port: Option<(usize, u16)>,
+}
+
+impl std::fmt::Debug for Kernel {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Kernel").field("now_ms", &self.now_ms).finish_non_exhaustive()
+    }
 }
 
 /// Returns the error of a socket that is used outside a simulation.
@@ -90,24 +107,39 @@ fn outside() -> io::Error {
 }
 
 /// Calls `act` with the kernel of the current thread, then wakes the tasks for which something has changed.
-pub(crate) fn with<R>(act: impl FnOnce(&mut Kernel) -> R) -> io::Result<R> {
-    let (result, woken) = KERNEL.with(|kernel| {
-        let mut kernel = kernel.borrow_mut();
-        let kernel = kernel.as_mut().ok_or_else(outside)?;
-        let result = act(kernel);
-        Ok::<_, io::Error>((result, std::mem::take(&mut kernel.woken)))
-    })?;
+pub fn with<R>(act: impl FnOnce(&mut Kernel) -> R) -> io::Result<R> {
+    let (result, woken) = KERNEL
+        .try_with(|kernel| {
+            let shared = kernel.borrow();
+            let kernel = &mut *shared.as_ref().ok_or_else(outside)?.borrow_mut();
+            let result = act(kernel);
+            Ok::<_, io::Error>((result, std::mem::take(&mut kernel.woken)))
+        })
+        .map_err(|_| outside())??;
     woken.into_iter().for_each(Waker::wake);
     Ok(result)
 }
 
+/// Returns a function that gives the kernel of the current thread to the thread that calls it.
+pub fn share() -> impl FnOnce() {
+    let kernel = KERNEL.with_borrow(Clone::clone);
+    move || KERNEL.set(kernel)
+}
+
 /// Starts the kernel of the current thread, for hosts with these names.
-pub(crate) fn start(names: Vec<String>, links: Box<dyn Links>, draw: Draw, sync_ms: (u64, u64)) {
+pub(crate) fn start(
+    names: Vec<String>,
+    links: Box<dyn Links>,
+    draw: Draw,
+    sync_ms: (u64, u64),
+    disks: &DiskConfig,
+) {
     let machine = |name| Machine {
         name,
         power: Power::On,
         next_port: FIRST_FREE_PORT,
-        disk: Disk::default(),
+        disk: Disk::new(disks),
+        is_dying: false,
         power_losses: 0,
     };
     let kernel = Kernel {
@@ -125,18 +157,26 @@ pub(crate) fn start(names: Vec<String>, links: Box<dyn Links>, draw: Draw, sync_
         listeners: BTreeMap::new(),
         datagram_sockets: BTreeMap::new(),
         woken: Vec::new(),
+        decisions: 0,
+        unreachable_port: None,
     };
-    let before = KERNEL.replace(Some(kernel));
+    let before = KERNEL.replace(Some(Rc::new(kernel.into())));
     assert!(before.is_none(), "a thread has one simulation at a time");
 }
 
 /// Ends the kernel of the current thread.
 pub(crate) fn stop() {
-    drop(KERNEL.take());
+    // A thread that never ends keeps its share, but not the memory.
+    if let Some(shared) = KERNEL.take() {
+        let kernel = &mut *shared.borrow_mut();
+        kernel.machines.clear();
+        kernel.connections.clear();
+        kernel.events.clear();
+    }
 }
 
 /// Returns the address of a host.
-pub(crate) fn address(host: usize) -> IpAddr {
+pub fn address(host: usize) -> IpAddr {
     let (high, low) = (host / 250, host % 250 + 1);
     let octet = |number: usize| u8::try_from(number).expect("few hosts");
     IpAddr::V4(Ipv4Addr::new(10, 0, octet(high), octet(low)))
@@ -146,11 +186,12 @@ impl Kernel {
     /// Lets everything arrive that is due at this time.
     pub(crate) fn advance(&mut self, now_ms: u64) {
         assert!(now_ms >= self.now_ms, "simulated time never goes backwards");
-        self.now_ms = now_ms;
+        (self.now_ms, self.decisions) = (now_ms, 0);
         while let Some(next) = self.events.first_entry().filter(|next| next.key().0 <= now_ms) {
             match next.remove() {
                 Event::Head { connection, side } => self.advance_pipe(connection, side),
                 Event::Reset { connection, side, error } => self.receive_reset(connection, side, error),
+                Event::Writes { host } => self.disk_of(host).land_writes(None),
                 Event::Datagram { from, to, bytes } => self.receive_datagram(from, to, bytes),
             }
         }
@@ -168,45 +209,85 @@ impl Kernel {
     }
 
     /// Returns the host whose software runs.
-    pub(crate) fn current_host(&self) -> usize {
+    pub fn current_host(&self) -> usize {
         self.current
     }
 
     /// Returns the disk of the current host.
-    pub(crate) fn disk(&mut self) -> &mut Disk {
+    pub fn disk(&mut self) -> &mut Disk {
         self.disk_of(self.current)
     }
 
-    pub(crate) fn disk_of(&mut self, host: usize) -> &mut Disk {
+    /// Returns the disk of a host.
+    pub fn disk_of(&mut self, host: usize) -> &mut Disk {
         &mut self.machines[host].disk
     }
 
     /// Begins to sync a file. Returns how long that takes, in milliseconds.
-    pub(crate) fn begin_sync(&mut self, host: usize, inode: Inode) -> (SyncTicket, u64) {
+    pub fn begin_sync(
+        &mut self,
+        host: usize,
+        inode: Inode,
+        is_data_only: bool,
+    ) -> io::Result<(SyncTicket, u64)> {
         let (min_ms, max_ms) = self.sync_ms;
         let disk = &mut self.machines[host].disk;
-        let ticket = disk.begin_sync(inode);
-        let drawn = (self.draw)("host.sync", [host as u64, self.now_ms, ticket.covers()]);
-        (ticket, min_ms + drawn % (max_ms - min_ms + 1) + disk.faults.sync_delay_ms)
+        let ticket = disk.begin_sync(inode, is_data_only)?;
+        let drawn = (self.draw)("host.sync", [host as u64, self.now_ms, ticket.covers]);
+        Ok((ticket, min_ms + drawn % (max_ms - min_ms + 1) + disk.faults.sync_delay_ms))
+    }
+
+    /// Returns a random number for a decision about the software of the current host.
+    pub fn decide(&mut self, site: &'static str) -> u64 {
+        self.decisions += 1;
+        (self.draw)(site, [self.current as u64, self.now_ms, self.decisions])
+    }
+
+    /// Writes to a file as tokio does, in the background: at once, or in the next millisecond.
+    pub(crate) fn write_soon(
+        &mut self,
+        host: usize,
+        inode: Inode,
+        at: Option<u64>,
+        bytes: &[u8],
+    ) -> io::Result<()> {
+        if !self.decide("host.write").is_multiple_of(4) {
+            return self.disk_of(host).write(inode, at, bytes).map(drop);
+        }
+        self.schedule(self.now_ms + 1, Event::Writes { host });
+        self.disk_of(host).defer_write(inode, at, bytes)
+    }
+
+    /// Cuts the software of a host off from the world, or ends that. Exchanges the disk of the host for `disk`, and returns it.
+    pub(crate) fn set_dying(&mut self, host: usize, is_dying: bool, disk: Disk) -> Disk {
+        self.machines[host].is_dying = is_dying;
+        std::mem::replace(&mut self.machines[host].disk, disk)
+    }
+
+    /// Fails while the destructors of the current host's software run after a crash.
+    fn check_alive(&self) -> io::Result<()> {
+        if self.machines[self.current].is_dying { Err(io::ErrorKind::NetworkDown.into()) } else { Ok(()) }
     }
 
     /// Removes all sockets of a host, because its process has ended or, with a loss, because its power is gone.
-    pub(crate) fn crash(&mut self, host: usize, loss: Option<Loss>) {
+    /// Returns true if that has hit a disk with data.
+    pub(crate) fn crash(&mut self, host: usize, loss: Option<Loss>) -> bool {
         let power = if loss.is_some() { Power::Off } else { Power::On };
         let machine = &mut self.machines[host];
         machine.power = power;
         machine.disk.close_all();
-        if let Some(loss) = loss {
+        let has_hit_data = loss.is_some_and(|loss| {
             machine.power_losses += 1;
             let (nth, mut place) = (machine.power_losses, 0);
             machine.disk.lose_power(loss, |choices| {
                 place += 1;
                 (self.draw)("host.power", [host as u64, nth, place]) % choices
-            });
-        }
+            })
+        });
         self.listeners.retain(|(owner, _), _| *owner != host);
         self.datagram_sockets.retain(|(owner, _), _| *owner != host);
         self.close_streams(host, power);
+        has_hit_data
     }
 
     /// Gives a host its power back.
@@ -216,6 +297,8 @@ impl Kernel {
 
     /// Returns the host with this address, seen from the current one.
     fn host_at(&self, ip: IpAddr) -> io::Result<usize> {
+        self.check_alive()?;
+        let ip = ip.to_canonical();
         if ip.is_loopback() || ip.is_unspecified() {
             return Ok(self.current);
         }
@@ -229,7 +312,7 @@ impl Kernel {
     }
 
     /// Returns the address of the host with this name.
-    pub(crate) fn lookup(&self, name: &str) -> io::Result<IpAddr> {
+    pub fn lookup(&self, name: &str) -> io::Result<IpAddr> {
         if let Ok(ip) = name.trim_matches(['[', ']']).parse() {
             return Ok(ip);
         }
@@ -246,6 +329,7 @@ impl Kernel {
 
     /// Returns the port for a new socket of the current host: `wanted`, or a free one if that is 0.
     fn choose_port(&mut self, wanted: u16, is_taken: impl Fn(&Self, u16) -> bool) -> io::Result<u16> {
+        self.check_alive()?;
         if wanted != 0 {
             return if is_taken(self, wanted) { Err(io::ErrorKind::AddrInUse.into()) } else { Ok(wanted) };
         }

@@ -3,7 +3,7 @@
 //! Only the head of a pipe travels. If it is lost, or meets a cut or a host without power, it is sent again after 200 ms,
 //! 400 ms and then every 800 ms, and everything behind it waits. The longest pause is short on purpose: a connection then
 //! recovers within the time in which a run demands it after the last fault. Nothing is ever reordered, doubled or damaged:
-//! that is TCP's promise.
+//! that is TCP's promise. A read may return several writes, or a part of one.
 
 use std::collections::VecDeque;
 use std::io;
@@ -12,21 +12,23 @@ use std::task::{Context, Poll, Waker};
 
 use crate::links::Message;
 
-use super::{Event, Kernel, Power, address};
+use super::{Event, Kernel, Power, Readiness, address};
 
 /// The number of bytes that one side may have written and the other not read.
-const WINDOW_BYTES: usize = 64 << 10;
+const WINDOW_BYTES: usize = 256 << 10;
+/// One of so many reads gets only a part of what has arrived.
+const SPLIT_ONE_IN: u64 = 16;
 /// The number of times that a message is sent again before its connection fails.
 const RETRIES_MAX: u32 = 15;
 /// The number of connections that a listener has not accepted yet. Further ones are tried again.
 const BACKLOG_MAX: usize = 1_024;
 
 /// The side of a connection: 0 has opened it, 1 has accepted it.
-pub(crate) type Side = usize;
+pub type Side = usize;
 
 /// The number of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ConnectionId {
+pub struct ConnectionId {
     index: usize,
     generation: u64,
 }
@@ -36,6 +38,8 @@ pub(crate) struct ConnectionId {
 pub(super) struct Listener {
     waiting: VecDeque<ConnectionId>,
     acceptors: Vec<Waker>,
+    /// True if it listens on a loopback address, which other hosts do not reach.
+    is_local: bool,
 }
 
 /// The content of a message on a connection.
@@ -131,7 +135,7 @@ fn retry_ms(losses: u32) -> u64 {
     200 << losses.min(2)
 }
 
-fn wait(waiting: &mut Vec<Waker>, context: &Context<'_>) {
+pub(super) fn wait(waiting: &mut Vec<Waker>, context: &Context<'_>) {
     if !waiting.iter().any(|waker| waker.will_wake(context.waker())) {
         waiting.push(context.waker().clone());
     }
@@ -143,23 +147,48 @@ impl Kernel {
     }
 
     /// Listens on a port of the current host. Returns the host and the port.
-    pub(crate) fn listen(&mut self, wanted: SocketAddr) -> io::Result<(usize, u16)> {
+    pub fn listen(&mut self, wanted: SocketAddr) -> io::Result<(usize, u16)> {
         let host = self.current;
         let port =
             self.choose_port(wanted.port(), |kernel, port| kernel.listeners.contains_key(&(host, port)))?;
-        self.listeners.insert((host, port), Listener::default());
+        self.listeners
+            .insert((host, port), Listener { is_local: wanted.ip().is_loopback(), ..Listener::default() });
         Ok((host, port))
     }
 
     /// Closes a listening port, and refuses the connections that it has not accepted.
-    pub(crate) fn close_listener(&mut self, socket: (usize, u16)) {
+    pub fn close_listener(&mut self, socket: (usize, u16)) {
         let waiting = self.listeners.remove(&socket).map(|listener| listener.waiting).unwrap_or_default();
         for id in waiting {
             self.close_stream(id, 1);
         }
     }
 
-    pub(crate) fn poll_accept(
+    /// Returns the state of a listening port, and wakes the task at the next connection.
+    pub fn watch_listener(&mut self, socket: (usize, u16), context: &Context<'_>) -> Readiness {
+        let Some(listener) = self.listeners.get_mut(&socket) else { return Readiness::CLOSED };
+        wait(&mut listener.acceptors, context);
+        Readiness { can_read: !listener.waiting.is_empty(), ..Readiness::default() }
+    }
+
+    /// Returns the state of a side, and wakes the task at its next change.
+    pub fn watch_stream(&mut self, (id, side): (ConnectionId, Side), context: &Context<'_>) -> Readiness {
+        let Some(connection) = self.connection(id) else { return Readiness::CLOSED };
+        let end = &mut connection.ends[side];
+        if end.error.is_some() {
+            return Readiness::CLOSED;
+        }
+        let can_write = (side == 1 || connection.is_established) && end.unread < WINDOW_BYTES;
+        wait(&mut end.readers, context);
+        if !can_write {
+            wait(&mut end.writers, context);
+        }
+        let can_read = end.has_ended || !end.inbox.is_empty();
+        Readiness { can_read, can_write, has_ended: end.has_ended, is_closed: false }
+    }
+
+    /// Returns the next connection of a listening port, and the address of its other side.
+    pub fn poll_accept(
         &mut self,
         socket: (usize, u16),
         context: &Context<'_>,
@@ -176,27 +205,38 @@ impl Kernel {
     }
 
     /// Begins to connect the current host, from this port or a free one.
-    pub(crate) fn connect(&mut self, port: u16, to: SocketAddr) -> io::Result<ConnectionId> {
+    pub fn connect(&mut self, port: u16, to: SocketAddr) -> io::Result<ConnectionId> {
         let (from, target) = (self.current, self.host_at(to.ip())?);
         // Two connections may share a port if they lead to different addresses.
         let port = self.choose_port(port, |_, _| false)?;
         let own = SocketAddr::new(if to.ip().is_loopback() { to.ip() } else { address(from) }, port);
         let ends = [End::new(from, own, true), End::new(target, to, false)];
+        let id = self.add_connection(ends, false);
+        self.push(id, 0, Part::Connect);
+        Ok(id)
+    }
+
+    /// Returns a connection of the current host with itself, whose sides are both open.
+    pub fn pair(&mut self) -> ConnectionId {
+        let end = || End::new(self.current, (std::net::Ipv4Addr::LOCALHOST, 0).into(), true);
+        self.add_connection([end(), end()], true)
+    }
+
+    fn add_connection(&mut self, ends: [End; 2], is_established: bool) -> ConnectionId {
         self.last_generation += 1;
         let generation = self.last_generation;
-        let connection = Some(Connection { generation, is_established: false, ends });
+        let connection = Some(Connection { generation, is_established, ends });
         let index = self.unused.pop().unwrap_or(self.connections.len());
         if index == self.connections.len() {
             self.connections.push(connection);
         } else {
             self.connections[index] = connection;
         }
-        let id = ConnectionId { index, generation };
-        self.push(id, 0, Part::Connect);
-        Ok(id)
+        ConnectionId { index, generation }
     }
 
-    pub(crate) fn poll_connect(&mut self, id: ConnectionId, context: &Context<'_>) -> Poll<io::Result<()>> {
+    /// Returns `Ready` if a connection is established, or has failed.
+    pub fn poll_connect(&mut self, id: ConnectionId, context: &Context<'_>) -> Poll<io::Result<()>> {
         let Some(connection) = self.connection(id) else {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         };
@@ -212,7 +252,7 @@ impl Kernel {
     }
 
     /// Returns the own address of a side and the address of the other one.
-    pub(crate) fn addresses(&mut self, id: ConnectionId, side: Side) -> io::Result<(SocketAddr, SocketAddr)> {
+    pub fn addresses(&mut self, id: ConnectionId, side: Side) -> io::Result<(SocketAddr, SocketAddr)> {
         let connection = self.connection(id).ok_or(io::ErrorKind::NotConnected)?;
         Ok((connection.ends[side].address, connection.ends[1 - side].address))
     }
@@ -288,11 +328,15 @@ impl Kernel {
     }
 
     fn receive_connect(&mut self, id: ConnectionId) {
-        let end = &mut self.connection(id).expect("it is open").ends[1];
-        let socket = (end.host, end.address.port());
+        let [client, end] = &self.connection(id).expect("it is open").ends;
+        let (socket, is_local) = ((end.host, end.address.port()), client.host == end.host);
         let Some(listener) = self.listeners.get_mut(&socket) else {
             return self.refuse(id, 1, io::ErrorKind::ConnectionRefused);
         };
+        if listener.is_local && !is_local {
+            self.unreachable_port = Some(socket);
+            return self.refuse(id, 1, io::ErrorKind::ConnectionRefused);
+        }
         if listener.waiting.len() >= BACKLOG_MAX {
             return self.refuse(id, 1, io::ErrorKind::ConnectionRefused);
         }
@@ -343,7 +387,7 @@ impl Kernel {
     }
 
     /// Reads what has arrived into `buffer`, and returns the number of bytes. It stays unread if `peeks` is true.
-    pub(crate) fn poll_read(
+    pub fn poll_read(
         &mut self,
         (id, side): (ConnectionId, Side),
         buffer: &mut [u8],
@@ -351,22 +395,37 @@ impl Kernel {
         context: Option<&Context<'_>>,
     ) -> Poll<io::Result<usize>> {
         let Some(connection) = self.connection(id) else { return Poll::Ready(Ok(0)) };
-        let [one, other] = &mut connection.ends;
+        let end = &connection.ends[side];
+        let arrived = end.inbox.iter().map(Vec::len).sum::<usize>() - end.read;
+        let mut count = arrived.min(buffer.len());
+        if count > 1 && !peeks {
+            let drawn = self.decide("host.read");
+            if drawn % SPLIT_ONE_IN == 1 {
+                count =
+                    1 + usize::try_from(drawn / SPLIT_ONE_IN % (count as u64 - 1)).expect("below a length");
+            }
+        }
+        let [one, other] = &mut self.connection(id).expect("it is open").ends;
         let (end, peer) = if side == 0 { (one, other) } else { (other, one) };
-        if let Some(chunk) = end.inbox.front() {
-            let unread = &chunk[end.read..];
-            let count = unread.len().min(buffer.len());
-            buffer[..count].copy_from_slice(&unread[..count]);
+        if arrived > 0 {
+            let (mut rest, mut skipped) = (&mut buffer[..count], end.read);
+            for chunk in &end.inbox {
+                let _ = io::Write::write(&mut rest, &chunk[std::mem::take(&mut skipped)..]);
+            }
             if peeks {
                 return Poll::Ready(Ok(count));
             }
             end.read += count;
-            if end.read == chunk.len() {
+            while let Some(length) = end.inbox.front().map(Vec::len).filter(|length| *length <= end.read) {
                 end.inbox.pop_front();
-                end.read = 0;
+                end.read -= length;
             }
             peer.unread -= count;
             let mut writers = std::mem::take(&mut peer.writers);
+            if count < arrived {
+                // A reader may take a short read for the end of what has arrived, until it is woken again.
+                writers.append(&mut end.readers);
+            }
             self.woken.append(&mut writers);
             return Poll::Ready(Ok(count));
         }
@@ -383,7 +442,7 @@ impl Kernel {
     }
 
     /// Sends the beginning of `bytes` that fits, as one message, and returns its length.
-    pub(crate) fn poll_write(
+    pub fn poll_write(
         &mut self,
         (id, side): (ConnectionId, Side),
         buffers: &[io::IoSlice<'_>],
@@ -419,11 +478,7 @@ impl Kernel {
     }
 
     /// Returns whether a write would succeed or fail now, and not wait.
-    pub(crate) fn poll_writable(
-        &mut self,
-        (id, side): (ConnectionId, Side),
-        context: &Context<'_>,
-    ) -> Poll<()> {
+    pub fn poll_writable(&mut self, (id, side): (ConnectionId, Side), context: &Context<'_>) -> Poll<()> {
         let Some(connection) = self.connection(id) else { return Poll::Ready(()) };
         let end = &mut connection.ends[side];
         if end.error.is_some() || end.is_shut_down || end.unread < WINDOW_BYTES {
@@ -434,7 +489,7 @@ impl Kernel {
     }
 
     /// Ends the stream of a side, which can still read.
-    pub(crate) fn shut_down(&mut self, id: ConnectionId, side: Side) {
+    pub fn shut_down(&mut self, id: ConnectionId, side: Side) {
         let Some(connection) = self.connection(id) else { return };
         let end = &mut connection.ends[side];
         // The sockets of a crashed host are closed before they are dropped.
@@ -444,8 +499,16 @@ impl Kernel {
         }
     }
 
+    /// Lets the reads of a side end, once they have everything that has arrived.
+    pub fn stop_reading(&mut self, id: ConnectionId, side: Side) {
+        let Some(connection) = self.connection(id) else { return };
+        connection.ends[side].has_ended = true;
+        let mut readers = std::mem::take(&mut connection.ends[side].readers);
+        self.woken.append(&mut readers);
+    }
+
     /// Closes a side. The other one gets an error if it has sent something that was not read.
-    pub(crate) fn close_stream(&mut self, id: ConnectionId, side: Side) {
+    pub fn close_stream(&mut self, id: ConnectionId, side: Side) {
         if self.connection(id).is_some_and(|connection| connection.ends[side].inbox.is_empty()) {
             self.shut_down(id, side);
         }

@@ -11,6 +11,9 @@ mod tcp_stream;
 mod udp_socket;
 
 pub use address::{ToSocketAddrs, lookup_host};
+#[cfg(unix)]
+#[doc(hidden)]
+pub use options::open_placeholder;
 pub use tcp_listener::TcpListener;
 pub use tcp_socket::TcpSocket;
 pub use tcp_stream::TcpStream;

@@ -37,7 +37,7 @@ ignored_options! {
         set_reuseaddr(bool), set_reuseport(bool), set_send_buffer_size(u32)
     }
     TcpStream { set_linger(Option<Duration>), set_nodelay(bool), set_quickack(bool), set_ttl(u32) }
-    UdpSocket { set_ttl(u32) }
+    UdpSocket { set_broadcast(bool), set_ttl(u32) }
 }
 
 /// Returns a real socket that is never connected. It takes the options that libraries set through a file descriptor.
@@ -45,4 +45,10 @@ ignored_options! {
 fn placeholder() -> &'static tokio::net::TcpSocket {
     static SOCKET: std::sync::OnceLock<tokio::net::TcpSocket> = std::sync::OnceLock::new();
     SOCKET.get_or_init(|| tokio::net::TcpSocket::new_v4().expect("the process can open one more socket"))
+}
+
+/// Opens the socket for options, which must not be one of a simulated run.
+#[cfg(unix)]
+pub fn open_placeholder() {
+    placeholder();
 }

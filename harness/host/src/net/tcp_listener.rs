@@ -33,7 +33,9 @@ impl TcpListener {
     ///
     /// As [`bind`](Self::bind).
     pub fn from_std(listener: std::net::TcpListener) -> io::Result<Self> {
-        Self::listen(listener.local_addr()?)
+        let address = listener.local_addr()?;
+        drop(listener);
+        Self::listen(address)
     }
 
     pub(super) fn listen(address: SocketAddr) -> io::Result<Self> {

@@ -38,7 +38,9 @@ impl UdpSocket {
     ///
     /// As [`bind`](Self::bind).
     pub fn from_std(socket: std::net::UdpSocket) -> io::Result<Self> {
-        Self::open(socket.local_addr()?)
+        let address = socket.local_addr()?;
+        drop(socket);
+        Self::open(address)
     }
 
     fn open(address: SocketAddr) -> io::Result<Self> {

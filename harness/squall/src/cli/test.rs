@@ -1,4 +1,4 @@
-//! `squall test`: runs `cargo test` with a tokio whose sockets and files are simulated.
+//! `squall test`: runs `cargo test` with a tokio that can be simulated completely.
 
 use std::ffi::OsString;
 use std::process::{Command, Stdio};
@@ -13,8 +13,8 @@ use super::exit::Exit;
 /// Run `cargo test` with simulated tokio::net and tokio::fs
 #[derive(Args, Debug)]
 #[command(
-    after_help = "Run it in the directory of your project, and select the tests that are trials: other tests cannot use \
-    simulated sockets. Your code, Cargo.toml and Cargo.lock stay as they are. The build goes to target/simulation.\n\n\
+    after_help = "Run it in the directory of your project, where it replaces `cargo test`. Outside Linux, select \
+    only the trials. Your code, Cargo.toml and Cargo.lock stay as they are. The build goes to target/simulation.\n\n\
     Example:\n  squall test --test simulation"
 )]
 pub(super) struct TestCommand {

@@ -9,7 +9,7 @@ use squall_workloads::Workload;
 use crate::built_in::with_steps_of;
 use crate::clocks::charge_thread;
 use crate::nemesis::{self, Selection};
-use crate::trial::{InvalidPlan, Outcome, Plan, PlanSettings, RunOptions, SystemUnderTest};
+use crate::trial::{InvalidPlan, Outcome, Plan, PlanSettings, RunOptions, SystemUnderTest, TrialRules};
 
 use super::config::{ExperimentConfig, steps_per_client};
 use super::error::ExperimentError;
@@ -23,6 +23,7 @@ pub(crate) struct TrialSubject<S, W> {
     pub(crate) workload: W,
     /// The names of the bugs that are planted in the system.
     pub(crate) bugs: Vec<String>,
+    pub(crate) rules: TrialRules,
 }
 
 impl<S, W> fmt::Debug for TrialSubject<S, W> {
@@ -56,7 +57,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Send> OwnSystem for TrialSubject<S, W>
 
     fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
         let plan = with_steps_of(&self.workload, plan).expect("plans are checked before they are run");
-        let outcome = self.system.run(&self.workload, &plan, options);
+        let outcome = self.system.run_by(&self.workload, &plan, options, &self.rules);
         charge_thread(outcome.processor_time);
         outcome
     }

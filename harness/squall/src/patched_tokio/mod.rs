@@ -1,4 +1,7 @@
-//! A copy of a project's tokio whose sockets and files are simulated, so that the project is tested without a change.
+//! A copy of a project's tokio that can be simulated completely, so that the project is tested without a change.
+//!
+//! In the copy, an unbiased `select!` is reproducible and `block_in_place` works on a host. On Linux its sockets and files are
+//! tokio's own, which are simulated below it and real outside a trial. On other platforms they are those of `squall-host`.
 //!
 //! The copy is made from the sources that cargo has already fetched. So it has the project's version and features, and needs no
 //! git host. The sources of `squall-host` become a module of the copy, and a second small package exports this module as
@@ -15,13 +18,16 @@ use crate::store::{SourceFiles, StoreError, read_sources, write_sources};
 /// The variable that `squall test` sets for the tests, so that they offer this command for replays.
 pub(crate) const PATCHED_VARIABLE: &str = "SQUALL_PATCHED_TOKIO";
 
+/// The place of `squall-durability` in the copy.
+const RULES_FILE: &str = "src/squall_durability.rs";
+
 /// A file, a text in it, and the replacement.
 type Change = (&'static str, &'static str, &'static str);
 
 /// The changes without which tokio cannot be simulated.
 const CHANGES: [Change; 3] = [
-    ("src/lib.rs", "pub mod net;", "#[path = \"net/mod.rs\"] pub mod real_net;"),
-    ("src/lib.rs", "pub mod fs;", "#[path = \"fs/mod.rs\"] pub mod real_fs;"),
+    ("src/lib.rs", "pub mod net;", "#[path = \"net/mod.rs\"] pub mod squall_net;"),
+    ("src/lib.rs", "pub mod fs;", "#[path = \"fs/mod.rs\"] pub mod squall_fs;"),
     // `select!` and `watch` draw from a seed. Without this counter of the whole process, the seed follows from the run.
     ("src/loom/std/mod.rs", "COUNTER.fetch_add(1, Relaxed)", "0_u32"),
 ];
@@ -45,13 +51,58 @@ const SKIPPING: [Change; 3] = [
     ),
 ];
 
-/// The new end of tokio's `lib.rs`. Build scripts have a tokio without the feature `test-util`, which stays real.
+/// The changes by which `block_in_place` works on a host. If one of the texts is missing, none is made, and it panics there.
+const IN_PLACE: [Change; 5] = [
+    (
+        "src/task/blocking.rs",
+        "crate::runtime::scheduler::block_in_place(f)",
+        concat!(
+            r#"#[cfg(feature = "test-util")] return "#,
+            "crate::runtime::scheduler::current_thread::in_place::block_in_place(f); ",
+            "crate::runtime::scheduler::block_in_place(f)"
+        ),
+    ),
+    (
+        "src/runtime/scheduler/current_thread/mod.rs",
+        "/// Executes tasks on the current thread",
+        r#"#[cfg(all(feature = "test-util", feature = "rt-multi-thread"))] pub(crate) mod in_place;"#,
+    ),
+    // This changes nothing. It requires the fields that `in_place.rs` fills.
+    ("src/runtime/scheduler/current_thread/mod.rs", SCHEDULER_LITERAL, SCHEDULER_LITERAL),
+    (
+        "src/runtime/context.rs",
+        "pub(super) fn set_scheduler<",
+        "pub(super) fn without_scheduler<R>(f: impl FnOnce() -> R) -> R { CONTEXT.with(|c| c.scheduler.without(f)) }
+        pub(super) fn set_scheduler<",
+    ),
+    (
+        "src/runtime/context/scoped.rs",
+        "impl<T> Scoped<T> {",
+        "impl<T> Scoped<T> { pub(super) fn without<R>(&self, f: impl FnOnce() -> R) -> R {
+            struct Reset<'a, T>(&'a Cell<*const T>, *const T);
+            impl<T> Drop for Reset<'_, T> { fn drop(&mut self) { self.0.set(self.1) } }
+            let _reset = Reset(&self.inner, self.inner.replace(ptr::null()));
+            f()
+        }",
+    ),
+];
+
+const SCHEDULER_LITERAL: &str =
+    "CurrentThread {\n            core,\n            notify: Notify::new(),\n        }";
+
+/// The condition under which tokio's own sockets and files stay: their system calls are simulated, or the tokio is that of a
+/// build script, without the feature `test-util`.
+const KEEPS_MODULES: &str = r#"any(not(feature = "test-util"), all(target_os = "linux", target_env = "gnu",
+    target_pointer_width = "64", any(target_arch = "x86_64", target_arch = "aarch64"), not(target_feature = "crt-static")))"#;
+
+/// The new end of tokio's `lib.rs`.
 const EXPORTS: &str = r#"
 #[cfg(feature = "test-util")] pub mod squall_host;
-#[cfg(feature = "test-util")] mod squall_modules;
-#[cfg(feature = "test-util")] pub use squall_modules::{fs, net};
-#[cfg(not(feature = "test-util"))] pub use real_net as net;
-#[cfg(all(feature = "fs", not(feature = "test-util")))] pub use real_fs as fs;
+#[cfg(feature = "test-util")] mod squall_durability;
+#[cfg(not(KEEPS_MODULES))] mod squall_modules;
+#[cfg(not(KEEPS_MODULES))] pub use squall_modules::{fs, net};
+#[cfg(KEEPS_MODULES)] pub use squall_net as net;
+#[cfg(all(feature = "fs", KEEPS_MODULES))] pub use squall_fs as fs;
 "#;
 
 /// The reason why a project's tokio cannot be patched.
@@ -92,6 +143,7 @@ struct Dependency {
     name: String,
     req: String,
     features: Vec<String>,
+    path: Option<PathBuf>,
 }
 
 impl Project {
@@ -103,7 +155,13 @@ impl Project {
     /// Writes the patched packages, unless they exist. Returns the folder that holds both.
     pub(crate) fn patch(&self) -> Result<PathBuf, PatchError> {
         let (host, tokio) = (self.package("squall-host")?, self.package("tokio")?);
-        let patched = patched_tokio(&tokio.version, tokio.sources()?, &host.sources()?)?;
+        let mut patched = patched_tokio(&tokio.version, tokio.sources()?, &host.sources()?)?;
+        // Earlier releases have no such package.
+        if let Ok(durability) = self.package("squall-durability") {
+            patched.extend(
+                durability.sources()?.remove(Path::new("src/lib.rs")).map(|rules| (RULES_FILE.into(), rules)),
+            );
+        }
         let mut files: SourceFiles =
             patched.into_iter().map(|(path, text)| (Path::new("tokio").join(path), text)).collect();
         files.insert("host/Cargo.toml".into(), host.plain_manifest());
@@ -132,8 +190,10 @@ impl Package {
     /// Returns a manifest with the same name, version and dependencies, which belongs to no workspace.
     fn plain_manifest(&self) -> String {
         let Self { name, version, dependencies, .. } = self;
-        let line = |Dependency { name, req, features }: &Dependency| {
-            format!("{name} = {{ version = {req:?}, features = {features:?} }}\n")
+        let line = |Dependency { name, req, features, path }: &Dependency| {
+            let path =
+                path.as_ref().map(|path| format!(", path = {}", serde_json::json!(path))).unwrap_or_default();
+            format!("{name} = {{ version = {req:?}, features = {features:?}{path} }}\n")
         };
         let lines: String = dependencies.iter().map(line).collect();
         format!(
@@ -142,7 +202,7 @@ impl Package {
     }
 }
 
-/// Returns the files of tokio with those of `squall-host` in the place of `net` and `fs`.
+/// Returns the files of tokio with the changes, and with those of `squall-host`.
 fn patched_tokio(
     version: &str,
     mut tokio: SourceFiles,
@@ -157,20 +217,32 @@ fn patched_tokio(
         let Ok(path) = path.strip_prefix("src") else { continue };
         let path = if path == Path::new("lib.rs") { Path::new("mod.rs") } else { path };
         let source = source.replace("crate::", "crate::squall_host::").replace("tokio::", "crate::");
+        let source = source.replace("squall_durability::", "crate::squall_durability::");
         tokio.insert(Path::new("src/squall_host").join(path), source);
     }
     let _ = replace_all(&mut tokio, &SKIPPING);
+    // The host of an earlier release has no threads, and its sockets and files are always needed.
+    let has_threads = host.contains_key(Path::new("src/process.rs"));
+    if has_threads && replace_all(&mut tokio, &IN_PLACE).is_ok() {
+        tokio.insert(
+            "src/runtime/scheduler/current_thread/in_place.rs".into(),
+            include_str!("in_place.rs").into(),
+        );
+    }
     // Tokio's own code keeps using the real modules.
     for source in tokio.values_mut() {
         for (before, module) in
             [("crate::", "net"), ("crate::", "fs"), ("crate::{", "net"), ("crate::{", "fs")]
         {
-            *source = source.replace(&format!("{before}{module}"), &format!("{before}real_{module}"));
+            *source = source.replace(&format!("{before}{module}"), &format!("{before}squall_{module}"));
         }
     }
     tokio.insert("src/squall_modules.rs".into(), include_str!("modules.rs").into());
+    tokio.insert(RULES_FILE.into(), String::new());
+    let exports = EXPORTS
+        .replace("KEEPS_MODULES", if has_threads { KEEPS_MODULES } else { r#"not(feature = "test-util")"# });
     let root = tokio.entry("src/lib.rs".into()).or_default();
-    *root = format!("#![allow(warnings)] {root}{EXPORTS}");
+    *root = format!("#![allow(warnings)] {root}{exports}");
     Ok(tokio)
 }
 

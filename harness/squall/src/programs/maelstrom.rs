@@ -68,7 +68,12 @@ impl MaelstromSubject {
         plan: &ClusterPlan,
     ) -> Result<TrialSubject<MaelstromTestSystem, MaelstromTest>, InvalidPlan> {
         let workload = plan.config.workload.parse().map_err(InvalidPlan::Contradiction)?;
-        Ok(TrialSubject { system: Arc::clone(&self.system), workload, bugs: Vec::new() })
+        Ok(TrialSubject {
+            system: Arc::clone(&self.system),
+            workload,
+            bugs: Vec::new(),
+            rules: Default::default(),
+        })
     }
 }
 

@@ -170,13 +170,14 @@ fn operations(lines: &[HistoryLine], clients: u64) -> Vec<ReportOperation> {
         let outcome = match line.kind {
             "invoke" => {
                 open.insert(process, operations.len());
+                let own = crate::story::own_operation(line);
                 operations.push(ReportOperation {
                     id: OpId(u32::try_from(operations.len()).expect("histories are bounded")),
                     process: ProcessId(process),
                     client: process % clients.max(1),
-                    function: line.f.clone(),
+                    function: own.clone().unwrap_or_else(|| line.f.clone()),
                     key: line.key.clone(),
-                    input: value_text(&line.value),
+                    input: if own.is_some() { String::new() } else { value_text(&line.value) },
                     output: None,
                     invoke: at,
                     complete: None,

@@ -69,12 +69,13 @@ pub struct RunEvent {
 }
 
 /// The kinds of node events that the trace does not have, with their words.
-const OUTSIDE_THE_TRACE: [(&str, &str); 7] = [
+const OUTSIDE_THE_TRACE: [(&str, &str); 8] = [
     ("crash", "crashes"),
     ("boot", "is started"),
     ("pause", "stands still"),
     ("resume", "continues"),
     ("disk-failed", "stops, because its disk failed"),
+    ("lost", "loses"),
     ("log", "logs"),
     ("show", "shows"),
 ];
@@ -143,7 +144,11 @@ fn number_and_link(events: &mut [RunEvent]) {
 fn of_node(outcome: &Outcome, event: &NodeEvent) -> Option<RunEvent> {
     let (kind, verb) = OUTSIDE_THE_TRACE.into_iter().find(|(kind, _)| *kind == event.kind)?;
     let node = outcome.nodes.get(event.server)?.clone();
-    let object = if ["log", "show"].contains(&kind) { format!(": {}", event.detail) } else { String::new() };
+    let object = match kind {
+        "log" | "show" => format!(": {}", event.detail),
+        "lost" => format!(" {}", event.detail),
+        _ => String::new(),
+    };
     let shown = event.detail.split_once(" = ").filter(|_| kind == "show");
     Some(RunEvent {
         at_us: event.time.0,

@@ -25,7 +25,9 @@ use steps::find_steps;
 pub use difference::difference;
 pub(crate) use events::LAST_WRITE;
 pub use events::{EventType, RunEvent, events, log_text};
-pub(crate) use words::{capitalized, duration, fault as fault_in_words, with_clients, with_clients_named};
+pub(crate) use words::{
+    capitalized, duration, fault as fault_in_words, own_operation, with_clients, with_clients_named,
+};
 
 /// The largest number of operations that the steps and the picture show.
 const OPERATIONS_MAX: usize = 4;
@@ -88,7 +90,7 @@ fn shown_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> 
 /// Returns the story of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
 pub fn tell(config: &RunConfig, outcome: &Outcome) -> Option<Story> {
     let violation = outcome.violations.first()?;
-    if outcome.trace.is_empty() {
+    if outcome.trace.is_empty() && outcome.node_events.iter().all(|event| event.kind != "lost") {
         return None;
     }
     let run = RecordedRun::new(outcome, u64::from(config.clients));

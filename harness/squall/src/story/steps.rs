@@ -1,4 +1,4 @@
-//! Chooses the steps of a story: at most six events, each with its time.
+//! Chooses the steps of a story: at most six events and the writes that a power loss took, each with its time.
 
 use std::collections::BTreeSet;
 
@@ -81,6 +81,7 @@ pub(super) fn find_steps(
             chosen.push(event);
         }
     }
+    chosen.extend(lost_changes(run, from_us, to_us, missed.is_some()));
     chosen.sort();
     chosen.into_iter().map(|Event { at_us, text, .. }| StoryStep { at_us, text }).collect()
 }
@@ -170,6 +171,21 @@ fn faults(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Vec<Event> {
     let active = run.outcome.faults.iter().filter(is_active);
     let event = |fault: &FaultRecord| Event { at_us: fault.start_us, position: 0, text: words::fault(fault) };
     active.rev().take(FAULTS_MAX).map(event).collect()
+}
+
+/// Returns the changes of files that one power loss between these times has undone: the first such loss, or the last.
+fn lost_changes(run: &RecordedRun<'_>, from_us: u64, to_us: u64, is_first: bool) -> Vec<Event> {
+    let all = run.outcome.node_events.iter().filter(|event| event.kind == "lost");
+    let mut lost = all.clone().filter(|event| (from_us..=to_us).contains(&event.time.0));
+    let Some(chosen) = (if is_first { lost.next() } else { lost.next_back() }) else { return Vec::new() };
+    let node = &run.outcome.nodes[chosen.server];
+    let own = (1..).zip(all.filter(|event| (event.time, event.server) == (chosen.time, chosen.server)));
+    own.map(|(position, event)| Event {
+        at_us: event.time.0,
+        position,
+        text: format!("{node} loses {}", event.detail),
+    })
+    .collect()
 }
 
 /// Returns the last change of the leader between these times.

@@ -17,6 +17,9 @@ pub(super) fn call(line: &HistoryLine) -> String {
         };
         return format!("({})", steps.iter().map(|one| step(one)).collect::<Vec<_>>().join(", "));
     }
+    if let Some(own) = own_operation(line) {
+        return value(&own.into());
+    }
     let argument = match (&line.value, line.f.as_str()) {
         (Value::Null, _) => None,
         (Value::Array(pair), "cas") if pair.len() == 2 => {
@@ -28,6 +31,28 @@ pub(super) fn call(line: &HistoryLine) -> String {
         (other, _) => Some(value(other)),
     };
     [Some(line.f.clone()), line.key.clone(), argument].into_iter().flatten().collect::<Vec<_>>().join(" ")
+}
+
+/// Formats an operation that has the default encoding of workloads.
+pub(crate) fn own_operation(line: &HistoryLine) -> Option<String> {
+    (line.f == "operation" && line.key.is_none()).then(|| as_variant(&line.value))
+}
+
+/// Formats the JSON of an enum as `Debug` formats the enum: `Claim`, `Add(5)`, `Put { key: "a" }`.
+fn as_variant(json: &Value) -> String {
+    let variant = json.as_object().filter(|object| object.len() == 1).and_then(|object| object.iter().next());
+    match variant {
+        None => whole_value(json),
+        Some((name, Value::Object(fields))) => {
+            let fields: Vec<String> =
+                fields.iter().map(|(field, value)| format!("{field}: {value}")).collect();
+            format!("{name} {{ {} }}", fields.join(", "))
+        }
+        Some((name, Value::Array(fields))) => {
+            format!("{name}({})", fields.iter().map(Value::to_string).collect::<Vec<_>>().join(", "))
+        }
+        Some((name, field)) => format!("{name}({field})"),
+    }
 }
 
 /// Returns the steps of an operation on several keys, each with its name, its key and its value.

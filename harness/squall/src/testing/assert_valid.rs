@@ -21,6 +21,7 @@ use crate::store::Store;
 use crate::story::log_text;
 use crate::trial::{Plan, SystemUnderTest};
 
+use super::progress::{Stage, with_progress};
 use super::{Trial, environment};
 
 /// The largest share of vacuous runs that [`Trial::assert_valid`] tolerates, in percent.
@@ -45,15 +46,23 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     #[track_caller]
     pub fn assert_valid(&self) {
         let system = self.tested_system();
+        let seeds = environment::seeds().unwrap_or_else(|| self.seeds.clone());
+        let mut stopped = None;
         if !system.traits().is_in_squall {
             // Some libraries draw random numbers once per process. They do so now, in this trial as in its replays.
-            let first = self.system.run(&self.workload, &self.plan(self.seeds.start), self.options);
+            let first = with_progress(&self.rules.activity, |stage| {
+                stage.set("the first run is in progress".into());
+                self.run_once(&self.plan(self.seeds.start), self.options)
+            });
             if let Some(trial) = self.under_turmoil_after(&first) {
                 return trial.assert_valid();
             }
             if let Err(reason) = squall_still::self_check() {
                 let _ = writeln!(std::io::stderr(), "warning: two runs of one seed may differ: {reason}");
             }
+            // A second run would wait for the same bound. It may also miss an escape that happens once per process.
+            stopped = Some(first)
+                .filter(|first| first.verdict == Verdict::Unknown && seeds.start == self.seeds.start);
         }
         if let Some(path) = std::env::var_os("SQUALL_REPLAY") {
             return self.replay(&system, Path::new(&path));
@@ -63,39 +72,48 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             let exit = cli::main_for(&system, words.map(Into::into));
             return assert!(exit == Exit::Valid, "squall {command}: {exit:?}");
         }
-        let seeds = environment::seeds().unwrap_or_else(|| self.seeds.clone());
         self.print_log(&self.plan(seeds.start));
-        let SeedFindings { failure, vacuous } = self.run_seeds(&seeds);
+        let failure = with_progress(&self.rules.activity, |stage| match stopped {
+            Some(first) => Some(self.report(&system, seeds.start, (first, None), stage)),
+            None => self.find_failure(&system, &seeds, stage),
+        });
+        if let Some(message) = failure {
+            panic!("{message}");
+        }
+    }
+
+    /// Runs the seeds. Returns the message of the panic, if they do not pass.
+    fn find_failure(&self, system: &TestedSystem, seeds: &Range<u64>, stage: &Stage) -> Option<String> {
+        let SeedFindings { failure, vacuous } = self.run_seeds(seeds, stage);
         if let Some((seed, run)) = failure {
-            panic!("{}", self.report(&system, seed, run));
+            return Some(self.report(system, seed, run, stage));
         }
         let total = seeds.end - seeds.start;
-        if vacuous.len() as u64 * 100 > total * VACUOUS_PERCENT_MAX {
-            let seed = *vacuous.first().expect("some are vacuous");
-            let first = self.report(&system, seed, self.run_plan(&self.plan(seed), false));
-            panic!(
-                "vacuous: {} of {total} seeds had too little activity to judge; the first:\n{first}",
-                vacuous.len()
-            );
-        }
+        let seed = *vacuous.first().filter(|_| vacuous.len() as u64 * 100 > total * VACUOUS_PERCENT_MAX)?;
+        let first = self.report(system, seed, self.run_plan(&self.plan(seed), false), stage);
+        Some(format!(
+            "vacuous: {} of {total} seeds had too little activity to judge; the first:\n{first}\nMore .clients(…) and a longer .duration_ms(…) \
+             give more operations. A fault counts only if it meets something: one of the disk needs a server with files.",
+            vacuous.len()
+        ))
     }
 
     /// Runs a plan and prints its log, if `SQUALL_LOG` asks for it.
     fn print_log(&self, plan: &Plan<W::Step>) {
         if environment::wants_log() {
-            let outcome = self.system.run(&self.workload, plan, self.options.traced());
+            let outcome = self.run_once(plan, self.options.traced());
             let _ = write!(std::io::stderr(), "{}", log_text(&plan.config, &outcome));
         }
     }
 
     /// Runs a plan; a second time if it fails or `is_repeated`.
     fn run_plan(&self, plan: &Plan<W::Step>, is_repeated: bool) -> ConfirmedRun {
-        let run = |options| self.system.run(&self.workload, plan, options);
+        let run = |options| self.run_once(plan, options);
         confirm(&run, self.options, run(self.options), is_repeated)
     }
 
     /// Runs the seeds on all cores, up to the first failure.
-    fn run_seeds(&self, seeds: &Range<u64>) -> SeedFindings {
+    fn run_seeds(&self, seeds: &Range<u64>, stage: &Stage) -> SeedFindings {
         let (position, has_failed) = (AtomicU64::new(seeds.start), AtomicBool::new(false));
         // Seeds begin in order and are finished, so the first failure is the same for any number of threads.
         let next = || {
@@ -110,7 +128,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             run
         };
         let mut findings = SeedFindings { failure: None, vacuous: BTreeSet::new() };
+        let mut counts = (0..).map(|count| format!("{count} of {} seeds are done", seeds.end - seeds.start));
+        stage.set(counts.next().unwrap_or_default());
         let done = in_parallel(processors(), &next, &work, &mut |seed, result| {
+            stage.set(counts.next().unwrap_or_default());
             let run = result?;
             if is_failure(&run) {
                 if findings.failure.as_ref().is_none_or(|(first, _)| seed < *first) {
@@ -126,10 +147,26 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     }
 
     /// Stores and shrinks the run of a seed. Returns the message of the panic.
-    fn report(&self, system: &TestedSystem, seed: u64, run: ConfirmedRun) -> String {
+    fn report(&self, system: &TestedSystem, seed: u64, run: ConfirmedRun, stage: &Stage) -> String {
+        stage.set(format!("seed {seed:#x} has failed, and is being shrunk and explained"));
         let run = FinishedRun::new(system, with_json_steps(&self.plan(seed)), run, 0);
         let results = self.results.clone().unwrap_or_else(environment::results);
-        report(run, &results, Duration::from_secs(self.shrink_s))
+        let advice = match run.outcome.violations.first().filter(|_| !system.traits().is_in_squall) {
+            Some(first) if first.check == "start" => {
+                "\nIf the system only starts slowly, raise .start_ms(…)."
+            }
+            Some(first) if first.check == "recovery" => {
+                "\nIf the system only needs more time, raise .recovery_ms(…), or .final_reads_ms(…) for the final reads."
+            }
+            _ => "",
+        };
+        match run.plan.check() {
+            Ok(()) => report(run, &results, Duration::from_secs(self.shrink_s)) + advice,
+            Err(error) => format!(
+                "{}\n  not shrunk, and no replay will read it: {error}",
+                report(run, &results, Duration::ZERO)
+            ),
+        }
     }
 
     /// Runs a stored plan instead of the seeds, and compares the run with the stored one.

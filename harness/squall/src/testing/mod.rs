@@ -7,10 +7,12 @@
 
 mod assert_valid;
 mod environment;
+mod progress;
 
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use squall_workloads::Workload;
 
@@ -22,6 +24,7 @@ use crate::nemesis::{Selection, SelectionError};
 use crate::sim::NEEDS_TURMOIL;
 use crate::trial::{
     HOSTED_MODE, OWN_MODE, Outcome, Plan, PlanSettings, RunConfig, RunOptions, Simulator, SystemUnderTest,
+    TrialRules, limits,
 };
 
 /// The number of seeds that a trial runs twice, to see that runs can be repeated.
@@ -29,6 +32,9 @@ const REPEATED_SEEDS: u64 = 2;
 
 /// The default time for shrinking a failure.
 const SHRINK_S: u64 = 20;
+
+/// The default CPU time for checking one history of a user's system.
+const CHECK_S: u64 = 20;
 
 /// Begins a trial of a system under a workload.
 ///
@@ -49,17 +55,23 @@ pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workl
         workload: workload.name().into(),
         nemesis: "all".into(),
         nodes: system.nodes(),
-        keys: workload.keys(),
+        // A plan has at least one key, even if its workload uses none.
+        keys: workload.keys().max(1),
+        // A plan has at least one client, even if that never runs.
+        clients: if workload.run_rules().has_no_clients { 1 } else { RunConfig::default().clients },
         ..RunConfig::default()
     };
     let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client: None, swarm: true };
     let options = RunOptions { simulator: system.default_simulator(), ..RunOptions::default() };
+    let mut rules = TrialRules::default();
+    rules.check_max = Some(Duration::from_secs(CHECK_S));
     let (system, shrink_s) = (Arc::new(system), SHRINK_S);
     Trial {
         system,
         workload,
         settings,
         options,
+        rules,
         seeds: 0..64,
         has_simulator: false,
         repeated_seeds: REPEATED_SEEDS,
@@ -78,6 +90,7 @@ pub struct Trial<S, W> {
     workload: W,
     settings: PlanSettings,
     options: RunOptions,
+    rules: TrialRules,
     seeds: Range<u64>,
     /// True if the test has selected the simulator.
     has_simulator: bool,
@@ -145,7 +158,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Sets the number of clients that work at the same time.
     #[must_use]
     pub fn clients(mut self, clients: u32) -> Self {
-        assert!(clients > 0, "a trial needs clients");
+        assert!(clients > 0, "a trial needs clients, unless its workload is workloads::none()");
         self.settings.config.clients = clients;
         self
     }
@@ -178,6 +191,61 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     #[must_use]
     pub fn recovery_ms(mut self, recovery_ms: u64) -> Self {
         self.settings.config.recovery_ms = recovery_ms;
+        self
+    }
+
+    /// Sets the time in which the system must answer for the first time, in simulated milliseconds; 10,000 by default.
+    #[must_use]
+    pub fn start_ms(mut self, start_ms: u64) -> Self {
+        self.rules.start_ms = start_ms.min(limits::DURATION_MS_MAX);
+        self
+    }
+
+    /// Sets the time in which the reads at the end of a run must succeed, in simulated milliseconds; 20,000 by default.
+    #[must_use]
+    pub fn final_reads_ms(mut self, final_reads_ms: u64) -> Self {
+        self.rules.final_reads_ms = final_reads_ms.min(limits::DURATION_MS_MAX);
+        self
+    }
+
+    /// Sets the CPU time that the checker has for the history of one run, in seconds; 20 by default. The run is then unknown.
+    #[must_use]
+    pub fn check_s(mut self, seconds: u64) -> Self {
+        self.rules.check_max = Some(Duration::from_secs(seconds));
+        self
+    }
+
+    /// Sets the wall time for which software may keep simulated time from passing, in seconds; 20 by default. The run is then
+    /// unknown, and names the node and the place. Only Linux has this bound.
+    #[must_use]
+    pub fn stall_s(mut self, seconds: u64) -> Self {
+        assert!(seconds > 0, "a step needs time");
+        self.rules.stall_max = Duration::from_secs(seconds);
+        self
+    }
+
+    /// Lets nodes leave the simulation in one way, which otherwise makes a run unknown. No fault acts on what they do there.
+    ///
+    /// | `name` | allows |
+    /// |---|---|
+    /// | a path, such as `logs` | a real file, or a real directory with everything in it |
+    /// | `thread` | threads that do not take turns, such as those that the constructor of a system starts |
+    /// | `socket` | real sockets that were opened before, or are of a kind that is not simulated |
+    /// | `process` | starting programs, and writing to pipes |
+    /// | `system-calls` | io_uring, timerfd and inotify; and running without seccomp |
+    #[must_use]
+    pub fn allow_escape(mut self, name: impl AsRef<std::path::Path>) -> Self {
+        let name = name.as_ref().to_string_lossy();
+        assert!(!name.is_empty(), "an escape has a name");
+        self.rules.allowed_escapes.push(name.into());
+        self
+    }
+
+    /// Lets a power loss keep only what POSIX promises, and not what ext4 does in addition. A new or renamed file then needs an
+    /// fsync of its directory.
+    #[must_use]
+    pub fn strict_disks(mut self) -> Self {
+        self.rules.has_strict_disks = true;
         self
     }
 
@@ -251,19 +319,22 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
 
     /// Runs the first seed and returns the outcome, valid or not.
     pub fn run(&self) -> Outcome {
-        let outcome = self.system.run(&self.workload, &self.plan(self.seeds.start), self.options);
+        let outcome = self.run_once(&self.plan(self.seeds.start), self.options);
         self.under_turmoil_after(&outcome).map_or(outcome, |trial| trial.run())
+    }
+
+    fn run_once(&self, plan: &Plan<W::Step>, options: RunOptions) -> Outcome {
+        self.system.run_by(&self.workload, plan, options, &self.rules)
     }
 
     /// Returns this trial under turmoil, if the test has selected no simulator and a run has shown that it needs turmoil.
     fn under_turmoil_after(&self, outcome: &Outcome) -> Option<Self> {
-        let needs_turmoil =
-            outcome.violations.iter().any(|violation| violation.message.contains(NEEDS_TURMOIL));
+        let needs_turmoil = outcome.remarks.iter().any(|remark| remark.contains(NEEDS_TURMOIL));
         (needs_turmoil && !self.has_simulator).then(|| {
             let Self { system, workload, settings, seeds, results, mutants, .. } = self;
             let (system, workload, settings) = (Arc::clone(system), workload.clone(), settings.clone());
             let (seeds, results, mutants) = (seeds.clone(), results.clone(), mutants.clone());
-            Self { system, workload, settings, seeds, results, mutants, ..*self }
+            Self { system, workload, settings, seeds, results, mutants, rules: self.rules.clone(), ..*self }
                 .simulator(Simulator::Turmoil)
         })
     }
@@ -276,7 +347,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         }
         let (system, workload, bugs) =
             (Arc::clone(&self.system), self.workload.clone(), self.mutants.clone());
-        let subject = Arc::new(TrialSubject { system, workload, bugs });
+        let subject = Arc::new(TrialSubject { system, workload, bugs, rules: self.rules.clone() });
         let experiment = Experiment::own(subject, self.settings.clone(), self.options);
         experiment.system().clone().named(Invocation::by_test(environment::test_command()), &[])
     }

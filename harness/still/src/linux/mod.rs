@@ -5,6 +5,8 @@
 
 #![expect(clippy::cast_possible_truncation, reason = "results of system calls have the width of a register")]
 
+#[cfg(all(target_env = "gnu", not(target_feature = "crt-static")))]
+pub(crate) mod confined;
 mod original;
 mod system_call;
 
@@ -15,15 +17,18 @@ use libc::{clockid_t, size_t, ssize_t, timespec, timeval, timezone};
 use crate::NotSimulated;
 use crate::simulated::{self, Clock};
 
+#[cfg(not(all(target_env = "gnu", not(target_feature = "crt-static"))))]
+pub(crate) use crate::unconfined as confined;
+
 use original::{CLOCK_GETTIME, CLOCK_NANOSLEEP, GETENTROPY, GETRANDOM, NANOSLEEP};
 use system_call::{fail, system_call};
 
 /// A text for people: what is simulated on this platform, and what is not.
 pub const COVERAGE: &str = "\
 Simulated on the thread of a run: the random numbers of the operating system (the order of HashMap, rand, getrandom, \
-uuid) and the clocks (Instant, SystemTime, sleep).
-Not simulated: other threads (std::thread, spawn_blocking); system calls without the C library (rustix, Go, assembler); \
-the processor's counter (rdtsc); addresses used as keys or order; /dev/urandom, process ids and the times of files; \
+uuid) and the clocks (Instant, SystemTime, sleep). With glibc, also the files, sockets and threads of nodes on Squall's hosts.
+Not simulated: clocks and random numbers without the C library (rustix, Go, assembler); \
+the processor's counter (rdtsc); addresses used as keys or order; process ids and the times of files; \
 an allocator that reads the clock and so moves it, such as mimalloc (Instant then differs by less than a microsecond); \
 timeouts of the kernel (a tokio runtime on the thread of a run needs a paused clock).";
 
@@ -48,6 +53,16 @@ fn simulated_clock(clock: clockid_t) -> Option<Clock> {
         | libc::CLOCK_BOOTTIME => Some(Clock::Monotonic),
         _ => None,
     }
+}
+
+/// Sleeps in a run. The thread of a node ends its turn; any other only moves the clocks.
+fn sleep(length_ns: i64) {
+    let length_ns = u64::try_from(length_ns).unwrap_or(0);
+    #[cfg(all(target_env = "gnu", not(target_feature = "crt-static")))]
+    if confined::sleep(length_ns) {
+        return;
+    }
+    simulated::pass(length_ns);
 }
 
 /// Writes random bytes of the run.
@@ -166,7 +181,7 @@ unsafe extern "C" fn time(time: *mut i64) -> i64 {
 unsafe extern "C" fn nanosleep(length: *const timespec, rest: *mut timespec) -> c_int {
     if simulated::is_in_run() {
         // SAFETY: the caller of `nanosleep` passes the length of the sleep.
-        simulated::pass(u64::try_from(to_ns(unsafe { length.read() })).unwrap_or(0));
+        sleep(to_ns(unsafe { length.read() }));
         return 0;
     }
     match NANOSLEEP.get() {
@@ -192,7 +207,7 @@ unsafe extern "C" fn clock_nanosleep(
         let time_ns = to_ns(unsafe { time.read() });
         let is_end = flags & libc::TIMER_ABSTIME != 0;
         let length_ns = if is_end { time_ns.saturating_sub(simulated::peek(clock)) } else { time_ns };
-        simulated::pass(u64::try_from(length_ns).unwrap_or(0));
+        sleep(length_ns);
         return 0;
     }
     match CLOCK_NANOSLEEP.get() {

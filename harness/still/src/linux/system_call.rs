@@ -4,7 +4,7 @@
 
 #![expect(clippy::cast_possible_truncation, reason = "arguments and results have the width of a register")]
 
-use std::arch::{asm, naked_asm};
+use std::arch::naked_asm;
 use std::ffi::{c_int, c_long, c_uint};
 
 use libc::{clockid_t, timespec};
@@ -39,31 +39,43 @@ pub(super) unsafe fn system_call(number: c_long, arguments: [c_long; 6]) -> c_lo
 /// # Safety
 ///
 /// The arguments must be valid for this system call.
-#[cfg(target_arch = "x86_64")]
-pub(super) unsafe fn raw(number: c_long, [a, b, c, d, e, f]: [c_long; 6]) -> c_long {
-    let result;
-    // SAFETY: the registers are those of the kernel's convention, which destroys rcx and r11 only.
-    unsafe {
-        asm!("syscall", inlateout("rax") number => result, in("rdi") a, in("rsi") b, in("rdx") c, in("r10") d,
-            in("r8") e, in("r9") f, lateout("rcx") _, lateout("r11") _, options(nostack));
-    }
-    result
+pub(super) unsafe fn raw(number: c_long, arguments: [c_long; 6]) -> c_long {
+    // SAFETY: the caller passes valid arguments.
+    unsafe { enter_kernel(number, &arguments) }
 }
 
-/// Makes a system call. Returns the negative number of the error if it fails.
-///
-/// # Safety
-///
-/// The arguments must be valid for this system call.
-#[cfg(target_arch = "aarch64")]
-pub(super) unsafe fn raw(number: c_long, [a, b, c, d, e, f]: [c_long; 6]) -> c_long {
-    let result;
-    // SAFETY: the registers are those of the kernel's convention, which destroys x0 only.
-    unsafe {
-        asm!("svc 0", in("x8") number, inlateout("x0") a => result, in("x1") b, in("x2") c, in("x3") d, in("x4") e,
-            in("x5") f, options(nostack));
-    }
-    result
+/// Returns the addresses of the one place from which this crate makes system calls. No filter catches them.
+#[cfg(all(target_env = "gnu", not(target_feature = "crt-static")))]
+pub(super) fn raw_range() -> std::ops::Range<usize> {
+    let start = enter_kernel as *const () as usize;
+    start..start + 36
+}
+
+#[unsafe(naked)]
+unsafe extern "C" fn enter_kernel(number: c_long, arguments: &[c_long; 6]) -> c_long {
+    #[cfg(target_arch = "x86_64")]
+    naked_asm!(
+        ".cfi_startproc",
+        "mov rax, rdi",
+        "mov rdi, [rsi]",
+        "mov rdx, [rsi + 16]",
+        "mov r10, [rsi + 24]",
+        "mov r8, [rsi + 32]",
+        "mov r9, [rsi + 40]",
+        "mov rsi, [rsi + 8]",
+        "syscall",
+        "ret",
+        ".cfi_endproc",
+    );
+    #[cfg(target_arch = "aarch64")]
+    naked_asm!(
+        "mov x8, x0",
+        "ldp x2, x3, [x1, #16]",
+        "ldp x4, x5, [x1, #32]",
+        "ldp x0, x1, [x1]",
+        "svc 0",
+        "ret"
+    );
 }
 
 /// The C function takes a variable number of arguments, which stable Rust cannot define. On both processors they are
@@ -92,6 +104,11 @@ unsafe extern "C" fn answer(
     e: c_long,
     f: c_long,
 ) -> c_long {
+    // SAFETY: the arguments are the caller's.
+    #[cfg(all(target_env = "gnu", not(target_feature = "crt-static")))]
+    if let Some(result) = unsafe { super::confined::answer(number, [a, b, c, d, e, f]) } {
+        return result;
+    }
     if simulated::is_in_run() {
         match number {
             libc::SYS_getrandom => {

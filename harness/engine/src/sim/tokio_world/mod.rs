@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use squall_cluster::node::Micros;
 use squall_cluster::vec_map::VecMap;
-use squall_host::hosts::{Crash, Hosts, HostsConfig, Software};
+use squall_host::Loss;
+use squall_host::disk::DiskConfig;
+use squall_host::hosts::{Hosts, HostsConfig, Software};
 use squall_workloads::Decide;
 use tokio::sync::Notify;
 
@@ -25,9 +27,11 @@ use super::simulation::HostFuture;
 use super::world::NodeEvent;
 
 mod links;
+mod process;
 mod surface;
 
 use links::{SharedLinks, SimulatedLinks};
+pub(crate) use process::open_static_descriptors;
 
 /// The time from the failure of a disk to the restart of the server that it stopped.
 const RESTART_AFTER: Micros = Micros::from_millis(700);
@@ -47,6 +51,8 @@ pub(crate) struct TokioWorldConfig {
     pub(crate) decide: Decide,
     /// True if the run records every message in a trace.
     pub(crate) trace: bool,
+    /// True if disks keep only what POSIX promises.
+    pub(crate) has_strict_disks: bool,
     pub(crate) role: RoleOfServer,
     /// A notification for each client, which crashes it.
     pub(crate) crash_signals: Vec<Rc<Notify>>,
@@ -91,18 +97,32 @@ impl TokioWorld {
         config: TokioWorldConfig,
         mut start: impl FnMut(usize) -> Box<dyn FnMut() -> HostFuture>,
     ) -> Self {
-        let TokioWorldConfig { servers, latency, sync_ms, decide, trace, role, crash_signals } = config;
+        let TokioWorldConfig {
+            servers,
+            latency,
+            sync_ms,
+            decide,
+            trace,
+            has_strict_disks,
+            role,
+            crash_signals,
+        } = config;
         let network = Network::new((servers.len(), crash_signals.len()), latency, (false, false));
         let clients = (0..crash_signals.len()).map(|client| format!("c{client}"));
         let names: Vec<String> = servers.iter().cloned().chain(clients).collect();
         let links = Rc::new(RefCell::new(SimulatedLinks::new(network, decide, servers.len(), &names, trace)));
-        let mut hosts = Hosts::new(HostsConfig {
+        let (mut disks, is_confined) = (DiskConfig::default(), squall_still::is_confined());
+        (disks.is_strict, disks.locate) = (has_strict_disks, trace.then_some(squall_still::place as _));
+        let working_directory = std::env::current_dir().ok().filter(|_| is_confined);
+        disks.working_directory = working_directory.unwrap_or_default().to_string_lossy().into();
+        let hosts = HostsConfig {
             names,
             key: decide.key,
             links: Box::new(SharedLinks(Rc::clone(&links))),
             draw: Box::new(move |site, words| decide.at(site, &words).u64()),
             sync_ms,
-        });
+        };
+        let mut hosts = Hosts::with(hosts, &disks, is_confined.then_some(process::launch as _));
         for (index, name) in servers.iter().enumerate() {
             hosts.add(name, start(index));
         }
@@ -202,6 +222,15 @@ impl TokioWorld {
         self.servers[index].role = role;
     }
 
+    /// Ends the software of a server. Its last logs and panics do not count. Returns true if a power loss has hit a disk with data.
+    fn stop(&mut self, index: usize, loss: Option<Loss>) -> bool {
+        let panics = PanicRecorder::count();
+        NodeLog::select(None);
+        let has_hit_data = self.hosts.stop(index, loss);
+        PanicRecorder::excuse_from(panics);
+        has_hit_data
+    }
+
     /// Runs a server until its clock shows `until_ms`.
     ///
     /// Software may end after an error of its disk, and then starts again later. It may also end if its data is damaged, and then
@@ -230,7 +259,7 @@ impl TokioWorld {
             return result;
         };
         PanicRecorder::excuse_from(panics);
-        self.hosts.crash(index, Crash::Process);
+        self.stop(index, None);
         self.add_node_event(index, "disk-failed", detail.into());
         Ok(())
     }

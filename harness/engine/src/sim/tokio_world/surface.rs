@@ -3,7 +3,8 @@
 use std::hash::Hasher;
 
 use siphasher::sip128::Hasher128;
-use squall_host::hosts::{Crash, DiskDamage};
+use squall_cluster::node::Micros;
+use squall_host::hosts::DiskDamage;
 use squall_host::{DiskFaults, Loss};
 
 use crate::nemesis::{
@@ -47,9 +48,14 @@ impl TokioWorld {
         let mut links = self.links.borrow_mut();
         links.digest.write_u64(self.now.0 << 8 | server as u64);
         links.digest.write(kind.as_bytes());
+        drop(links);
+        self.list_node_event(server, self.now, kind, detail);
+    }
+
+    fn list_node_event(&mut self, server: usize, time: Micros, kind: &'static str, detail: String) {
         if self.node_events.len() < NODE_EVENTS_MAX {
-            let trace_position = links.trace.as_ref().map_or(0, Vec::len);
-            self.node_events.push(NodeEvent { time: self.now, server, kind, detail, trace_position });
+            let trace_position = self.links.borrow().trace.as_ref().map_or(0, Vec::len);
+            self.node_events.push(NodeEvent { time, server, kind, detail, trace_position });
         }
     }
 }
@@ -102,15 +108,22 @@ impl Surface for TokioWorld {
         if !self.is_up(server) {
             return;
         }
-        let (crash, detail) = match loss {
-            DiskLoss::Nothing => (Crash::Process, "the process ends"),
-            DiskLoss::Unsynced => (Crash::Machine(Loss::Unsynced), "the machine loses its power"),
-            DiskLoss::Torn => (Crash::Machine(Loss::Torn), "the machine loses its power during a write"),
+        let (loss, detail) = match loss {
+            DiskLoss::Nothing => (None, "the process ends"),
+            DiskLoss::Unsynced => (Some(Loss::Unsynced), "the machine loses its power"),
+            DiskLoss::Torn => (Some(Loss::Torn), "the machine loses its power during a write"),
         };
-        self.hosts.crash(server, crash);
+        let has_hit_data = self.stop(server, loss);
         self.servers[server].restart_at = None;
-        self.count(fault);
+        // A fault of the disk, such as a torn write, shows nothing about a server without files.
+        if has_hit_data || !self.servers[server].disk_faults.iter().any(|(by, _)| *by == fault) {
+            self.count(fault);
+        }
         self.add_node_event(server, "crash", detail.into());
+        // Only a run with a trace knows them, so they are no part of the digest. A fault begins at the end of the step.
+        for lost in self.hosts.take_lost_changes(server) {
+            self.list_node_event(server, Micros(self.now.0 + 1_000), "lost", lost);
+        }
     }
 
     fn start(&mut self, server: usize) {
@@ -228,6 +241,10 @@ impl RecordedWorld for TokioWorld {
             self.links.borrow().trace.as_ref().is_some_and(|trace| trace.len() >= TRACE_ENTRIES_MAX);
         let full = format!("the recording reached its bound of {TRACE_ENTRIES_MAX} entries and stops there");
         if is_full { vec![full] } else { Vec::new() }
+    }
+
+    fn unreachable_port(&self) -> Option<(usize, u16)> {
+        self.hosts.unreachable_port()
     }
 
     fn node_states(&self) -> Vec<String> {

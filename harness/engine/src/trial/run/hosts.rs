@@ -49,6 +49,7 @@ pub(super) fn start_hosts(
     clients: ClientExecutor,
     crash_signals: &[Rc<Notify>],
     trace: bool,
+    has_strict_disks: bool,
 ) -> Rc<RefCell<TokioWorld>> {
     let role = {
         let (system, nodes) = (Rc::clone(system), system.nodes());
@@ -60,6 +61,7 @@ pub(super) fn start_hosts(
         sync_ms: (plan.config.sync_min_ms, plan.config.sync_max_ms),
         decide: Decide::new(plan.key),
         trace,
+        has_strict_disks,
         role,
         crash_signals: crash_signals.to_vec(),
     };

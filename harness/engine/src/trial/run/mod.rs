@@ -3,6 +3,7 @@
 //! The outcome depends only on the system, the workload and the plan. A run uses one thread and shares nothing with
 //! other runs.
 
+mod doubts;
 mod faults;
 mod hosts;
 
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
-use squall_checker::{Verdict, Violation};
+use squall_checker::Violation;
 use squall_cluster::encoding::encode_onto;
 use squall_cluster::node::Micros;
 use squall_workloads::workload::RunRules;
@@ -21,7 +22,7 @@ use squall_workloads::{Client, Workload};
 use tokio::sync::Notify;
 
 use crate::nemesis::{Endpoint, Nemesis};
-use crate::sim::{Coverage, Panic, RecordedWorld, Simulation, TurmoilFaults};
+use crate::sim::{Panic, PanicRecorder, RecordedWorld, Simulation, TurmoilFaults};
 
 use super::client_executor::{ClientExecutor, ClientFuture, StepWaker};
 use super::client_task::{ClientTask, SharedState};
@@ -29,14 +30,13 @@ use super::config::limits;
 use super::hosted_system::{ConnectClient, HostedSystem};
 use super::operations::{Operations, WorkloadOperations};
 use super::options::{RunOptions, Simulator};
-use super::outcome::{FaultRecord, OperationCounts, Outcome};
+use super::outcome::{FaultRecord, Outcome};
 use super::phase::RunPhase;
 use super::plan::{Minima, Plan};
+use super::rules::TrialRules;
 
-/// The time in which a system must answer for the first time.
-const START_MAX: Micros = Micros::from_millis(10_000);
-/// The time in which the final reads must end.
-const QUIET_MAX: Micros = Micros::from_millis(20_000);
+/// The time that a system has to start if no operation can ask whether it has.
+const START_WITHOUT_PING: Micros = Micros::from_millis(200);
 /// The extra time for recovery with each further operation of a client, in milliseconds.
 const RECOVERY_PER_OPERATION_MS: u64 = 50;
 /// The extra time before a client cancels an operation, so that a connection with a timeout of its own can report
@@ -50,6 +50,7 @@ pub(crate) fn run<C: ConnectClient, W: Workload>(
     workload: Rc<W>,
     plan: &Plan<W::Step>,
     options: RunOptions,
+    trial: &TrialRules,
 ) -> Outcome
 where
     C::Client: Client<W::Spec>,
@@ -61,7 +62,9 @@ where
     if let Some(servers) = service.servers.filter(|_| !rules.spares_last_server) {
         nodes.truncate(servers as usize);
     }
-    let start_max = service.start_max.map_or(START_MAX, |time| Micros::from_millis(time.as_secs() * 1_000));
+    let start_max = service
+        .start_max
+        .map_or(Micros::from_millis(trial.start_ms), |time| Micros::from_millis(time.as_secs() * 1_000));
     // A schedule decides by itself when a client gives up.
     let timeout_ms = if plan.schedule.is_some() { limits::DURATION_MS_MAX } else { plan.config.timeout_ms };
     let clients = (0..).zip(&plan.script).map(|(client, script)| -> ClientFuture {
@@ -80,7 +83,7 @@ where
         };
         Box::pin(task.run(script.clone()))
     });
-    let futures = clients.collect();
+    let futures = clients.filter(|_| !rules.has_no_clients).collect();
     let is_in_progress = Box::new(move || workload.is_in_progress(None));
     let clients = RunClients {
         futures,
@@ -92,7 +95,7 @@ where
         start_max,
         is_in_progress,
     };
-    Run::new(system, clients, plan.without_script(), options).finish()
+    Run::new(system, clients, plan.without_script(), options, trial.clone()).finish()
 }
 
 /// The clients of a run, independent of the system and the workload.
@@ -114,6 +117,7 @@ struct RunClients {
 struct Run {
     plan: Plan<()>,
     options: RunOptions,
+    trial: TrialRules,
     system: Rc<dyn HostedSystem>,
     world: Option<Rc<RefCell<dyn RecordedWorld>>>,
     simulation: Simulation,
@@ -143,7 +147,10 @@ impl Run {
         mut clients: RunClients,
         plan: Plan<()>,
         options: RunOptions,
+        trial: TrialRules,
     ) -> Self {
+        // On Squall's hosts, nodes have threads of their own.
+        squall_still::watch(options.simulator != Simulator::Tokio);
         let step_waker = Arc::new(StepWaker::new(options.simulator == Simulator::EventLoop));
         let before_round = {
             let system = Rc::clone(&system);
@@ -156,9 +163,16 @@ impl Run {
         let executor = ClientExecutor::new(futures, before_round, Arc::clone(&step_waker));
         let (simulation, world) = match options.simulator {
             Simulator::Tokio => {
-                let world =
-                    hosts::start_hosts(&system, &plan, executor, &clients.crash_signals, options.trace);
-                (Simulation::hosts(Rc::clone(&world)), Some(world as _))
+                let (panics, signals) = (PanicRecorder::start(), &clients.crash_signals);
+                let world = hosts::start_hosts(
+                    &system,
+                    &plan,
+                    executor,
+                    signals,
+                    options.trace,
+                    trial.has_strict_disks,
+                );
+                (Simulation::hosts(Rc::clone(&world), panics), Some(world as _))
             }
             simulator => {
                 let world = system.world().map(|world| -> Rc<RefCell<dyn RecordedWorld>> { world });
@@ -168,6 +182,7 @@ impl Run {
         let spared = clients.rules.spares_last_server.then(|| system.nodes().len() - 1);
         Self {
             options,
+            trial,
             world,
             simulation,
             turmoil_faults: TurmoilFaults::default(),
@@ -195,6 +210,7 @@ impl Run {
         if let Err(mut violations) = self.run_phases() {
             self.violations.append(&mut violations);
         }
+        squall_still::watch(false);
         self.count_fault_effects();
         self.judge()
     }
@@ -216,16 +232,19 @@ impl Run {
     }
 
     fn run_phases(&mut self) -> Result<(), Vec<Violation>> {
-        let RunRules { start_extra_ms, final_reads_extra_ms, .. } = self.clients.rules;
+        let RunRules { start_extra_ms, final_reads_extra_ms, has_no_ping, .. } = self.clients.rules;
         self.step_until(
             Micros(self.clients.start_max.0 + Micros::from_millis(start_extra_ms).0),
-            |run| run.clients.shared.progress.borrow().has_answered,
+            |run| {
+                run.clients.shared.progress.borrow().has_answered
+                    || has_no_ping && run.now() >= START_WITHOUT_PING
+            },
             "start",
             "the system did not answer",
         )?;
         if self.plan.begins_with_schedule() {
             // A prescribed order begins with equal replicas, so that it means the same in every run.
-            self.settle(START_MAX)?;
+            self.settle(Micros::from_millis(self.trial.start_ms))?;
         }
         self.enter(RunPhase::Chaos);
         self.run_chaos()?;
@@ -258,7 +277,7 @@ impl Run {
         self.clients.operations.borrow_mut().require_final_reads(self.clients.servers);
         self.enter(RunPhase::Quiet);
         self.step_until(
-            Micros(QUIET_MAX.0 + Micros::from_millis(final_reads_extra_ms).0),
+            Micros::from_millis(self.trial.final_reads_ms + final_reads_extra_ms),
             |run| {
                 let has_final_reads = run.clients.operations.borrow().has_final_reads();
                 !has_final_reads && run.clients.shared.progress.borrow().repeated == 0
@@ -349,7 +368,7 @@ impl Run {
         self.clients.shared.phase.enter(phase);
     }
 
-    /// Simulates one millisecond. The errors are panics, or none if the run ends at a broken invariant.
+    /// Simulates one millisecond. The errors are panics, or none if the run ends at a broken invariant or an escape.
     fn step(&mut self) -> Result<(), Vec<Violation>> {
         let now = self.now();
         self.clients.shared.progress.borrow_mut().now = now;
@@ -360,6 +379,10 @@ impl Run {
             self.step_waker.wake();
         }
         self.simulation.step().map_err(|panics| self.violations_of(panics, now))?;
+        squall_still::beat();
+        if squall_still::escape().is_some() {
+            return Err(Vec::new());
+        }
         if self.breach.is_none()
             && let Err(breach) = self.system.probe()
         {
@@ -417,36 +440,27 @@ impl Run {
     }
 
     fn judge(self) -> Outcome {
+        let doubt = self.doubt();
         let mut outcome = Outcome {
-            verdict: Verdict::Valid,
             violations: self.violations.into_iter().chain(self.breach).collect(),
-            remarks: Vec::new(),
-            checks: Vec::new(),
-            digest: String::new(),
-            operations: OperationCounts::default(),
             faults: self.faults,
             outside_model: self.nemesis.outside_model(),
             phases: self.phases,
             simulated_us: self.simulation.now().0,
             recovery_us: self.recovery_us,
-            lines: Vec::new(),
-            node_events: Vec::new(),
-            nodes: self.names,
-            messages: Vec::new(),
-            node_states: Vec::new(),
-            coverage: Coverage::default(),
-            trace: Vec::new(),
-            processor_time: Duration::ZERO,
-            is_repeatable: true,
-            calls_digest: 0,
+            ..Outcome::empty(self.names)
         };
         drop(self.simulation);
         let operations = &self.clients.operations;
         let minima = self.plan.minima.map(|minima| match self.clients.rules.is_one_operation_enough {
+            _ if self.clients.rules.has_no_clients => Minima { ok: 0, ..minima },
             true => Minima { ok: 1, ok_percent: 0, concurrent_percent: 0, ..minima },
             false => minima,
         });
-        operations.borrow_mut().judge(minima, self.chaos_operations, &mut outcome);
+        operations.borrow_mut().judge(minima, self.chaos_operations, &self.trial, &mut outcome);
+        if let Some(doubt) = doubt {
+            doubts::make_unknown(&mut outcome, doubt);
+        }
         let mut digest = SipHasher13::new_with_keys(self.plan.key, 1);
         let mut bytes = Vec::new();
         for line in &outcome.lines {

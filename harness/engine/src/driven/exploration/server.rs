@@ -1,0 +1,203 @@
+//! A driven node as a server of an exploration, with the disk and the connections that a trial gives it.
+//!
+//! The explorer keeps every record that a step writes. So this server holds records back until their sync has ended, which is a
+//! step of its own. A crash loses all that it holds back.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::fmt::{self, Debug};
+use std::hash::{Hash, Hasher};
+
+use squall_cluster::explored::Explored;
+use squall_cluster::node::{Effects, Input, Micros, Never, Node, NodeId, Output, Stored, SyncRequest, Write};
+
+use crate::driven::RequestId;
+use crate::driven::host::{DrivenTimer, Host, HostConfig};
+use crate::driven::message::DrivenMessage;
+
+use super::Explorable;
+use super::message::{Content, Message};
+
+/// A record on the disk of a server.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Record<R> {
+    Own(R),
+    /// A request has arrived. Its connection does not deliver it again, not even after a crash.
+    Request(RequestId),
+}
+
+/// The only timer of a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Tick;
+
+/// A sync that has not ended.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct PendingSync<R, M> {
+    records: Vec<R>,
+    /// The messages that wait for it; `None` if later ones do not.
+    held: Option<Vec<(NodeId, M)>>,
+    flushed: Option<DrivenTimer>,
+}
+
+#[derive(Clone)]
+pub(super) struct Server<N: Explorable> {
+    pub(super) host: Host<N>,
+    requests: BTreeSet<RequestId>,
+    unsynced: Vec<N::Record>,
+    syncs: VecDeque<PendingSync<N::Record, Message<N>>>,
+    /// The number of the start, and of the syncs that have ended since.
+    synced: (u64, u64),
+}
+
+impl<N: Explorable> Server<N> {
+    fn parts(&self) -> impl Eq + Hash {
+        (&self.host, &self.requests, &self.unsynced, &self.syncs, self.synced)
+    }
+
+    /// Lets the node take an input, and carries out what it requests.
+    fn step(
+        &mut self,
+        config: &HostConfig<N>,
+        now: Micros,
+        input: Input<Host<N>>,
+        effects: &mut Effects<Self>,
+    ) {
+        let mut own = Effects::new();
+        self.host.on(config, now, input, &mut own);
+        let SyncRequest::Explicit { writes, early_outputs, blocks, then } = own.sync else {
+            unreachable!("a driven node requests its syncs")
+        };
+        let mut covered = (writes == Some(0)).then(|| std::mem::take(&mut self.unsynced));
+        for (count, write) in (1..).zip(own.writes) {
+            match write {
+                Write::Append(record) => self.unsynced.push(record),
+                Write::Replace(records) => {
+                    self.unsynced.clear();
+                    self.syncs.iter_mut().for_each(|sync| sync.records.clear());
+                    covered.iter_mut().for_each(Vec::clear);
+                    let requests = self.requests.iter().copied().map(Record::Request);
+                    effects.replace(records.into_iter().map(Record::Own).chain(requests).collect());
+                }
+            }
+            if writes == Some(count) {
+                covered = Some(std::mem::take(&mut self.unsynced));
+            }
+        }
+        let (mut early, mut late) = (Vec::new(), Vec::new());
+        for (index, output) in own.outputs.into_iter().enumerate() {
+            match output {
+                Output::Send { to, message } if index < early_outputs => {
+                    early.push((to, Content::Driven(message).into()))
+                }
+                Output::Send { to, message } => late.push((to, Content::Driven(message).into())),
+                Output::Event(event) => event.as_failure().into_iter().for_each(|text| effects.event(text)),
+                Output::Answer(never) => match never {},
+            }
+        }
+        // If nothing can be seen before the end of the sync, it need not be a step of its own.
+        let is_hidden = early.is_empty() && then.is_none() && self.syncs.is_empty();
+        self.send(early, effects);
+        let Some(records) = covered else { return };
+        self.syncs.push_back(PendingSync { records, held: blocks.then_some(late), flushed: then });
+        if is_hidden {
+            self.end_sync(config, now, effects);
+        } else if self.syncs.len() == 1 {
+            effects.send(config.id, Content::Synced(self.synced.0, self.synced.1).into());
+        }
+    }
+
+    fn send(&mut self, messages: Vec<(NodeId, Message<N>)>, effects: &mut Effects<Self>) {
+        match self.syncs.iter_mut().rev().find_map(|sync| sync.held.as_mut()) {
+            Some(held) => held.extend(messages),
+            None => messages.into_iter().for_each(|(to, message)| effects.send(to, message)),
+        }
+    }
+
+    fn end_sync(&mut self, config: &HostConfig<N>, now: Micros, effects: &mut Effects<Self>) {
+        let Some(PendingSync { records, held, flushed }) = self.syncs.pop_front() else { return };
+        records.into_iter().for_each(|record| effects.persist(Record::Own(record)));
+        held.into_iter().flatten().for_each(|(to, message)| effects.send(to, message));
+        if !self.syncs.is_empty() {
+            effects.send(config.id, Content::Synced(self.synced.0, self.synced.1).into());
+        }
+        if let Some(timer) = flushed {
+            self.step(config, now, Input::Timer(timer), effects);
+        }
+    }
+}
+
+impl<N: Explorable> Node for Server<N> {
+    type Config = HostConfig<N>;
+    type Message = Message<N>;
+    type Timer = Tick;
+    type Record = Record<N::Record>;
+    type Invocation = Never;
+    type Answer = Never;
+    /// The words of a call of `Io::fail`.
+    type Event = String;
+
+    fn boot(
+        config: &HostConfig<N>,
+        start: u64,
+        disk: &[Stored<Self::Record>],
+        effects: &mut Effects<Self>,
+    ) -> Self {
+        let (mut own, mut requests) = (Vec::new(), BTreeSet::new());
+        for stored in disk {
+            match stored.record.clone() {
+                Some(Record::Request(id)) => _ = requests.insert(id),
+                Some(Record::Own(record)) => own.push(Stored::new(record)),
+                None => own.push(Stored { record: None, intact: false }),
+            }
+        }
+        effects.arm(Tick, config.tick..=Micros(2 * config.tick.0));
+        let host = Host::boot(config, start, &own, &mut Effects::new());
+        Self { host, requests, unsynced: Vec::new(), syncs: VecDeque::new(), synced: (start, 0) }
+    }
+
+    fn on(&mut self, config: &HostConfig<N>, now: Micros, input: Input<Self>, effects: &mut Effects<Self>) {
+        let (from, message) = match input {
+            Input::Timer(Tick) => {
+                effects.arm(Tick, config.tick..=Micros(2 * config.tick.0));
+                return self.step(config, now, Input::Timer(DrivenTimer::Tick), effects);
+            }
+            Input::Message { from, message } => (from, message.value),
+        };
+        match message {
+            Content::Synced(start, number) if (start, number) == self.synced => {
+                self.synced.1 += 1;
+                self.end_sync(config, now, effects);
+            }
+            Content::Synced(..) => {}
+            Content::Driven(DrivenMessage::Request(id, _)) if !self.requests.insert(id) => {}
+            Content::Driven(DrivenMessage::Peer { number, .. }) if self.host.is_overtaken(from, number) => {}
+            Content::Driven(message) => {
+                if let DrivenMessage::Request(id, _) = message {
+                    effects.persist(Record::Request(id));
+                }
+                self.step(config, now, Input::Message { from, message }, effects);
+            }
+        }
+    }
+}
+
+impl<N: Explorable> Explored for Server<N> {}
+
+impl<N: Explorable> PartialEq for Server<N> {
+    fn eq(&self, other: &Self) -> bool {
+        self.parts() == other.parts()
+    }
+}
+
+impl<N: Explorable> Eq for Server<N> {}
+
+impl<N: Explorable> Hash for Server<N> {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.parts().hash(hasher);
+    }
+}
+
+impl<N: Explorable> Debug for Server<N> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Server").field("unsynced", &self.unsynced).finish_non_exhaustive()
+    }
+}

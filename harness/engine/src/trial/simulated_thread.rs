@@ -1,0 +1,101 @@
+//! The thread on which a user's system runs. Its clocks and random numbers are simulated, and its nodes are confined.
+
+use std::panic::resume_unwind;
+use std::thread;
+
+use cpu_time::ThreadTime;
+use squall_checker::Verdict;
+use squall_still::{Confinement, Stall};
+
+use crate::sim::{NodeLog, PanicRecorder, open_static_descriptors};
+
+use super::config::{DRIVEN_MODE, HOSTED_MODE, OWN_MODE, RunConfig};
+use super::options::RunOptions;
+use super::outcome::Outcome;
+use super::planted_bug::{share_bugs, switch_on};
+use super::rules::TrialRules;
+
+/// The size of the stack on which a user's system runs, as large as that of a main thread.
+const STACK_BYTES: usize = 8 << 20;
+
+/// The settings of the thread of one run.
+pub(crate) struct SimulatedThread<'a> {
+    pub(crate) key: u64,
+    pub(crate) config: &'a RunConfig,
+    pub(crate) options: RunOptions,
+    pub(crate) rules: &'a TrialRules,
+    /// Returns the names of the servers.
+    pub(crate) nodes: &'a dyn Fn() -> Vec<String>,
+}
+
+impl SimulatedThread<'_> {
+    /// Calls `run` on a new thread, and adds its log and its processor time to the outcome.
+    ///
+    /// `HashMap` and `rand` draw random numbers once per thread, so each run needs a new thread.
+    pub(crate) fn run(self, run: impl FnOnce() -> Outcome + Send) -> Outcome {
+        let Self { key, config, options, rules, nodes } = self;
+        let run_simulated = || {
+            let _run = squall_still::Run::enter(key);
+            fastrand::seed(key);
+            switch_on(&config.bugs);
+            let log = NodeLog::start();
+            let mut outcome = run();
+            outcome.remarks.extend(log.finish(&outcome.nodes, &outcome.trace, &mut outcome.node_events));
+            outcome
+        };
+        let run_here = || {
+            let mut outcome = run_simulated();
+            outcome.processor_time += ThreadTime::try_now().map(|now| now.as_duration()).unwrap_or_default();
+            outcome
+        };
+        // The nodes that stand for programs are Squall's own, and need the real machine.
+        if ![HOSTED_MODE, OWN_MODE, DRIVEN_MODE].contains(&config.mode.as_str()) {
+            return thread::scope(|scope| {
+                let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, run_here);
+                thread.expect("the system has threads").join().unwrap_or_else(|panic| resume_unwind(panic))
+            });
+        }
+        if config.mode == HOSTED_MODE {
+            open_static_descriptors();
+        }
+        let mut confinement = Confinement::default();
+        confinement.allowed.clone_from(&rules.allowed_escapes);
+        (confinement.stall_max, confinement.records_places) = (rules.stall_max, options.trace);
+        (confinement.node, confinement.inherit) = (NodeLog::selected, inherit);
+        squall_still::confine(confinement, STACK_BYTES, run_here)
+            .unwrap_or_else(|stall| stalled(&stall, nodes(), rules))
+    }
+}
+
+/// Returns a function that lets a new thread of a node belong to the run of the current thread. It is called before the
+/// standard library knows that thread, so it must not ask for the thread's handle.
+fn inherit() -> Box<dyn FnOnce()> {
+    let (log, panics, bugs) = (NodeLog::share(), PanicRecorder::share(), share_bugs());
+    Box::new(move || {
+        log();
+        panics();
+        bugs();
+    })
+}
+
+/// Returns the words that name a place in the user's code after a sentence, if it is known.
+pub(super) fn in_place(place: &str) -> String {
+    if place.is_empty() { String::new() } else { format!(", in {place}") }
+}
+
+/// Returns the outcome of a run that was given up.
+fn stalled(stall: &Stall, nodes: Vec<String>, rules: &TrialRules) -> Outcome {
+    let node = stall.node.and_then(|node| nodes.get(node)).map_or("a client or a check", String::as_str);
+    let remark = format!(
+        "{node} has kept simulated time from passing for {} s of wall time{}. Let loops await or sleep, and let `probe` take no \
+         lock that a waiting thread may hold. If the work is only long, raise .stall_s(…)",
+        rules.stall_max.as_secs(),
+        in_place(&stall.place),
+    );
+    Outcome {
+        verdict: Verdict::Unknown,
+        remarks: vec![remark],
+        is_repeatable: false,
+        ..Outcome::empty(nodes)
+    }
+}

@@ -1,0 +1,153 @@
+//! The latest changes of a disk with their places in the software, so that a power loss can name those that it undoes.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt::{self, Display};
+use std::ops::Range;
+use std::rc::Rc;
+
+use super::Inode;
+use super::content::{Content, index};
+use super::tree::Tree;
+
+/// The number of changes that are kept.
+const CHANGES_MAX: usize = 4_096;
+/// The number of files whose lost changes are described.
+const FILES_MAX: usize = 3;
+
+/// Returns the place in the software that runs now. Its text is empty if the place is unknown.
+pub type Locate = fn() -> Rc<dyn Display>;
+
+#[derive(Debug)]
+enum Act {
+    /// A write. No sync makes it durable after one has failed for it.
+    Write {
+        file: Inode,
+        bytes: Range<u64>,
+        has_failed: bool,
+    },
+    Names {
+        words: &'static str,
+        path: String,
+    },
+}
+
+/// The latest changes of a disk. It is empty without a way to find their places.
+#[derive(Default)]
+pub(super) struct ChangeLog {
+    pub(super) locate: Option<Locate>,
+    changes: VecDeque<(u64, Act, Rc<dyn Display>)>,
+    /// The number of all changes so far.
+    pub(super) last: u64,
+    /// The latest name of each file.
+    paths: BTreeMap<Inode, String>,
+}
+
+impl fmt::Debug for ChangeLog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ChangeLog").field("last", &self.last).finish_non_exhaustive()
+    }
+}
+
+impl ChangeLog {
+    fn note(&mut self, act: impl FnOnce() -> Act) {
+        self.last += 1;
+        let Some(locate) = self.locate else { return };
+        if self.changes.len() == CHANGES_MAX {
+            self.changes.pop_front();
+        }
+        self.changes.push_back((self.last, act(), locate()));
+    }
+
+    pub(super) fn note_write(&mut self, file: Inode, bytes: Range<u64>) {
+        self.note(|| Act::Write { file, bytes, has_failed: false });
+    }
+
+    pub(super) fn note_names(&mut self, words: &'static str, path: &str, named: Option<Inode>) {
+        self.note(|| Act::Names { words, path: path.into() });
+        named.into_iter().for_each(|inode| self.note_path(inode, path));
+    }
+
+    pub(super) fn note_path(&mut self, inode: Inode, path: &str) {
+        if self.locate.is_some() {
+            self.paths.insert(inode, path.into());
+        }
+    }
+
+    /// Notes the end of a sync that covers the writes to a file up to the change `last`.
+    pub(super) fn note_sync(&mut self, synced: Inode, last: u64, is_failure: bool) {
+        self.changes.retain_mut(|(number, act, _)| match act {
+            Act::Write { file, has_failed, .. } if *file == synced && *number <= last => {
+                *has_failed |= is_failure;
+                *has_failed
+            }
+            _ => true,
+        });
+    }
+
+    /// Empties the log. Describes the changes that a power loss has undone: the first of each file, with the number of the others.
+    pub(super) fn take_lost(&mut self, before: &mut Tree, after: &mut Tree) -> Vec<String> {
+        let mut lost = std::mem::take(&mut self.changes);
+        lost.retain(|(_, act, _)| match act {
+            Act::Write { file, bytes, .. } => {
+                let read = |content: &Content| {
+                    let mut buffer = vec![0; index(bytes.end - bytes.start)];
+                    (content.read(bytes.start, &mut buffer), buffer)
+                };
+                let [old, new] =
+                    [&*before, &*after].map(|tree| tree.files.get(file).map(|one| read(&one.current)));
+                old != new && before.links(*file) + after.links(*file) > 0
+            }
+            Act::Names { path, .. } => before.find(path).ok() != after.find(path).ok(),
+        });
+        self.describe(lost, "")
+    }
+
+    /// Returns a log for the disk on which the destructors of crashed software write.
+    pub(super) fn scratch(&self) -> Self {
+        Self { locate: self.locate, paths: self.paths.clone(), ..Self::default() }
+    }
+
+    /// Empties the log of such a disk, and describes its writes.
+    pub(super) fn take_unwritten(&mut self) -> Vec<String> {
+        let mut writes = std::mem::take(&mut self.changes);
+        writes.retain(|(_, act, _)| matches!(act, Act::Write { .. }));
+        self.describe(writes, ", which was still in its memory")
+    }
+
+    fn describe(&self, mut lost: VecDeque<(u64, Act, Rc<dyn Display>)>, remark: &str) -> Vec<String> {
+        let mut described = Vec::new();
+        while let Some((_, act, place)) = lost.pop_front().filter(|_| described.len() < FILES_MAX) {
+            let count = lost.len();
+            let path = self.path_of(&act);
+            let is_write = |act: &Act| matches!(act, Act::Write { .. });
+            lost.retain(|(_, other, _)| self.path_of(other) != path || is_write(other) != is_write(&act));
+            // The directories above a file may have random names.
+            let name = path.rsplit('/').next().unwrap_or_default().escape_debug();
+            let what = match &act {
+                Act::Write { bytes, .. } => {
+                    let count = bytes.end - bytes.start;
+                    format!(
+                        "the write of {count} byte{} at offset {} of {name}",
+                        if count == 1 { "" } else { "s" },
+                        bytes.start
+                    )
+                }
+                Act::Names { words, .. } => format!("{words} {name}"),
+            };
+            let place = Some(place.to_string()).filter(|place| !place.is_empty());
+            let place = place.map(|place| format!(", made in {place}")).unwrap_or_default();
+            described.push(match count - lost.len() {
+                0 => format!("{what}{remark}{place}"),
+                more => format!("{what}{remark}{place}, and {more} more"),
+            });
+        }
+        described
+    }
+
+    fn path_of<'a>(&'a self, act: &'a Act) -> &'a str {
+        match act {
+            Act::Write { file, .. } => self.paths.get(file).map_or("a file", String::as_str),
+            Act::Names { path, .. } => path,
+        }
+    }
+}

@@ -1,0 +1,251 @@
+//! The files and directories of a disk, twice: as software sees them, and as they are durable.
+//!
+//! The real file system may lie below the tree. A real name then enters the tree when software first asks for it, as if it had
+//! always been there. Nothing here changes a real file.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use squall_durability::Store;
+
+use super::Inode;
+use super::content::{Content, Page};
+
+const ROOT: Inode = 1;
+
+/// The directories that exist on a new disk, and look empty.
+const FIRST_DIRECTORIES: [&str; 5] = ["/", "/tmp", "/var/lib", "/var/log", "/data"];
+
+/// The names in each directory.
+type Names = BTreeMap<Inode, BTreeMap<String, Inode>>;
+
+/// A name in a directory.
+pub(super) type Place = (Inode, String);
+
+/// A change of names, which happens as a whole.
+#[derive(Clone, Debug)]
+pub(super) struct NameChange {
+    pub(super) removed: Option<Place>,
+    pub(super) added: Option<(Place, Inode)>,
+}
+
+/// A file as software sees it, and as it is durable.
+#[derive(Clone, Debug, Default)]
+pub(super) struct File {
+    pub(super) current: Content,
+    pub(super) durable: Content,
+    /// The real file whose bytes have not been copied yet.
+    pub(super) real: Option<PathBuf>,
+}
+
+/// The real directory below a simulated one.
+#[derive(Clone, Debug)]
+struct RealDirectory {
+    path: PathBuf,
+    /// The names for which the real directory no longer counts.
+    settled: BTreeSet<String>,
+    /// True if a listing shows the real names.
+    is_listed: bool,
+}
+
+/// The files and directories of a disk.
+#[derive(Clone, Debug)]
+pub(super) struct Tree {
+    current: Names,
+    durable: Names,
+    pub(super) files: BTreeMap<Inode, File>,
+    real: BTreeMap<Inode, RealDirectory>,
+    /// The directory in which relative paths begin.
+    pub(super) working_directory: String,
+    /// True while lookups see the real file system.
+    pub(super) sees_real_files: bool,
+    last_inode: Inode,
+}
+
+fn apply(names: &mut Names, NameChange { removed, added }: &NameChange) {
+    if let Some((directory, name)) = removed {
+        names.entry(*directory).or_default().remove(name);
+    }
+    if let Some(((directory, name), inode)) = added {
+        names.entry(*directory).or_default().insert(name.clone(), *inode);
+    }
+}
+
+fn parts(path: &str) -> impl Iterator<Item = &str> {
+    path.split('/').filter(|part| !part.is_empty() && *part != ".")
+}
+
+impl Tree {
+    pub(super) fn new(working_directory: &str) -> Self {
+        let mut tree = Self {
+            current: Names::new(),
+            durable: Names::new(),
+            files: BTreeMap::new(),
+            real: BTreeMap::new(),
+            working_directory: working_directory.into(),
+            sees_real_files: false,
+            last_inode: 0,
+        };
+        tree.add_real_directory("/".into(), false);
+        for path in FIRST_DIRECTORIES.into_iter().chain([working_directory]) {
+            parts(path).fold(ROOT, |parent, name| {
+                tree.child(parent, name).unwrap_or_else(|| {
+                    let inode = tree.add_real_directory(tree.real[&parent].path.join(name), false);
+                    tree.add_durable_name((parent, name.into()), inode)
+                })
+            });
+        }
+        tree
+    }
+
+    pub(super) fn add_file(&mut self, file: File) -> Inode {
+        self.last_inode += 1;
+        self.files.insert(self.last_inode, file);
+        self.last_inode
+    }
+
+    pub(super) fn add_directory(&mut self) -> Inode {
+        self.last_inode += 1;
+        self.last_inode
+    }
+
+    fn add_real_directory(&mut self, path: PathBuf, is_listed: bool) -> Inode {
+        let inode = self.add_directory();
+        self.real.insert(inode, RealDirectory { path, settled: BTreeSet::new(), is_listed });
+        inode
+    }
+
+    fn add_durable_name(&mut self, place: Place, inode: Inode) -> Inode {
+        let change = NameChange { removed: None, added: Some((place, inode)) };
+        self.change(&change);
+        self.keep_names(change);
+        inode
+    }
+
+    /// Changes names as software sees them.
+    pub(super) fn change(&mut self, change: &NameChange) {
+        apply(&mut self.current, change);
+        if let Some(((directory, name), _)) = &change.added {
+            self.real.get_mut(directory).map(|real| real.settled.insert(name.clone()));
+        }
+    }
+
+    /// Returns the inode with a name in a directory.
+    pub(super) fn child(&mut self, directory: Inode, name: &str) -> Option<Inode> {
+        if let Some(inode) = self.current.get(&directory).and_then(|names| names.get(name)) {
+            return Some(*inode);
+        }
+        let real = self.real.get_mut(&directory).filter(|_| self.sees_real_files)?;
+        let path = real.settled.insert(name.into()).then(|| real.path.join(name))?;
+        let metadata = path.metadata().ok()?;
+        let inode = if metadata.is_dir() {
+            self.add_real_directory(path, true)
+        } else {
+            let mut content = Content::default();
+            content.set_len(metadata.len());
+            self.add_file(File { current: content.clone(), durable: content, real: Some(path) })
+        };
+        Some(self.add_durable_name((directory, name.into()), inode))
+    }
+
+    /// Returns the inodes and the names from the root to what a path names. The root has no name.
+    pub(super) fn walk(&mut self, path: &str) -> io::Result<(Vec<Inode>, Vec<String>)> {
+        let start = if path.starts_with('/') { String::new() } else { self.working_directory.clone() };
+        let (mut inodes, mut names) = (vec![ROOT], Vec::new());
+        for name in parts(&start).chain(parts(path)) {
+            let directory = inodes[names.len()];
+            if self.files.contains_key(&directory) {
+                return Err(io::ErrorKind::NotADirectory.into());
+            } else if name == ".." {
+                names.pop();
+                inodes.truncate(names.len() + 1);
+                continue;
+            }
+            let missing = || format!("{path} does not exist on the simulated disk");
+            let child = self.child(directory, name);
+            inodes.push(child.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, missing()))?);
+            names.push(name.to_owned());
+        }
+        Ok((inodes, names))
+    }
+
+    /// Returns what a path names.
+    pub(super) fn find(&mut self, path: &str) -> io::Result<Inode> {
+        self.walk(path).map(|(inodes, names)| inodes[names.len()])
+    }
+
+    /// Returns the directory in which a path lies, and the last name of the path.
+    pub(super) fn place(&mut self, path: &str) -> io::Result<Place> {
+        let name = Path::new(path).file_name().and_then(|name| name.to_str());
+        let name = name.ok_or(io::ErrorKind::InvalidInput)?;
+        let directory = self.find(Path::new(path).parent().and_then(Path::to_str).unwrap_or("/"))?;
+        if self.files.contains_key(&directory) {
+            return Err(io::ErrorKind::NotADirectory.into());
+        }
+        Ok((directory, name.into()))
+    }
+
+    /// Returns the names in a directory, in the order of the alphabet.
+    pub(super) fn list(&mut self, directory: Inode) -> io::Result<Vec<(String, Inode)>> {
+        if self.files.contains_key(&directory) {
+            return Err(io::ErrorKind::NotADirectory.into());
+        }
+        if let Some(real) = self.real.get(&directory).filter(|real| real.is_listed && self.sees_real_files) {
+            let entries = real.path.read_dir().into_iter().flatten().flatten();
+            let names: BTreeSet<_> =
+                entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+            names.iter().for_each(|name| _ = self.child(directory, name));
+        }
+        Ok(self.current.get(&directory).cloned().unwrap_or_default().into_iter().collect())
+    }
+
+    /// Returns the number of names that stand for a file.
+    pub(super) fn links(&self, inode: Inode) -> usize {
+        self.current.values().flat_map(BTreeMap::values).filter(|named| **named == inode).count()
+    }
+
+    /// Returns everything that has a name now, or a durable one.
+    pub(super) fn named(&self) -> BTreeSet<Inode> {
+        self.current.values().chain(self.durable.values()).flat_map(BTreeMap::values).copied().collect()
+    }
+
+    /// Gives software the durable state.
+    pub(super) fn restore(&mut self) {
+        self.current.clone_from(&self.durable);
+        self.files.values_mut().for_each(|file| file.current.clone_from(&file.durable));
+    }
+}
+
+impl Store for Tree {
+    type Names = NameChange;
+    type Page = Page;
+
+    fn length(&mut self, file: Inode) -> io::Result<Option<u64>> {
+        Ok(self.files.get(&file).map(|file| file.current.length))
+    }
+
+    fn read_page(&mut self, file: Inode, page: u64) -> io::Result<Page> {
+        Ok(self.files[&file].current.page(page))
+    }
+
+    fn durable_length(&self, file: Inode) -> u64 {
+        self.files.get(&file).map_or(0, |file| file.durable.length)
+    }
+
+    fn is_allocated(&self, file: Inode, page: u64) -> bool {
+        self.files.get(&file).is_some_and(|file| file.durable.has_page(page))
+    }
+
+    fn keep_names(&mut self, change: NameChange) {
+        apply(&mut self.durable, &change);
+    }
+
+    fn keep_page(&mut self, file: Inode, page: u64, copy: Page, bytes: u64) {
+        self.files.entry(file).and_modify(|file| file.durable.put_page(page, copy, bytes));
+    }
+
+    fn keep_length(&mut self, file: Inode, length: u64) {
+        self.files.entry(file).and_modify(|file| file.durable.set_len(length));
+    }
+}

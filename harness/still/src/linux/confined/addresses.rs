@@ -1,0 +1,69 @@
+//! The addresses of sockets, in the forms of C.
+
+use std::ffi::c_int;
+use std::net::{IpAddr, SocketAddr};
+
+use super::call::{Argument, Errno};
+
+/// The address of a socket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Address {
+    Internet(SocketAddr),
+    /// A path, an abstract name that begins with a zero, or nothing.
+    Unix(String),
+}
+
+impl Address {
+    /// Reads a `sockaddr`. An address of IPv4 within one of IPv6 becomes the former.
+    pub(super) fn read(place: Argument, length: usize) -> Result<Self, Errno> {
+        let invalid = Errno(libc::EINVAL);
+        let (family, rest) = place.bytes(length).split_first_chunk().ok_or(invalid)?;
+        let ip = match c_int::from(u16::from_ne_bytes(*family)) {
+            libc::AF_INET => IpAddr::from(*rest.get(2..).and_then(<[u8]>::first_chunk::<4>).ok_or(invalid)?),
+            libc::AF_INET6 => {
+                IpAddr::from(*rest.get(6..).and_then(<[u8]>::first_chunk::<16>).ok_or(invalid)?)
+            }
+            libc::AF_UNIX => {
+                let is_path = rest.first() != Some(&0);
+                let name = rest.split(|byte| is_path && *byte == 0).next().unwrap_or_default();
+                return Ok(Self::Unix(String::from_utf8_lossy(name).into()));
+            }
+            _ => return Err(Errno(libc::EAFNOSUPPORT)),
+        };
+        Ok(Self::Internet((ip.to_canonical(), u16::from_be_bytes([rest[0], rest[1]])).into()))
+    }
+
+    /// Returns the `sockaddr` that a socket of this family reports.
+    pub(super) fn to_bytes(&self, family: c_int) -> Vec<u8> {
+        let start = (family as u16).to_ne_bytes();
+        match self {
+            Self::Unix(name) if name.is_empty() || name.starts_with('\0') => {
+                [&start, name.as_bytes()].concat()
+            }
+            Self::Unix(path) => [&start, path.as_bytes(), &[0]].concat(),
+            Self::Internet(address) => {
+                let port = address.port().to_be_bytes();
+                let ip = match address.ip() {
+                    IpAddr::V4(ip) if family == libc::AF_INET => {
+                        return [&start[..], &port, &ip.octets(), &[0; 8]].concat();
+                    }
+                    IpAddr::V6(_) if family == libc::AF_INET => {
+                        return [&start[..], &port, &[127, 0, 0, 1], &[0; 8]].concat();
+                    }
+                    IpAddr::V4(ip) if ip.is_unspecified() => [0; 16],
+                    IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),
+                    IpAddr::V6(ip) => ip.octets(),
+                };
+                [&start[..], &port, &[0; 4], &ip, &[0; 4]].concat()
+            }
+        }
+    }
+}
+
+/// Writes as much of a value as fits the room that `length` points to, and sets that to the whole length.
+pub(super) fn write_sized(value: &[u8], place: Argument, length: Argument) {
+    let Some(room) = length.read::<libc::socklen_t>().filter(|_| place.size() != 0) else { return };
+    let count = value.len().min(room as usize);
+    place.buffer(count).copy_from_slice(&value[..count]);
+    length.write(value.len() as libc::socklen_t);
+}

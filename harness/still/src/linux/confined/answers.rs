@@ -1,0 +1,247 @@
+//! Decides about each system call in a confined run: it is simulated, it is real, or it is an escape.
+
+use std::ffi::c_long;
+use std::rc::Rc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use squall_host::kernel;
+
+use super::super::to_ns;
+
+use super::call::{Answer, Argument, Call, Errno};
+use super::descriptors::{Kind, owner};
+use super::polling::{self, Counter, Poller};
+use super::sockets::Socket;
+use super::threads::{NS_PER_MS, Node, Thread};
+use super::world::{World, inside, is_inside, world};
+use super::{descriptor_calls, files, futex, paths};
+
+/// The work of `sched_yield`, so that a thread which spins lets time pass.
+const YIELD_WORK: u64 = 20;
+/// The number of `renameat`, which the crate `libc` does not have for every processor.
+const SYS_RENAMEAT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
+
+/// The calls whose first arguments are a directory and a path.
+#[rustfmt::skip]
+pub(super) const PATH_CALLS: [c_long; 15] = [
+    libc::SYS_openat, libc::SYS_openat2, libc::SYS_newfstatat, libc::SYS_statx, libc::SYS_mkdirat, libc::SYS_unlinkat,
+    libc::SYS_renameat2, libc::SYS_linkat, libc::SYS_readlinkat, libc::SYS_faccessat, libc::SYS_faccessat2, libc::SYS_fchmodat,
+    libc::SYS_fchownat, libc::SYS_utimensat, libc::SYS_mknodat,
+];
+
+/// The calls that change the world through a real descriptor.
+#[rustfmt::skip]
+const WRITING_CALLS: [c_long; 11] = [
+    libc::SYS_write, libc::SYS_writev, libc::SYS_pwrite64, libc::SYS_pwritev, libc::SYS_pwritev2, libc::SYS_ftruncate,
+    libc::SYS_connect, libc::SYS_accept4, libc::SYS_sendto, libc::SYS_sendmsg, libc::SYS_sendmmsg,
+];
+
+/// The calls that the filter catches whatever their arguments are.
+#[rustfmt::skip]
+pub(super) const CAUGHT: [&[c_long]; 4] = [
+    &PATH_CALLS,
+    &WRITING_CALLS,
+    &[
+        SYS_RENAMEAT, libc::SYS_symlinkat, libc::SYS_truncate, libc::SYS_statfs, libc::SYS_sync, libc::SYS_msync, libc::SYS_socket,
+        libc::SYS_socketpair, libc::SYS_epoll_create1, libc::SYS_eventfd2, libc::SYS_ppoll, libc::SYS_futex, libc::SYS_sched_yield,
+        libc::SYS_nanosleep, libc::SYS_clock_nanosleep, libc::SYS_io_uring_setup, libc::SYS_io_setup, libc::SYS_timerfd_create,
+        libc::SYS_inotify_init1,
+    ],
+    #[cfg(target_arch = "x86_64")]
+    &[
+        libc::SYS_open, libc::SYS_creat, libc::SYS_stat, libc::SYS_lstat, libc::SYS_mkdir, libc::SYS_rmdir, libc::SYS_unlink,
+        libc::SYS_rename, libc::SYS_link, libc::SYS_symlink, libc::SYS_readlink, libc::SYS_access, libc::SYS_chmod, libc::SYS_chown,
+        libc::SYS_poll, libc::SYS_epoll_create,
+    ],
+    #[cfg(not(target_arch = "x86_64"))]
+    &[],
+];
+
+/// The calls whose first register may look like a simulated descriptor, although they have no argument or another.
+#[rustfmt::skip]
+pub(super) const WITHOUT_DESCRIPTOR: [&[c_long]; 2] = [
+    &[
+        libc::SYS_rt_sigreturn, libc::SYS_clone, libc::SYS_getpid, libc::SYS_getppid, libc::SYS_gettid, libc::SYS_getuid,
+        libc::SYS_geteuid, libc::SYS_getgid, libc::SYS_getegid, libc::SYS_setsid, libc::SYS_munlockall, libc::SYS_sched_yield,
+        libc::SYS_sync,
+    ],
+    #[cfg(target_arch = "x86_64")]
+    &[libc::SYS_fork, libc::SYS_vfork, libc::SYS_pause, libc::SYS_getpgrp, libc::SYS_inotify_init],
+    #[cfg(not(target_arch = "x86_64"))]
+    &[],
+];
+
+/// Returns the newest call that does the same. x86-64 has many older ones.
+fn newest(call: Call) -> Call {
+    let [a, b, c, d, ..] = call.arguments;
+    #[cfg(target_arch = "x86_64")]
+    let (here, flags) = (Argument::WORKING_DIRECTORY, |flags: i32| Argument::new(flags));
+    match call.number {
+        SYS_RENAMEAT => call.like(libc::SYS_renameat2, &[a, b, c, d]),
+        #[cfg(target_arch = "x86_64")]
+        number => match number {
+            libc::SYS_open => call.like(libc::SYS_openat, &[here, a, b, c]),
+            libc::SYS_creat => call
+                .like(libc::SYS_openat, &[here, a, flags(libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC), b]),
+            libc::SYS_stat | libc::SYS_lstat => call.like(libc::SYS_newfstatat, &[here, a, b]),
+            libc::SYS_mkdir => call.like(libc::SYS_mkdirat, &[here, a, b]),
+            libc::SYS_rmdir => call.like(libc::SYS_unlinkat, &[here, a, flags(libc::AT_REMOVEDIR)]),
+            libc::SYS_unlink => call.like(libc::SYS_unlinkat, &[here, a]),
+            libc::SYS_rename => call.like(libc::SYS_renameat2, &[here, a, here, b]),
+            libc::SYS_link => call.like(libc::SYS_linkat, &[here, a, here, b]),
+            libc::SYS_symlink => call.like(libc::SYS_symlinkat, &[a, here, b]),
+            libc::SYS_readlink => call.like(libc::SYS_readlinkat, &[here, a, b, c]),
+            libc::SYS_access | libc::SYS_chmod | libc::SYS_chown => {
+                call.like(libc::SYS_faccessat, &[here, a])
+            }
+            libc::SYS_epoll_create => call.like(libc::SYS_epoll_create1, &[]),
+            libc::SYS_epoll_wait => call.like(libc::SYS_epoll_pwait, &[a, b, c, d]),
+            _ => call,
+        },
+        #[cfg(not(target_arch = "x86_64"))]
+        _ => call,
+    }
+}
+
+/// Converts a timeout in milliseconds. A negative one never ends.
+pub(super) fn limit_ns(timeout: Argument) -> u64 {
+    u64::try_from(timeout.int()).map_or(u64::MAX, |ms| ms * NS_PER_MS)
+}
+
+/// Returns the answer to a call; `None` if the real system is to give it.
+pub(super) fn answer(call: Call) -> Option<Answer> {
+    let Some(world) = world() else { return of_another_run(None, call) };
+    if call.number == libc::SYS_futex {
+        return futex::answer(world, call);
+    }
+    let (call, thread, was_inside) = (newest(call), Thread::current(), is_inside());
+    let is_watched = !was_inside && (thread.is_some() || world.is_watching.get());
+    inside(|| {
+        let node = thread.map(|thread| &thread.node);
+        let answer = is_watched.then(|| paths::answer(world, node, call)).flatten();
+        let answer = answer.or_else(|| with_descriptor(world, call));
+        let answer = answer.or_else(|| is_watched.then(|| without_descriptor(world, node, call)).flatten());
+        if let Some(thread) = thread.filter(|_| answer.is_some() && !was_inside) {
+            thread.spend(1);
+        }
+        answer
+    })
+}
+
+/// Answers a call with a descriptor of a run to which the current thread does not belong.
+fn of_another_run(world: Option<&World>, call: Call) -> Option<Answer> {
+    let [descriptor, _, length, ..] = call.arguments;
+    let (slot, _) = owner(descriptor.int())?;
+    match call.number {
+        libc::SYS_close | libc::SYS_fcntl => Some(Ok(0)),
+        // A waker writes to its counter.
+        libc::SYS_write if length.size() == 8 => {
+            slot.is_disturbed.store(true, Relaxed);
+            Some(Ok(8))
+        }
+        _ => {
+            let remedy = "Open it in `serve`, and keep it out of static variables; or make the file real with .allow_escape(PATH)";
+            world.map(|world| Err(world.escape("uses a file or socket of another run", remedy)))
+        }
+    }
+}
+
+fn with_descriptor(world: &World, call: Call) -> Option<Answer> {
+    let is_mapping = call.number == libc::SYS_mmap;
+    let descriptor = call.arguments[if is_mapping { 4 } else { 0 }];
+    let has_path =
+        PATH_CALLS.contains(&call.number) && call.arguments[1].text().is_ok_and(|path| !path.is_empty());
+    let (slot, _) = owner(descriptor.int()).filter(|_| descriptor.size() >> 32 == 0 && !has_path)?;
+    if WITHOUT_DESCRIPTOR.iter().any(|calls| calls.contains(&call.number)) {
+        return None;
+    }
+    let Some(description) = world.description(descriptor.int()) else {
+        return if std::ptr::eq(slot, world.slot()) { None } else { of_another_run(Some(world), call) };
+    };
+    let node = &description.node;
+    Some(match &description.kind {
+        Kind::File(_) | Kind::Socket(_)
+            if node.is_dead.get() && ![libc::SYS_close, libc::SYS_fcntl].contains(&call.number) =>
+        {
+            Err(world
+                .escape("uses a file or socket from before a crash", "Open it in `serve`, and keep it there"))
+        }
+        Kind::File(file) if is_mapping => {
+            let is_writable = description.refuse(libc::O_RDONLY, 0).is_ok();
+            let map = |kernel: &mut kernel::Kernel| {
+                node.mappings.map(kernel.disk_of(node.host), file.inode, is_writable, call)
+            };
+            kernel::with(map).map_err(Errno::from).and_then(|answer| answer)
+        }
+        _ => descriptor_calls::answer(world, description, call),
+    })
+}
+
+fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: Call) -> Option<Answer> {
+    let [a, b, c, d, ..] = call.arguments;
+    let unsupported = |act| (!world.allows("system-calls")).then(|| Err(world.unsupported(act)));
+    match (call.number, node) {
+        (number, _) if WRITING_CALLS.contains(&number) && a.int() > libc::STDERR_FILENO => real_write(world, a),
+        (libc::SYS_socket, _) => match node.zip(Socket::new(a.int(), b.int())) {
+            Some((node, socket)) => Some(socket.open(world, node, b)),
+            None => (!world.allows("socket")).then(|| {
+                let remedy = "Only software on Squall's hosts has sockets, of TCP, UDP and Unix. Use those, or allow real ones \
+                    with .allow_escape(\"socket\")";
+                Err(world.escape("opens a real socket", remedy))
+            }),
+        },
+        (libc::SYS_socketpair, Some(node)) => Socket::new(a.int(), b.int()).map(|socket| {
+            let other = socket.pair()?;
+            d.write([socket.open(world, node, b)? as i32, other.open(world, node, b)? as i32]);
+            Ok(0)
+        }),
+        (libc::SYS_epoll_create1, Some(node)) => Some(world.open(node, Kind::Poller(Poller::default()), 0)),
+        (libc::SYS_eventfd2, Some(node)) => {
+            let counter = Counter::default();
+            counter.add(a.int().cast_unsigned().into());
+            Some(world.open(node, Kind::Counter(counter), b.int() & libc::O_NONBLOCK))
+        }
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_poll, Some(_)) => poll(world, a, b, limit_ns(c)),
+        (libc::SYS_ppoll, Some(_)) => poll(world, a, b, c.read().map_or(u64::MAX, |time| to_ns(time).cast_unsigned())),
+        (libc::SYS_msync, Some(node)) if c.has(libc::MS_SYNC) => Some(files::sync(node, node.mappings.file_at(a.size())?, true)),
+        (libc::SYS_sched_yield, Some(_)) => Thread::current().map(|thread| thread.spend(YIELD_WORK)).map(|()| Ok(0)),
+        (libc::SYS_nanosleep, Some(_)) => sleep(a),
+        (libc::SYS_clock_nanosleep, Some(_)) if b.int() == 0 => sleep(c),
+        (libc::SYS_sync, Some(_)) => unsupported("syncs all files"),
+        (libc::SYS_io_uring_setup | libc::SYS_io_setup, _) => unsupported("uses io_uring or asynchronous I/O of the kernel"),
+        (libc::SYS_timerfd_create, _) => unsupported("creates a timerfd"),
+        (libc::SYS_inotify_init1, _) => unsupported("watches files with inotify"),
+        _ => None,
+    }
+}
+
+fn sleep(time: Argument) -> Option<Answer> {
+    Thread::current()?.sleep(to_ns(time.read()?).max(0).cast_unsigned());
+    Some(Ok(0))
+}
+
+/// Answers `poll`, unless all its descriptors are real.
+fn poll(world: &World, array: Argument, count: Argument, limit_ns: u64) -> Option<Answer> {
+    let mut entries =
+        (0..count.size()).filter_map(|index| array.element::<libc::pollfd>(index).read::<libc::pollfd>());
+    (count.size() == 0 || entries.any(|entry| owner(entry.fd).is_some()))
+        .then(|| polling::poll(world, array, count.size(), limit_ns))
+}
+
+/// Refuses a write to a real descriptor that the trial does not allow.
+fn real_write(world: &World, descriptor: Argument) -> Option<Answer> {
+    let name = paths::real_name(descriptor.int());
+    let (act, escape) = match name.split_once(':') {
+        _ if name.is_empty() || paths::is_special(&name) || [1, 2].map(paths::real_name).contains(&name) => {
+            return None;
+        }
+        _ if name.starts_with('/') => (format!("writes to the real file {name}"), name.as_str()),
+        Some(("socket", _)) => ("uses a real socket".into(), "socket"),
+        _ => ("writes to a pipe, or wakes a runtime outside the run".into(), "process"),
+    };
+    let remedy = format!(
+        "Open it in `serve`, where files and sockets are simulated; or allow it with .allow_escape({escape:?})"
+    );
+    (!world.allows(escape) && !world.allows_path(escape)).then(|| Err(world.escape(&act, &remedy)))
+}

@@ -1,0 +1,183 @@
+//! Open files and directories on the simulated disk.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::ffi::{c_int, c_long};
+use std::io;
+use std::os::unix::fs::FileExt;
+
+use squall_host::disk::{Disk, Inode};
+use squall_host::kernel;
+
+use crate::simulated::EPOCH_S;
+
+use super::call::{Answer, Errno, zeroed};
+use super::descriptors::Description;
+use super::threads::{NS_PER_MS, Node, Thread};
+
+/// The size of a block that `stat` reports.
+const BLOCK_BYTES: u32 = 4_096;
+
+/// An open file or directory.
+pub(super) struct OpenFile {
+    pub(super) inode: Inode,
+    /// The path with which it was opened.
+    pub(super) path: String,
+    position: Cell<u64>,
+    /// The entries of a directory that were not read yet, in the form of `getdents64`.
+    entries: RefCell<Option<VecDeque<Vec<u8>>>>,
+}
+
+/// Calls `act` with the disk of a node, below which the real files lie.
+pub(super) fn on_disk<R>(node: &Node, act: impl FnOnce(&mut Disk) -> io::Result<R>) -> Result<R, Errno> {
+    Ok(kernel::with(|kernel| kernel.disk_of(node.host).over_real_files(act))??)
+}
+
+/// Syncs a file or a directory. The current thread waits for the simulated time that this takes.
+pub(super) fn sync(node: &Node, inode: Inode, is_data_only: bool) -> Answer {
+    on_disk(node, |disk| node.mappings.write_back(disk, inode))?;
+    let (ticket, duration_ms) = kernel::with(|kernel| kernel.begin_sync(node.host, inode, is_data_only))??;
+    if let Some(thread) = Thread::current() {
+        thread.sleep(duration_ms * NS_PER_MS);
+    }
+    on_disk(node, |disk| disk.finish_sync(ticket)).map(|()| 0)
+}
+
+pub(super) fn set_len(node: &Node, inode: Inode, length: u64) -> Answer {
+    on_disk(node, |disk| disk.set_len(inode, length))?;
+    node.mappings.repeat(inode, |twin| twin.set_len(length))?;
+    Ok(0)
+}
+
+/// Returns the answer of `stat`. All times are that of the start of the run.
+pub(super) fn status(node: &Node, inode: Inode) -> Result<libc::stat, Errno> {
+    let (metadata, links) = on_disk(node, |disk| Ok((disk.metadata(inode), disk.links(inode))))?;
+    let mut status: libc::stat = zeroed();
+    (status.st_dev, status.st_ino, status.st_nlink) = (node.device, inode, links as _);
+    status.st_mode = if metadata.is_directory { libc::S_IFDIR | 0o755 } else { libc::S_IFREG | 0o644 };
+    (status.st_size, status.st_blksize) = (metadata.length.cast_signed(), BLOCK_BYTES as _);
+    status.st_blocks = metadata.length.div_ceil(512).cast_signed();
+    [status.st_atime, status.st_mtime, status.st_ctime] = [EPOCH_S.cast_signed(); 3];
+    Ok(status)
+}
+
+/// Converts the answer of `stat` to that of `statx`.
+pub(super) fn extended(status: libc::stat) -> libc::statx {
+    let mut extended: libc::statx = zeroed();
+    extended.stx_mask = libc::STATX_BASIC_STATS | libc::STATX_BTIME;
+    (extended.stx_dev_major, extended.stx_dev_minor) =
+        (libc::major(status.st_dev), libc::minor(status.st_dev));
+    (extended.stx_ino, extended.stx_nlink) = (status.st_ino, status.st_nlink as _);
+    (extended.stx_mode, extended.stx_blksize) = (status.st_mode as u16, BLOCK_BYTES);
+    (extended.stx_size, extended.stx_blocks) =
+        (status.st_size.cast_unsigned(), status.st_blocks.cast_unsigned());
+    extended.stx_mtime.tv_sec = status.st_mtime;
+    [extended.stx_atime, extended.stx_btime, extended.stx_ctime] = [extended.stx_mtime; 3];
+    extended
+}
+
+/// Returns the answer of `statfs`: ext4 with a free gibibyte.
+pub(super) fn file_system() -> libc::statfs {
+    let mut system: libc::statfs = zeroed();
+    (system.f_type, system.f_namelen) = (libc::EXT4_SUPER_MAGIC, 255);
+    [system.f_bsize, system.f_frsize] = [BLOCK_BYTES.into(); 2];
+    [system.f_blocks, system.f_bfree, system.f_bavail, system.f_files, system.f_ffree] = [1 << 18; 5];
+    system
+}
+
+impl Description {
+    /// Fails with `errno` if the file was opened only in this way.
+    pub(super) fn refuse(&self, access: c_int, errno: c_int) -> Result<(), Errno> {
+        if self.flags.get() & libc::O_ACCMODE == access { Err(Errno(errno)) } else { Ok(()) }
+    }
+}
+
+impl OpenFile {
+    pub(super) fn new(disk: &mut Disk, inode: Inode, path: &str) -> Self {
+        disk.open(inode);
+        Self { inode, path: path.into(), position: Cell::new(0), entries: RefCell::new(None) }
+    }
+
+    pub(super) fn close(&self, node: &Node) {
+        let _ = kernel::with(|kernel| kernel.disk_of(node.host).close(self.inode));
+    }
+
+    /// Reads from a place, or from the position of the file.
+    pub(super) fn read(
+        &self,
+        description: &Description,
+        at: Option<u64>,
+        buffer: &mut [u8],
+    ) -> Result<usize, Errno> {
+        description.refuse(libc::O_WRONLY, libc::EBADF)?;
+        let count = on_disk(&description.node, |disk| {
+            description.node.mappings.write_back(disk, self.inode)?;
+            disk.read(self.inode, at.unwrap_or(self.position.get()), buffer)
+        })?;
+        if at.is_none() {
+            self.position.set(self.position.get() + count as u64);
+        }
+        Ok(count)
+    }
+
+    /// Writes to a place, or to the position of the file.
+    pub(super) fn write(&self, description: &Description, at: Option<u64>, bytes: &[u8]) -> Answer {
+        description.refuse(libc::O_RDONLY, libc::EBADF)?;
+        if bytes.is_empty() {
+            return Ok(0);
+        }
+        let place = (!description.has(libc::O_APPEND)).then(|| at.unwrap_or(self.position.get()));
+        let end = on_disk(&description.node, |disk| disk.write(self.inode, place, bytes))?;
+        description
+            .node
+            .mappings
+            .repeat(self.inode, |twin| twin.write_all_at(bytes, end - bytes.len() as u64))?;
+        if at.is_none() {
+            self.position.set(end);
+        }
+        if description.has(libc::O_DSYNC) {
+            sync(&description.node, self.inode, description.flags.get() & libc::O_SYNC != libc::O_SYNC)?;
+        }
+        Ok(bytes.len() as c_long)
+    }
+
+    pub(super) fn length(&self, node: &Node) -> Result<u64, Errno> {
+        on_disk(node, |disk| Ok(disk.metadata(self.inode).length))
+    }
+
+    pub(super) fn seek(&self, node: &Node, offset: i64, whence: c_int) -> Answer {
+        let base = match whence {
+            libc::SEEK_SET => 0,
+            libc::SEEK_CUR => self.position.get(),
+            libc::SEEK_END => self.length(node)?,
+            _ => return Err(Errno(libc::EINVAL)),
+        };
+        let position = base.cast_signed().checked_add(offset).filter(|position| *position >= 0);
+        self.position.set(position.ok_or(Errno(libc::EINVAL))?.cast_unsigned());
+        self.entries.take();
+        Ok(self.position.get().cast_signed())
+    }
+
+    /// Answers `getdents64`.
+    pub(super) fn read_entries(&self, node: &Node, buffer: &mut [u8]) -> Answer {
+        let mut entries = self.entries.borrow_mut();
+        if entries.is_none() {
+            let listed = on_disk(node, |disk| disk.list(self.inode))?;
+            let record = |(name, inode, metadata): (String, Inode, squall_host::disk::Metadata)| {
+                let length = (20 + name.len()).next_multiple_of(8);
+                let kind = if metadata.is_directory { libc::DT_DIR } else { libc::DT_REG };
+                let start =
+                    [&inode.to_ne_bytes()[..], &[0; 8], &(length as u16).to_ne_bytes(), &[kind]].concat();
+                start.into_iter().chain(name.bytes()).chain(std::iter::repeat(0)).take(length).collect()
+            };
+            *entries = Some(listed.into_iter().map(record).collect());
+        }
+        let (entries, mut filled) = (entries.get_or_insert_default(), 0);
+        while let Some(record) = entries.front().filter(|record| filled + record.len() <= buffer.len()) {
+            buffer[filled..][..record.len()].copy_from_slice(record);
+            filled += record.len();
+            entries.pop_front();
+        }
+        Ok(filled as c_long)
+    }
+}

@@ -1,0 +1,173 @@
+//! The net below the replaced functions: a seccomp filter turns the system calls that bypass them into a signal, whose handler
+//! answers. The C library makes such calls for `fopen`, `readdir` and its locks, and `rustix` makes all its calls so.
+//!
+//! The filter belongs to the thread of one run and to the threads that it starts. It catches only calls from the code that this
+//! program has loaded, so programs that it starts are free.
+
+use std::ffi::{c_int, c_long, c_void};
+use std::ops::Range;
+use std::sync::OnceLock;
+
+use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_LD, BPF_RET, BPF_W, sock_filter};
+
+use super::super::system_call::{raw, raw_range};
+
+use super::answers::{self, CAUGHT, WITHOUT_DESCRIPTOR};
+use super::call::{Call, zeroed};
+use super::descriptors::FIRST_DESCRIPTOR;
+use super::supervision::freeze;
+
+/// The code of a signal that a filter has sent.
+const SYS_SECCOMP: c_int = 1;
+/// The number by which seccomp names this processor.
+const ARCHITECTURE: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
+
+/// The addresses of the program and of its libraries.
+#[derive(Debug, Default)]
+struct Layout {
+    /// The code. That of the program is first.
+    code: Vec<Range<usize>>,
+    variables: Vec<Range<usize>>,
+}
+
+fn layout() -> &'static Layout {
+    unsafe extern "C" fn add(object: *mut libc::dl_phdr_info, _: usize, layout: *mut c_void) -> c_int {
+        // SAFETY: the C library passes an object with its headers, and the layout below.
+        let (base, headers, layout) = unsafe {
+            let headers = std::slice::from_raw_parts((*object).dlpi_phdr, (*object).dlpi_phnum.into());
+            ((*object).dlpi_addr, headers, &mut *layout.cast::<Layout>())
+        };
+        for header in headers.iter().filter(|header| header.p_type == libc::PT_LOAD) {
+            let start = (base + header.p_vaddr) as usize;
+            let part =
+                if header.p_flags & libc::PF_X == 0 { &mut layout.variables } else { &mut layout.code };
+            part.push(start..start + header.p_memsz as usize);
+        }
+        0
+    }
+    static LAYOUT: OnceLock<Layout> = OnceLock::new();
+    LAYOUT.get_or_init(|| {
+        let mut layout = Layout::default();
+        // SAFETY: `add` gets the layout that it expects.
+        unsafe { libc::dl_iterate_phdr(Some(add), (&raw mut layout).cast()) };
+        layout
+    })
+}
+
+/// Returns true if an address is that of a static variable.
+pub(super) fn is_static(address: usize) -> bool {
+    layout().variables.iter().any(|range| range.contains(&address))
+}
+
+fn load(offset: u32) -> sock_filter {
+    sock_filter { code: (BPF_LD | BPF_W | BPF_ABS) as u16, jt: 0, jf: 0, k: offset }
+}
+
+/// Skips `jt` instructions if the comparison holds, and otherwise `jf`.
+fn jump(comparison: u32, k: u32, jt: usize, jf: usize) -> sock_filter {
+    let short = |skipped| u8::try_from(skipped).expect("a short jump");
+    sock_filter { code: (BPF_JMP | comparison) as u16, jt: short(jt), jf: short(jf), k }
+}
+
+fn end(action: u32) -> sock_filter {
+    sock_filter { code: BPF_RET as u16, jt: 0, jf: 0, k: action }
+}
+
+/// Returns the filter. The offsets are those of `seccomp_data`: number, architecture, instruction pointer, arguments.
+fn program() -> Vec<sock_filter> {
+    let (allow, first) = (end(libc::SECCOMP_RET_ALLOW), FIRST_DESCRIPTOR.cast_unsigned());
+    let is = |number: c_long, jt, jf| jump(BPF_JEQ, number as u32, jt, jf);
+    #[rustfmt::skip]
+    let by_argument = [
+        is(libc::SYS_rt_sigprocmask, 0, 2), load(16), is(libc::SIG_BLOCK.into(), 9, 8),
+        is(libc::SYS_mmap, 0, 2), load(48), jump(BPF_JGE, first, 4, 5),
+        // Any call whose first argument is a simulated descriptor.
+        load(20), is(0, 0, 3), load(16), jump(BPF_JGE, first, 0, 1), jump(BPF_JGE, 1 << 31, 0, 1),
+        allow,
+    ];
+    let mut program = vec![load(4), jump(BPF_JEQ, ARCHITECTURE, 1, 0), allow, load(0)];
+    let (caught, free) = (CAUGHT.concat(), WITHOUT_DESCRIPTOR.concat());
+    // A call that is caught goes on behind all these instructions, and a free one at the last of them.
+    let end_of_numbers = program.len() + caught.len() + free.len() + by_argument.len();
+    for (numbers, target) in [(caught, end_of_numbers), (free, end_of_numbers - 1)] {
+        numbers.into_iter().for_each(|number| program.push(is(number, target - program.len() - 1, 0)));
+    }
+    program.extend(by_argument);
+    let trapped = layout().code.iter().map(|code| (code.clone(), end(libc::SECCOMP_RET_TRAP)));
+    for (Range { start, end }, action) in [(raw_range(), allow)].into_iter().chain(trapped) {
+        for high in start >> 32..=end >> 32 {
+            let (from, to) = (start.max(high << 32) as u32, end.min(high << 32 | 0xffff_ffff) as u32);
+            program.extend([load(12), jump(BPF_JEQ, high as u32, 0, 4), load(8)]);
+            program.extend([jump(BPF_JGE, from, 0, 2), jump(BPF_JGE, to, 1, 0), action]);
+        }
+    }
+    program.push(allow);
+    program
+}
+
+/// Puts the filter on the current thread. Returns false if the system has no seccomp.
+pub(super) fn install() -> bool {
+    static PROGRAM: OnceLock<Vec<sock_filter>> = OnceLock::new();
+    let program = PROGRAM.get_or_init(|| {
+        let mut action: libc::sigaction = zeroed();
+        (action.sa_sigaction, action.sa_flags) =
+            (on_signal as *const () as usize, libc::SA_SIGINFO | libc::SA_NODEFER);
+        // SAFETY: the handler has the signature that the flags announce.
+        unsafe { libc::sigaction(libc::SIGSYS, &raw const action, std::ptr::null_mut()) };
+        program()
+    });
+    let program = libc::sock_fprog { len: program.len() as u16, filter: program.as_ptr().cast_mut() };
+    let (mode, flags) =
+        (libc::SECCOMP_SET_MODE_FILTER.into(), libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW as c_long);
+    let signal = 1_u64 << (libc::SIGSYS - 1);
+    // SAFETY: the calls only read the set and the program, and concern only this thread.
+    unsafe {
+        raw(libc::SYS_rt_sigprocmask, [libc::SIG_UNBLOCK.into(), &raw const signal as c_long, 0, 8, 0, 0]);
+        raw(libc::SYS_prctl, [libc::PR_SET_NO_NEW_PRIVS.into(), 1, 0, 0, 0, 0]);
+        raw(libc::SYS_seccomp, [mode, flags, &raw const program as c_long, 0, 0, 0]) == 0
+    }
+}
+
+/// Returns the instruction pointer, the number and the arguments of an interrupted call, and the place of its result.
+#[cfg(target_arch = "x86_64")]
+fn registers(context: &mut libc::mcontext_t) -> (usize, c_long, [c_long; 6], *mut c_long) {
+    use libc::{REG_R8, REG_R9, REG_R10, REG_RAX, REG_RDI, REG_RDX, REG_RIP, REG_RSI};
+    let read = |register: c_int| context.gregs[register as usize];
+    let arguments = [REG_RDI, REG_RSI, REG_RDX, REG_R10, REG_R8, REG_R9].map(read);
+    (read(REG_RIP) as usize, read(REG_RAX), arguments, &raw mut context.gregs[REG_RAX as usize])
+}
+
+#[cfg(target_arch = "aarch64")]
+fn registers(context: &mut libc::mcontext_t) -> (usize, c_long, [c_long; 6], *mut c_long) {
+    let arguments = std::array::from_fn(|index| context.regs[index] as c_long);
+    (context.pc as usize, context.regs[8] as c_long, arguments, context.regs.as_mut_ptr().cast())
+}
+
+/// Answers a call that the filter has caught, or freezes a run that makes no progress.
+unsafe extern "C" fn on_signal(_: c_int, signal: *mut libc::siginfo_t, context: *mut libc::ucontext_t) {
+    // SAFETY: the kernel passes the signal and the interrupted registers, and the C library the place of `errno`.
+    let (signal, context, errno) = unsafe { (&*signal, &mut *context, *libc::__errno_location()) };
+    let (address, number, arguments, result) = registers(&mut context.uc_mcontext);
+    let is_of_library = !layout().code[0].contains(&address);
+    if signal.si_code != SYS_SECCOMP {
+        return freeze(is_of_library);
+    }
+    // SAFETY: the software has passed these arguments to this call.
+    let call = Call { is_of_library, ..unsafe { Call::new(number, arguments) } };
+    let answer = if number == libc::SYS_rt_sigprocmask {
+        // A blocked SIGSYS would end the program. The kernel restores this mask after the handler.
+        // SAFETY: the first word of a set has the signals of the kernel.
+        let mask = unsafe { &mut *(&raw mut context.uc_sigmask).cast::<u64>() };
+        let blocked = call.arguments[1].read::<u64>().unwrap_or(0);
+        call.arguments[2].write(*mask);
+        *mask |= blocked & !(1 << (libc::SIGSYS - 1));
+        Ok(0)
+    } else {
+        answers::answer(call).unwrap_or_else(|| call.pass())
+    };
+    // SAFETY: both places are valid, as above.
+    unsafe {
+        result.write(answer.unwrap_or_else(|errno| (-errno.0).into()));
+        *libc::__errno_location() = errno;
+    }
+}

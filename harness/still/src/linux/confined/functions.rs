@@ -1,0 +1,258 @@
+//! More functions of the C library, defined again. Outside a confined run they call the original.
+//!
+//! Most are a system call, and are here only because a call is much faster than the signal of the filter. The others start threads
+//! and programs, resolve names and handle signals, which cannot be done call by call.
+
+use std::arch::naked_asm;
+use std::ffi::{CString, c_int, c_long, c_void};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use squall_host::kernel;
+
+use super::super::system_call::fail;
+
+use super::answers;
+use super::call::{Argument, Call, zeroed};
+use super::threads::{self, Start, Thread};
+use super::world::{inside, is_inside, world};
+
+/// The six registers in which a C function gets numbers and addresses. Those that it does not declare have any value.
+type Arguments = [c_long; 6];
+
+/// A function of the C library that this module has replaced.
+struct Original {
+    /// The name, with a zero at its end.
+    name: &'static str,
+    address: AtomicUsize,
+}
+
+impl Original {
+    fn look_up(&self) {
+        // SAFETY: the name ends with a zero.
+        self.address
+            .store(unsafe { libc::dlsym(libc::RTLD_NEXT, self.name.as_ptr().cast()) } as usize, Relaxed);
+    }
+
+    /// Calls the function with arguments that are valid for it.
+    fn call(&self, [a, b, c, d, e, f]: Arguments) -> c_long {
+        type Function = unsafe extern "C-unwind" fn(c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
+        // Other libraries may call it before the program has begun.
+        if self.address.load(Relaxed) == 0 {
+            self.look_up();
+        }
+        // SAFETY: the address is null or that of a C function, which takes its arguments from these registers.
+        match unsafe { std::mem::transmute::<usize, Option<Function>>(self.address.load(Relaxed)) } {
+            // SAFETY: the arguments are those that the software has passed to the same function.
+            Some(function) => unsafe { function(a, b, c, d, e, f) },
+            None => fail(libc::ENOSYS).into(),
+        }
+    }
+}
+
+/// Defines C functions that pass their original and their arguments to a handler. The jump hides from the optimiser that the
+/// signatures differ from those in C.
+macro_rules! replace {
+    ($($($name:ident)|+ => $handler:expr,)*) => {
+        $($(mod $name {
+            use super::*;
+
+            pub(super) static ORIGINAL: Original =
+                Original { name: concat!(stringify!($name), "\0"), address: AtomicUsize::new(0) };
+
+            extern "C-unwind" fn handle(a: c_long, b: c_long, c: c_long, d: c_long, e: c_long, f: c_long) -> c_long {
+                let handler: fn(&Original, Arguments) -> c_long = $handler;
+                handler(&ORIGINAL, [a, b, c, d, e, f])
+            }
+
+            // SAFETY: the name is that of a C function with the same contract, which `handle` fulfils.
+            #[unsafe(no_mangle)]
+            #[unsafe(naked)]
+            pub(super) unsafe extern "C" fn $name() {
+                #[cfg(target_arch = "x86_64")]
+                naked_asm!("jmp {handle}", handle = sym handle);
+                #[cfg(target_arch = "aarch64")]
+                naked_asm!("b {handle}", handle = sym handle);
+            }
+        })+)*
+
+        /// Looks up the originals before `main`, since a signal handler must not, and makes the linker keep the replacements.
+        extern "C" fn look_up() {
+            $($($name::ORIGINAL.look_up(); std::hint::black_box($name::$name as *const ());)+)*
+        }
+    };
+}
+
+/// Returns the handler of a function that is a system call, with the same arguments or with others.
+macro_rules! call {
+    ($number:ident) => {
+        |original, arguments| system_call(original, arguments, libc::$number, arguments)
+    };
+    ($number:ident, $given:pat => $passed:expr) => {
+        |original, arguments @ $given| system_call(original, arguments, libc::$number, $passed)
+    };
+}
+
+// SAFETY: the C library calls each function in this section once, after it has initialised itself.
+#[used]
+#[unsafe(link_section = ".init_array")]
+static LOOK_UP: extern "C" fn() = look_up;
+
+const HERE: c_long = libc::AT_FDCWD as c_long;
+
+replace! {
+    open | open64 => call!(SYS_openat, [a, b, c, ..] => [HERE, a, b, c, 0, 0]),
+    rename => call!(SYS_renameat2, [a, b, ..] => [HERE, a, HERE, b, 0, 0]),
+    unlink => call!(SYS_unlinkat, [a, ..] => [HERE, a, 0, 0, 0, 0]),
+    mkdir => call!(SYS_mkdirat, [a, b, ..] => [HERE, a, b, 0, 0, 0]),
+    statx => call!(SYS_statx),
+    close => call!(SYS_close),
+    fcntl | fcntl64 => call!(SYS_fcntl),
+    read => call!(SYS_read),
+    write => call!(SYS_write),
+    readv => call!(SYS_readv),
+    writev => call!(SYS_writev),
+    pread | pread64 => call!(SYS_pread64),
+    pwrite | pwrite64 => call!(SYS_pwrite64),
+    lseek | lseek64 => call!(SYS_lseek),
+    ftruncate | ftruncate64 => call!(SYS_ftruncate),
+    fsync => call!(SYS_fsync),
+    fdatasync => call!(SYS_fdatasync),
+    ioctl => call!(SYS_ioctl),
+    socket => call!(SYS_socket),
+    bind => call!(SYS_bind),
+    listen => call!(SYS_listen),
+    accept4 => call!(SYS_accept4),
+    connect => call!(SYS_connect),
+    shutdown => call!(SYS_shutdown),
+    getsockname => call!(SYS_getsockname),
+    getpeername => call!(SYS_getpeername),
+    getsockopt => call!(SYS_getsockopt),
+    setsockopt => call!(SYS_setsockopt),
+    send => call!(SYS_sendto, [a, b, c, d, ..] => [a, b, c, d, 0, 0]),
+    recv => call!(SYS_recvfrom, [a, b, c, d, ..] => [a, b, c, d, 0, 0]),
+    sendto => call!(SYS_sendto),
+    recvfrom => call!(SYS_recvfrom),
+    sendmsg => call!(SYS_sendmsg),
+    recvmsg => call!(SYS_recvmsg),
+    recvmmsg => call!(SYS_recvmmsg),
+    epoll_create1 => call!(SYS_epoll_create1),
+    epoll_ctl => call!(SYS_epoll_ctl),
+    epoll_wait => call!(SYS_epoll_pwait, [a, b, c, d, ..] => [a, b, c, d, 0, 0]),
+    eventfd => call!(SYS_eventfd2),
+    sched_yield => call!(SYS_sched_yield, _ => [0; 6]),
+    pthread_create => create_thread,
+    pthread_join => join_thread,
+    getaddrinfo => resolve,
+    sched_getaffinity => count_processors,
+    sigaction => |original, arguments| ignore_signals::<libc::sigaction>(original, arguments),
+    pthread_sigmask | sigprocmask => |original, arguments| ignore_signals::<libc::sigset_t>(original, arguments),
+    fork | system => |original, arguments| start_program(original, arguments).unwrap_or_else(|| fail(libc::EPERM).into()),
+    posix_spawn | posix_spawnp => |original, arguments| start_program(original, arguments).unwrap_or(libc::EPERM.into()),
+    popen => |original, arguments| start_program(original, arguments).unwrap_or(0),
+    chdir => |original, arguments| match world().filter(|_| is_in_node()) {
+        Some(world) => fail(inside(|| world.unsupported("changes its working directory")).0).into(),
+        None => original.call(arguments),
+    },
+}
+
+fn is_in_node() -> bool {
+    Thread::current().is_some() && !is_inside()
+}
+
+fn system_call(original: &Original, given: Arguments, number: c_long, mut arguments: Arguments) -> c_long {
+    // The first argument has 32 bits, and the rest of its register any value.
+    arguments[0] = (arguments[0] as c_int).into();
+    // SAFETY: the function has the contract of the system call.
+    let call = unsafe { Call::new(number, arguments) };
+    match answers::answer(call).or_else(|| world().map(|_| call.pass())) {
+        Some(answer) => answer.unwrap_or_else(|errno| fail(errno.0).into()),
+        None => original.call(given),
+    }
+}
+
+fn create_thread(
+    original: &Original,
+    arguments @ [id, attributes, start, argument, ..]: Arguments,
+) -> c_long {
+    let Some(world) = world().filter(|_| !is_inside()) else { return original.call(arguments) };
+    inside(|| {
+        let Some(node) = threads::node_of_new_thread() else {
+            if !world.allows("thread") {
+                let remedy = "Only the threads that `System::serve` starts take turns. Start it there, allow it with \
+                    .allow_escape(\"thread\"), or test the binary as a server: squall run --programs cluster.toml";
+                world.escape("starts a thread that Squall does not control", remedy);
+            }
+            return original.call(arguments);
+        };
+        // SAFETY: the third argument of `pthread_create` is such a function.
+        let start = unsafe { std::mem::transmute::<c_long, Start>(start) };
+        let create = |start: Start, argument: *mut c_void| match original.call([
+            id,
+            attributes,
+            start as usize as c_long,
+            argument as c_long,
+            0,
+            0,
+        ]) as c_int
+        {
+            0 => Argument::new(id).read().ok_or(libc::EINVAL),
+            error => Err(error),
+        };
+        threads::create(world, node, (start, argument as *mut c_void), create).into()
+    })
+}
+
+fn join_thread(original: &Original, arguments: Arguments) -> c_long {
+    let Some(world) = world().filter(|_| is_in_node()) else { return original.call(arguments) };
+    inside(|| {
+        threads::wait_for_end(world, arguments[0].cast_unsigned());
+        original.call(arguments)
+    })
+}
+
+/// Resolves the name of a simulated host. The original gets its address as a text, and builds the list.
+fn resolve(original: &Original, arguments @ [name, service, hints, list, ..]: Arguments) -> c_long {
+    let Some(name) = is_in_node().then(|| Argument::new(name).text().ok()).flatten() else {
+        return original.call(arguments);
+    };
+    let Ok(Ok(ip)) = kernel::with(|kernel| kernel.lookup(name)) else { return libc::EAI_NONAME.into() };
+    let mut hints = Argument::new(hints).read::<libc::addrinfo>().unwrap_or_else(zeroed);
+    hints.ai_flags = hints.ai_flags & !libc::AI_ADDRCONFIG | libc::AI_NUMERICHOST;
+    let ip = CString::new(ip.to_string()).unwrap_or_default();
+    inside(|| original.call([ip.as_ptr() as c_long, service, &raw const hints as c_long, list, 0, 0]))
+}
+
+/// Gives a node two processors, so that its pools have the same size on every machine.
+fn count_processors(original: &Original, arguments @ [_, length, set, ..]: Arguments) -> c_long {
+    if !is_in_node() {
+        return original.call(arguments);
+    }
+    let set = Argument::new(set).buffer(length as usize);
+    set.iter_mut().enumerate().for_each(|(index, byte)| *byte = if index == 0 { 0b11 } else { 0 });
+    0
+}
+
+/// Lets a node believe that it has changed how signals are handled. No signal ever comes to it. The third argument is the place
+/// for the old value, a `T`.
+fn ignore_signals<T: Copy>(original: &Original, arguments: Arguments) -> c_long {
+    if !is_in_node() {
+        return original.call(arguments);
+    }
+    Argument::new(arguments[2]).write(zeroed::<T>());
+    0
+}
+
+/// Starts a program, unless a node does so without permission.
+fn start_program(original: &Original, arguments: Arguments) -> Option<c_long> {
+    let Some(world) = world().filter(|world| is_in_node() || world.is_watching.get()) else {
+        return Some(original.call(arguments));
+    };
+    inside(|| {
+        if world.allows("process") {
+            return Some(original.call(arguments));
+        }
+        let remedy = "Allow it with .allow_escape(\"process\"), or test the binary as a server: squall run --programs cluster.toml";
+        world.escape("starts a program", remedy);
+        None
+    })
+}

@@ -1,0 +1,181 @@
+//! The system calls that name files by their paths.
+//!
+//! A node sees the real file system with its own disk on top. It reads real files as they are, and everything that it writes
+//! stays on its disk. Devices, `/proc`, `/sys` and the paths that a trial allows are always real.
+
+use std::borrow::Cow;
+use std::ffi::{CString, c_int, c_long};
+use std::os::unix::ffi::OsStrExt;
+use std::rc::Rc;
+
+use squall_host::disk::Inode;
+
+use super::call::{Answer, Argument, Call, Errno};
+use super::descriptors::Kind;
+use super::files::{self, OpenFile, on_disk};
+use super::threads::Node;
+use super::world::World;
+
+const RANDOM_DEVICES: [&str; 2] = ["/dev/urandom", "/dev/random"];
+const CHANGING_FLAGS: c_int = libc::O_WRONLY | libc::O_RDWR | libc::O_TRUNC;
+
+/// Returns true for a path of the kernel. The allocator opens some, so this allocates nothing.
+pub(super) fn is_special(path: &str) -> bool {
+    ["/proc/", "/sys/", "/dev/"].iter().any(|start| path.starts_with(start)) && !path.starts_with("/dev/shm/")
+}
+
+/// Returns what a real descriptor names: a path, or a text such as `socket:[7]`.
+pub(super) fn real_name(descriptor: c_int) -> String {
+    std::fs::read_link(format!("/proc/self/fd/{descriptor}")).unwrap_or_default().to_string_lossy().into()
+}
+
+/// Returns the directory and the path with which a call names its first file; `None` if it names none.
+fn named(call: Call) -> Option<(Argument, Argument)> {
+    let [a, b, c, ..] = call.arguments;
+    match call.number {
+        libc::SYS_truncate | libc::SYS_statfs => Some((Argument::WORKING_DIRECTORY, a)),
+        libc::SYS_symlinkat => Some((b, c)),
+        number => super::answers::PATH_CALLS.contains(&number).then_some((a, b)),
+    }
+}
+
+/// Returns a path that is absolute or begins in the working directory.
+fn joined<'a>(world: &World, directory: Argument, path: &'a str) -> Result<Cow<'a, str>, Errno> {
+    if path.starts_with('/') || directory.int() == libc::AT_FDCWD {
+        return Ok(path.into());
+    }
+    match world.description(directory.int()).as_ref().map(|description| &description.kind) {
+        Some(Kind::File(file)) => Ok(format!("{}/{path}", file.path).into()),
+        Some(_) => Err(Errno(libc::ENOTDIR)),
+        None => Ok(format!("{}/{path}", real_name(directory.int())).into()),
+    }
+}
+
+/// Answers a call with a path. `node` is `None` for software that has no simulated disk.
+pub(super) fn answer(world: &World, node: Option<&Rc<Node>>, call: Call) -> Option<Answer> {
+    let (directory, path) = named(call)?;
+    let path = match path.text() {
+        Ok("") | Err(Errno(libc::EFAULT)) => return None,
+        Ok(path) => joined(world, directory, path),
+        Err(errno) => Err(errno),
+    };
+    let path = match path {
+        Ok(path) => path,
+        Err(errno) => return Some(Err(errno)),
+    };
+    match node {
+        Some(node) if call.number == libc::SYS_openat && RANDOM_DEVICES.contains(&&*path) => {
+            Some(world.open(node, Kind::Random, libc::O_RDONLY))
+        }
+        _ if is_special(&path) || world.allows_path(&path) => None,
+        Some(node) => Some(on_own_disk(world, node, &path, call)),
+        None => changes_files(call).then(|| {
+            let remedy = format!(
+                "These nodes have no simulated files. Write through `Io` in a driven node, and run software on tokio without \
+                 turmoil; or allow the file with .allow_escape({path:?})"
+            );
+            Err(world.escape(&format!("changes the real file {path}"), &remedy))
+        }),
+    }
+}
+
+fn changes_files(call: Call) -> bool {
+    match call.number {
+        libc::SYS_openat => call.arguments[2].has(CHANGING_FLAGS | libc::O_CREAT),
+        libc::SYS_newfstatat | libc::SYS_statx | libc::SYS_statfs | libc::SYS_readlinkat => false,
+        libc::SYS_faccessat | libc::SYS_faccessat2 | libc::SYS_openat2 => false,
+        _ => true,
+    }
+}
+
+fn on_own_disk(world: &World, node: &Rc<Node>, path: &str, call: Call) -> Answer {
+    let [_, b, c, d, e, _] = call.arguments;
+    let find = || on_disk(node, |disk| disk.find(path));
+    match call.number {
+        libc::SYS_openat => return open(world, node, path, call),
+        libc::SYS_newfstatat => c.write(files::status(node, find()?)?),
+        libc::SYS_statx => e.write(files::extended(files::status(node, find()?)?)),
+        libc::SYS_statfs => b.write(find().map(|_| files::file_system())?),
+        libc::SYS_truncate => return files::set_len(node, take_over(world, node, path)?, b.offset()?),
+        libc::SYS_mkdirat => on_disk(node, |disk| disk.make_directory(path))?,
+        libc::SYS_unlinkat => on_disk(node, |disk| disk.remove(path, c.has(libc::AT_REMOVEDIR)))?,
+        libc::SYS_linkat => {
+            let to = joined(world, c, d.text()?)?;
+            on_disk(node, |disk| disk.link(path, &to))?;
+        }
+        libc::SYS_renameat2 => {
+            let to = joined(world, c, d.text()?)?;
+            let is_taken = || on_disk(node, |disk| disk.find(&to)).is_ok();
+            match e.int().cast_unsigned() {
+                libc::RENAME_NOREPLACE if is_taken() => return Err(Errno(libc::EEXIST)),
+                0 | libc::RENAME_NOREPLACE => {}
+                _ => return Err(Errno(libc::EINVAL)),
+            }
+            if is_taken() {
+                take_over(world, node, &to)?;
+            }
+            on_disk(node, |disk| disk.rename(path, &to))?;
+        }
+        // The disk has no symbolic links. A real one looks like its target.
+        libc::SYS_readlinkat => return find().and(Err(Errno(libc::EINVAL))),
+        libc::SYS_symlinkat | libc::SYS_mknodat => {
+            return Err(world.unsupported("creates a symbolic link or a device"));
+        }
+        libc::SYS_openat2 => return Err(Errno(libc::ENOSYS)),
+        // Everything is permitted, and files have neither owners nor times.
+        _ => _ = find()?,
+    }
+    Ok(0)
+}
+
+/// Returns a file that the node is about to change. A real one is copied if the test has put it in a temporary directory.
+/// Any other is left from a real run of the software, and would make this run depend on that one.
+fn take_over(world: &World, node: &Node, path: &str) -> Result<Inode, Errno> {
+    let (inode, real) = on_disk(node, |disk| {
+        disk.find(path).map(|inode| (inode, disk.real_path(inode).map(ToOwned::to_owned)))
+    })?;
+    if let Some(real) = real {
+        let temporary = std::env::temp_dir();
+        let is_prepared = real.starts_with(&temporary) && real.parent() != Some(&temporary);
+        if !is_prepared || real.starts_with(&world.rules.working_directory) {
+            let remedy = format!(
+                "The node would begin with its content. Remove the file, or let the node use the real one with \
+                 .allow_escape({path:?})"
+            );
+            return Err(world.escape(&format!("changes {path}, which also exists on the real disk"), &remedy));
+        }
+    }
+    on_disk(node, |disk| disk.copy_real_file(inode, path)).map(|()| inode)
+}
+
+fn open(world: &World, node: &Rc<Node>, path: &str, call: Call) -> Result<c_long, Errno> {
+    let flags = call.arguments[2];
+    if flags.int() & libc::O_TMPFILE == libc::O_TMPFILE {
+        return Err(Errno(libc::EOPNOTSUPP));
+    }
+    let inode = on_disk(node, |disk| match disk.find(path) {
+        Ok(inode) if !(flags.has(libc::O_CREAT) && flags.has(libc::O_EXCL)) => Ok(inode),
+        Err(error) if !flags.has(libc::O_CREAT) => Err(error),
+        _ => disk.create_file(path),
+    })?;
+    let (is_directory, real) = on_disk(node, |disk| {
+        let real = disk.real_path(inode).and_then(|real| CString::new(real.as_os_str().as_bytes()).ok());
+        Ok((disk.metadata(inode).is_directory, real))
+    })?;
+    match (is_directory, flags.has(CHANGING_FLAGS), real) {
+        (true, true, _) => return Err(Errno(libc::EISDIR)),
+        (false, ..) if flags.has(libc::O_DIRECTORY) => return Err(Errno(libc::ENOTDIR)),
+        (false, true, _) => _ = take_over(world, node, path)?,
+        (false, false, Some(real)) => {
+            let (real, flags) =
+                (Argument::new(real.as_ptr() as usize), Argument::new(flags.int() & !libc::O_CREAT));
+            return call.like(libc::SYS_openat, &[Argument::WORKING_DIRECTORY, real, flags]).pass();
+        }
+        (_, false, _) => {}
+    }
+    if flags.has(libc::O_TRUNC) {
+        files::set_len(node, inode, 0)?;
+    }
+    let file = on_disk(node, |disk| Ok(OpenFile::new(disk, inode, path)))?;
+    world.open(node, Kind::File(file), flags.int())
+}

@@ -1,0 +1,170 @@
+//! The ways to wait for several descriptors: `epoll`, `poll`, and the counter of `eventfd` that interrupts them.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+use std::ffi::{c_int, c_long};
+use std::rc::{Rc, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Wake, Waker};
+
+use super::call::{Answer, Argument, Errno};
+use super::descriptors::{Description, Kind};
+use super::threads::{Thread, wait_for};
+use super::world::World;
+
+/// The work of looking without waiting, as a runtime does whose tasks yield.
+const POLLING_WORK: u64 = 200;
+/// The events that are reported without being asked for.
+const ALWAYS: c_int = libc::EPOLLERR | libc::EPOLLHUP;
+
+/// Returns the events of a description, and wakes `context` when they change. `poll` has the same numbers for them.
+fn events_of(description: &Description, context: &Context<'_>) -> c_int {
+    match &description.kind {
+        Kind::Socket(socket) => socket.events(context),
+        Kind::Counter(counter) => counter.events(context),
+        Kind::File(_) | Kind::Random => libc::EPOLLIN | libc::EPOLLOUT,
+        Kind::Poller(_) => 0,
+    }
+}
+
+/// Calls `look` until it has found events, for at most `limit_ns`. Returns their number.
+fn wait_for_events(limit_ns: u64, mut look: impl FnMut(&Context<'_>) -> usize) -> Answer {
+    if let Some(thread) = Thread::current().filter(|_| limit_ns == 0) {
+        thread.spend(POLLING_WORK);
+    }
+    let found = wait_for(limit_ns, |context| match look(context) {
+        0 => Poll::Pending,
+        count => Poll::Ready(Ok(count as c_long)),
+    });
+    Ok(found.unwrap_or(0))
+}
+
+/// Answers `poll`. A real descriptor is never ready.
+pub(super) fn poll(world: &World, array: Argument, count: usize, limit_ns: u64) -> Answer {
+    wait_for_events(limit_ns, |context| {
+        let is_ready = |place: &Argument| {
+            let Some(mut entry) = place.read::<libc::pollfd>() else { return false };
+            let events =
+                world.description(entry.fd).map_or(0, |description| events_of(&description, context));
+            entry.revents = (events & (c_int::from(entry.events) | ALWAYS)) as i16;
+            place.write(entry);
+            entry.revents != 0
+        };
+        (0..count).map(|index| array.element::<libc::pollfd>(index)).filter(is_ready).count()
+    })
+}
+
+/// The counter of an `eventfd`.
+#[derive(Default)]
+pub(super) struct Counter {
+    value: Cell<u64>,
+    readers: RefCell<Vec<Waker>>,
+}
+
+impl Counter {
+    fn events(&self, context: &Context<'_>) -> c_int {
+        let mut readers = self.readers.borrow_mut();
+        if !readers.iter().any(|reader| reader.will_wake(context.waker())) {
+            readers.push(context.waker().clone());
+        }
+        if self.value.get() > 0 { libc::EPOLLIN | libc::EPOLLOUT } else { libc::EPOLLOUT }
+    }
+
+    pub(super) fn add(&self, more: u64) {
+        self.value.set(self.value.get().saturating_add(more));
+        self.readers.borrow_mut().drain(..).for_each(Waker::wake);
+    }
+
+    /// Waits for a value above 0, and takes it.
+    pub(super) fn take(&self, limit_ns: u64) -> Result<u64, Errno> {
+        wait_for(limit_ns, |context| match self.events(context) & libc::EPOLLIN {
+            0 => Poll::Pending,
+            _ => Poll::Ready(Ok(self.value.take())),
+        })
+    }
+}
+
+/// The descriptors of a poller that may have changed, and the thread that waits for them.
+#[derive(Default)]
+struct Changes(Mutex<(VecDeque<c_int>, Option<Waker>)>);
+
+impl Changes {
+    fn lock(&self) -> MutexGuard<'_, (VecDeque<c_int>, Option<Waker>)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The waker that reports a change of one descriptor.
+struct Watcher(Arc<Changes>, c_int);
+
+impl Wake for Watcher {
+    fn wake(self: Arc<Self>) {
+        let (changed, waiter) = &mut *self.0.lock();
+        if !changed.contains(&self.1) {
+            changed.push_back(self.1);
+        }
+        waiter.take().into_iter().for_each(Waker::wake);
+    }
+}
+
+struct Interest {
+    description: Weak<Description>,
+    event: libc::epoll_event,
+    waker: Waker,
+}
+
+/// An instance of `epoll`.
+#[derive(Default)]
+pub(super) struct Poller {
+    interests: RefCell<BTreeMap<c_int, Interest>>,
+    changes: Arc<Changes>,
+}
+
+impl Poller {
+    /// Answers `epoll_ctl`. A real descriptor, such as the one on which tokio waits for signals, is never ready.
+    pub(super) fn control(&self, world: &World, operation: c_int, descriptor: c_int, event: Argument) {
+        let old = self.interests.borrow_mut().remove(&descriptor);
+        let Some(description) = world.description(descriptor) else { return };
+        let mut watchers = description.watchers.borrow_mut();
+        watchers.retain(|waker| old.as_ref().is_none_or(|old| old.waker.data() != waker.data()));
+        let Some(event) = (operation != libc::EPOLL_CTL_DEL).then(|| event.read()).flatten() else { return };
+        let waker = Waker::from(Arc::new(Watcher(Arc::clone(&self.changes), descriptor)));
+        waker.wake_by_ref();
+        watchers.push(waker.clone());
+        let interest = Interest { description: Rc::downgrade(&description), event, waker };
+        self.interests.borrow_mut().insert(descriptor, interest);
+    }
+
+    /// Answers `epoll_wait`.
+    pub(super) fn wait(&self, array: Argument, count_max: usize, limit_ns: u64) -> Answer {
+        wait_for_events(limit_ns, |context| {
+            let (mut count, changed) = (0, self.changes.lock().0.len());
+            for _ in 0..changed {
+                let next = (count < count_max).then(|| self.changes.lock().0.pop_front());
+                if let Some(event) = next.flatten().and_then(|descriptor| self.take_event(descriptor)) {
+                    array.element::<libc::epoll_event>(count).write(event);
+                    count += 1;
+                }
+            }
+            if count == 0 && limit_ns > 0 {
+                self.changes.lock().1 = Some(context.waker().clone());
+            }
+            count
+        })
+    }
+
+    fn take_event(&self, descriptor: c_int) -> Option<libc::epoll_event> {
+        let mut interests = self.interests.borrow_mut();
+        let Interest { description, event, waker } = interests.get_mut(&descriptor)?;
+        let wanted = Some(event.events.cast_signed()).filter(|wanted| *wanted != 0)?;
+        let events = events_of(&*description.upgrade()?, &Context::from_waker(waker)) & (wanted | ALWAYS);
+        if events == 0 {
+            return None;
+        } else if wanted & libc::EPOLLONESHOT != 0 {
+            event.events = 0;
+        } else if wanted & libc::EPOLLET == 0 {
+            waker.wake_by_ref();
+        }
+        Some(libc::epoll_event { events: events.cast_unsigned(), ..*event })
+    }
+}

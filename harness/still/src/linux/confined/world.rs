@@ -1,0 +1,171 @@
+//! The state that the threads of a confined run share, and the few words that other runs see of it.
+
+use std::backtrace::Backtrace;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+use crate::confinement::{Confinement, Escape};
+
+use super::call::Errno;
+use super::context::Registers;
+use super::descriptors::Table;
+use super::place::Place;
+use super::threads::Thread;
+
+/// The largest number of runs at a time in one program.
+pub(super) const SLOTS_MAX: usize = 1 << 10;
+
+/// The part of a run that other threads of the program read.
+#[derive(Debug)]
+#[repr(align(64))]
+pub(super) struct Slot {
+    is_used: AtomicBool,
+    /// The number of times that a turn has begun or ended. It is odd during a turn.
+    pub(super) turns: AtomicU64,
+    /// The number of times that the run has shown progress.
+    pub(super) beats: AtomicU64,
+    /// True if a thread outside the run has used one of its descriptors.
+    pub(super) is_disturbed: AtomicBool,
+    /// True if the run is to be frozen even within a library.
+    pub(super) must_freeze: AtomicBool,
+    /// The node and the place at which the run was frozen.
+    pub(super) frozen: Mutex<Option<(Option<usize>, Backtrace)>>,
+}
+
+pub(super) static SLOTS: [Slot; SLOTS_MAX] = [const {
+    Slot {
+        is_used: AtomicBool::new(false),
+        turns: AtomicU64::new(0),
+        beats: AtomicU64::new(0),
+        is_disturbed: AtomicBool::new(false),
+        must_freeze: AtomicBool::new(false),
+        frozen: Mutex::new(None),
+    }
+}; SLOTS_MAX];
+
+/// Returns a number for a new run, whose remainder is the index of a slot that is now taken.
+pub(super) fn take_slot() -> u64 {
+    static RUNS: AtomicU64 = AtomicU64::new(0);
+    let mut numbers = std::iter::repeat_with(|| RUNS.fetch_add(1, Relaxed)).take(8 * SLOTS_MAX);
+    let number = numbers.find(|number| !slot_of(*number).is_used.swap(true, Relaxed));
+    let number = number.unwrap_or_else(|| panic!("a program has at most {SLOTS_MAX} runs at a time"));
+    slot_of(number).is_disturbed.store(false, Relaxed);
+    number
+}
+
+pub(super) fn slot_of(run: u64) -> &'static Slot {
+    &SLOTS[run as usize % SLOTS_MAX]
+}
+
+impl Slot {
+    pub(super) fn release(&self) {
+        self.is_used.store(false, Relaxed);
+    }
+
+    /// Counts the beginning or the end of a turn. Only the thread of the run does so.
+    pub(super) fn count_turn(&self) {
+        self.turns.store(self.turns.load(Relaxed) + 1, Relaxed);
+    }
+}
+
+/// The state of a confined run.
+pub(super) struct World {
+    /// The number of the run in this program.
+    pub(super) run: u64,
+    pub(super) rules: Confinement,
+    /// The registers of the thread that drives the simulation.
+    pub(super) driver: Registers,
+    /// The threads of all nodes.
+    pub(super) threads: RefCell<Vec<Rc<Thread>>>,
+    pub(super) descriptors: RefCell<Table>,
+    /// The addresses of futexes on which the threads of this run wake each other.
+    pub(super) own_futexes: RefCell<BTreeSet<usize>>,
+    /// True while the driving thread runs software of nodes itself.
+    pub(super) is_watching: Cell<bool>,
+    pub(super) escape: RefCell<Option<Escape>>,
+}
+
+thread_local! {
+    static WORLD: Cell<*const World> = const { Cell::new(std::ptr::null()) };
+    static IS_INSIDE: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Returns the run of the current thread. The reference must not outlive the current call of the software.
+pub(super) fn world<'a>() -> Option<&'a World> {
+    // SAFETY: the pointer is set only while the world lives, and all its threads run on one kernel thread.
+    unsafe { WORLD.get().as_ref() }
+}
+
+/// Returns true while this crate works for the current thread. Its own calls reach the real system.
+pub(super) fn is_inside() -> bool {
+    IS_INSIDE.get()
+}
+
+/// Calls `act`, whose system calls reach the real system.
+pub(super) fn inside<R>(act: impl FnOnce() -> R) -> R {
+    let before = IS_INSIDE.replace(true);
+    let result = act();
+    IS_INSIDE.set(before);
+    result
+}
+
+impl World {
+    /// Lets the current thread belong to a run, or to none.
+    ///
+    /// # Safety
+    ///
+    /// The world must live as long as the thread belongs to it and runs.
+    pub(super) unsafe fn set_current(world: *const Self) {
+        WORLD.set(world);
+    }
+
+    pub(super) fn slot(&self) -> &'static Slot {
+        slot_of(self.run)
+    }
+
+    /// Returns true if the trial allows the escape with this name.
+    pub(super) fn allows(&self, name: &str) -> bool {
+        self.rules.allowed.iter().any(|allowed| allowed == name)
+    }
+
+    /// Returns true if the trial allows a real file: it, or a directory above it.
+    pub(super) fn allows_path(&self, path: &str) -> bool {
+        let absolute = |path: &str| self.rules.working_directory.join(path);
+        self.rules.allowed.iter().any(|allowed| absolute(path).starts_with(absolute(allowed)))
+    }
+
+    /// Records an escape of the running software, if it is the first. Returns the error for a call that is refused.
+    pub(super) fn escape(&self, act: &str, remedy: &str) -> Errno {
+        if self.escape.borrow().is_none() && !Thread::current().is_some_and(Thread::is_dying) {
+            let (node, place) = ((self.rules.node)(), Place::here().to_string());
+            self.escape.replace(Some(Escape { node, act: act.into(), place, remedy: remedy.into() }));
+        }
+        Errno(libc::EPERM)
+    }
+
+    /// Records a call that the simulation does not have.
+    pub(super) fn unsupported(&self, act: &str) -> Errno {
+        let remedy = "Switch that feature off in tests, or test the binary as a server: squall run --programs cluster.toml";
+        self.escape(&format!("{act}, which is not simulated"), remedy);
+        Errno(libc::ENOSYS)
+    }
+
+    /// Records that a thread outside the run has woken the running node.
+    pub(super) fn note_disturbance(&self) {
+        if self.escape.borrow().is_none() {
+            let act = "is woken by a thread outside the run".into();
+            let remedy =
+                "Start that thread in `serve`, and share no channel or runtime through a static variable"
+                    .into();
+            self.escape.replace(Some(Escape {
+                node: (self.rules.node)(),
+                act,
+                place: String::new(),
+                remedy,
+            }));
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! The nodes of a Rust system have simulated files, sockets and threads, and every way out of the simulation is noticed.
+#![expect(clippy::disallowed_methods, reason = "the software under test starts threads and reads clocks")]
+
+mod escapes;
+mod parity;
+mod storage;
+mod threads;
+
+use std::error::Error;
+use std::pin::Pin;
+use std::rc::Rc;
+
+use squall::Outcome;
+use squall::checker::Verdict;
+use squall::prelude::*;
+use squall::trial::SystemUnderTest;
+use squall::workloads::NoWorkload;
+
+type Served = Result<(), Box<dyn Error>>;
+
+/// Servers without clients, whose software is a function.
+struct Servers<F>(u32, F);
+
+impl<F: AsyncFn(NodeContext) -> Served + 'static> System for Servers<F> {
+    type Client = ();
+
+    fn nodes(&self) -> Vec<NodeName> {
+        NodeName::numbered(self.0)
+    }
+
+    fn serve(self: Rc<Self>, context: NodeContext) -> impl Future<Output = Served> + 'static {
+        let served: Pin<Box<dyn Future<Output = Served>>> = Box::pin(async move { (self.1)(context).await });
+        served
+    }
+}
+
+/// Returns a short trial without faults of so many servers.
+fn servers<F>(count: u32, serve: F) -> Trial<impl SystemUnderTest<NoWorkload>, NoWorkload>
+where
+    F: AsyncFn(NodeContext) -> Served + Clone + Send + Sync + 'static,
+{
+    trial(move || Servers(count, serve.clone()), workloads::none())
+        .nemesis("none")
+        .duration_ms(300)
+        .seeds(0..2)
+}
+
+/// Returns the reason why a run is unknown.
+#[track_caller]
+fn doubt(outcome: &Outcome) -> &str {
+    assert_eq!(
+        (outcome.verdict, &outcome.violations[..]),
+        (Verdict::Unknown, &[][..]),
+        "{:?}",
+        outcome.remarks
+    );
+    &outcome.remarks[0]
+}
+
+#[track_caller]
+fn assert_valid(outcome: &Outcome) {
+    assert_eq!(outcome.verdict, Verdict::Valid, "{:?} {:?}", outcome.violations, outcome.remarks);
+}
+
+/// Returns the values that the servers have shown in a valid run.
+#[track_caller]
+fn shown(outcome: &Outcome) -> Vec<&str> {
+    assert_valid(outcome);
+    outcome.node_events.iter().filter(|event| event.kind == "show").map(|event| &*event.detail).collect()
+}
