@@ -293,6 +293,8 @@ impl Run {
     fn run_chaos(&mut self) -> Result<(), Vec<Violation>> {
         let began = self.now();
         self.clients.shared.progress.borrow_mut().chaos_began = began;
+        // The time that the system took to start is no time without service.
+        self.service_due_since = began;
         let scheduled = self.plan.scheduled_ms();
         for ms in 0..self.plan.config.duration_ms {
             if ms == scheduled.start {
