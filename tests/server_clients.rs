@@ -94,6 +94,29 @@ fn a_stored_run_keeps_its_workload_and_level() {
     }
 }
 
+/// Only the final reads can show that these writes are lost.
+#[test]
+fn a_server_that_keeps_nothing_is_found_where_old_reads_are_allowed() {
+    if can_run() {
+        let change = "Store.poll = lambda *_: []; \
+            Store.txn = lambda _, steps: [[f, k, v or [e for g, l, e in steps[:at] if l == k and e]] for at, (f, k, v) in enumerate(steps)]";
+        for workload in ["log", "transactions:read-committed"] {
+            let run = format!("{RUN} --workload {workload}");
+            Cluster::new(SERVER, &program(change)).expect(&run, 1, "lost an acknowledged write");
+        }
+    }
+}
+
+#[test]
+fn a_repeated_transaction_appends_new_elements() {
+    if can_run() {
+        // Every third answer is lost, after its transaction has committed.
+        let change = "import itertools; count = itertools.count(); \
+            Store.txn = lambda _, steps: [ask('txn', '', steps), 1 / (next(count) % 3)][0]";
+        Cluster::new(SERVER, &program(change)).expect_all(&["transactions"], 0);
+    }
+}
+
 #[test]
 fn a_workload_that_cannot_run_is_an_error() {
     if can_run() {

@@ -323,6 +323,17 @@ impl Workload for Transactions {
         all
     }
 
+    /// Returns the transaction with new elements. Lists with an element that was appended twice do not show the order of writes.
+    fn next_attempt(&self, op: TransactionOp, next_id: &mut dyn FnMut() -> u32) -> TransactionOp {
+        let renewed = |micro: &MicroOp| match micro {
+            MicroOp::Append { key, .. } => {
+                MicroOp::Append { key: Arc::clone(key), element: element(next_id()) * i64::from(STEPS_MAX) }
+            }
+            MicroOp::Read { .. } => micro.clone(),
+        };
+        op.iter().map(renewed).collect()
+    }
+
     fn final_reads(&self, issued: &[TransactionOp]) -> Vec<TransactionOp> {
         let micros = issued.iter().flat_map(|op| op.iter());
         let appended = micros.filter(|micro| matches!(micro, MicroOp::Append { .. }));

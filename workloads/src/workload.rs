@@ -160,6 +160,17 @@ pub trait Workload: Sync + 'static {
         None
     }
 
+    /// Returns the operation that a client issues after this one of the recovery has had no answer. `next_id` returns unused step
+    /// ids.
+    #[doc(hidden)]
+    fn next_attempt(
+        &self,
+        op: <Self::Spec as Spec>::Op,
+        _next_id: &mut dyn FnMut() -> u32,
+    ) -> <Self::Spec as Spec>::Op {
+        op
+    }
+
     /// Returns true while the system is known to work on the operation of this process, or of any. No time limit of the run ends
     /// meanwhile, so the workload must have one of its own.
     #[doc(hidden)]

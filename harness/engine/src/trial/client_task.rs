@@ -238,7 +238,7 @@ where
     }
 
     /// Repeats an operation until the system answers. Returns false if the phase ends before.
-    async fn repeat(&self, op: OpOf<W>, phase: RunPhase, session: &mut Session<C::Client>) -> bool {
+    async fn repeat(&self, mut op: OpOf<W>, phase: RunPhase, session: &mut Session<C::Client>) -> bool {
         self.shared.progress.borrow_mut().repeated += 1;
         loop {
             match self.issue(op.clone(), session, None).await {
@@ -252,6 +252,7 @@ where
             if self.shared.phase.current() > phase {
                 return false;
             }
+            op = self.operations.borrow_mut().next_attempt(op);
         }
     }
 

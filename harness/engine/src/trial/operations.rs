@@ -38,6 +38,14 @@ impl<W: Workload> WorkloadOperations<W> {
             next_id: ids.max().map_or(0, |id| id + 1),
         }
     }
+
+    /// Returns the operation that follows an attempt without an answer.
+    pub(crate) fn next_attempt(&mut self, op: OpOf<W>) -> OpOf<W> {
+        self.workload.next_attempt(op, &mut || {
+            self.next_id += 1;
+            self.next_id - 1
+        })
+    }
 }
 
 /// The operations of a run, as the step loop uses them, whatever their workload is.
