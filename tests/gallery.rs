@@ -8,6 +8,10 @@ use crate::common::needs::{can_simulate_servers, has_program};
 use crate::tidy::root;
 
 fn assert_runs(name: &str, program: &str) {
+    assert_nodes_run(name, program, 3);
+}
+
+fn assert_nodes_run(name: &str, program: &str, nodes: usize) {
     if !can_simulate_servers() || !has_program(program) {
         return;
     }
@@ -21,7 +25,7 @@ fn assert_runs(name: &str, program: &str) {
     let events = history.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).expect("JSON"));
     let serving: BTreeSet<_> =
         events.filter(|event| event["type"] == "ok").map(|event| event["node"].to_string()).collect();
-    assert_eq!(serving.len(), 3, "{serving:?}");
+    assert_eq!(serving.len(), nodes, "{serving:?}");
     // Faults may show the server's own bugs. Exit code 5 is that of runs which differ, and 3 that of a gap.
     let stormy = run("--duration 4s --clients 5 --check-determinism");
     assert!(matches!(stormy.status.code(), Some(0 | 1 | 4)), "{}", stderr(&stormy));
@@ -55,4 +59,27 @@ fn the_gallery_has_valkey() {
 #[ignore = "slow: .ci/long servers"]
 fn the_gallery_has_consul() {
     assert_runs("consul.toml", "consul");
+}
+
+#[test]
+#[ignore = "slow: .ci/long servers"]
+fn the_gallery_has_postgres() {
+    assert_nodes_run("postgres.toml", "postgres", 2);
+}
+
+#[test]
+#[ignore = "slow: .ci/long servers"]
+fn postgres_at_read_committed_is_not_serializable() {
+    if can_simulate_servers() && has_program("postgres") {
+        let file = root().join("examples/servers/postgres-read-committed.toml");
+        let run = format!("run --programs {} --shrink 0s --nemesis none --duration 2s", file.display());
+        let text = stderr(&done(folder().path(), &run));
+        assert!(text.contains("invalid: transactions are not serializable"), "{text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/long servers"]
+fn the_gallery_has_galera() {
+    assert_runs("galera.toml", "mariadbd");
 }
