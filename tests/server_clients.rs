@@ -96,10 +96,10 @@ fn a_stored_run_keeps_its_workload_and_level() {
 
 /// Only the final reads can show that these writes are lost.
 #[test]
-fn a_server_that_keeps_nothing_is_found_where_old_reads_are_allowed() {
+fn lost_writes_are_found_where_old_reads_are_allowed() {
     if can_run() {
         let change = "Store.poll = lambda *_: []; \
-            Store.txn = lambda _, steps: [[f, k, v or [e for g, l, e in steps[:at] if l == k and e]] for at, (f, k, v) in enumerate(steps)]";
+            Store.txn = lambda _, steps: ask('txn', '', steps) if any(step[0] == 'r' for step in steps) else steps";
         for workload in ["log", "transactions:read-committed"] {
             let run = format!("{RUN} --workload {workload}");
             Cluster::new(SERVER, &program(change)).expect(&run, 1, "lost an acknowledged write");

@@ -29,7 +29,7 @@ def forward(function):
     setattr(Store, function, lambda self, key="", value=None: ask(function, key, value))
 
 
-for name in "read write append read_list add read_set increment read_counter send poll read_balances".split():
+for name in ["read", "write", "append", "read_list", "add", "read_set", "increment", "read_counter", "send", "poll", "read_balances"]:
     forward(name)
-exec("".join(sys.argv[2:]))
+exec("".join(sys.argv[2:]))  # noqa: S102
 Store().serve()

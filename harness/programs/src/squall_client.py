@@ -146,12 +146,11 @@ class SqlClient(Client):
         return result
 
     def _recover(self, is_rejected: bool) -> None:
-        try:
+        with suppress(Exception):
             if is_rejected:
                 self.connection.rollback()
-        except Exception:
-            is_rejected = False
-        super()._recover(is_rejected)
+                return
+        super()._recover(is_rejected=False)
 
 
 def _plain(value: Any) -> Any:
