@@ -1,5 +1,6 @@
 //! The nodes of a Rust system have simulated files, sockets and threads, and every way out of the simulation is noticed.
 #![expect(clippy::disallowed_methods, reason = "the software under test starts threads and reads clocks")]
+#![expect(clippy::unit_arg, reason = "servers of one line end with `Ok(call())`")]
 
 mod escapes;
 mod parity;
@@ -7,7 +8,6 @@ mod storage;
 mod threads;
 
 use std::error::Error;
-use std::pin::Pin;
 use std::rc::Rc;
 
 use squall::Outcome;
@@ -28,9 +28,8 @@ impl<F: AsyncFn(NodeContext) -> Served + 'static> System for Servers<F> {
         NodeName::numbered(self.0)
     }
 
-    fn serve(self: Rc<Self>, context: NodeContext) -> impl Future<Output = Served> + 'static {
-        let served: Pin<Box<dyn Future<Output = Served>>> = Box::pin(async move { (self.1)(context).await });
-        served
+    async fn serve(self: Rc<Self>, context: NodeContext) -> Served {
+        (self.1)(context).await
     }
 }
 

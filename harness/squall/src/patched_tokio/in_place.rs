@@ -2,6 +2,7 @@
 //!
 //! As in the scheduler with several, another thread runs the other tasks meanwhile.
 
+use std::sync::atomic::Ordering;
 use std::sync::mpsc;
 
 use crate as tokio;
@@ -22,7 +23,7 @@ impl Drop for Loan<'_> {
         self.stop = None;
         *self.context.core.borrow_mut() = self.returned.recv().ok().flatten();
         // The other thread has taken the wake-ups of the future that this one blocks on.
-        tokio::util::Wake::wake_by_ref(&self.context.handle);
+        self.context.handle.shared.woken.store(true, Ordering::Release);
     }
 }
 

@@ -104,12 +104,11 @@ impl Argument {
     }
 
     pub(super) fn buffer<'a>(self, length: usize) -> &'a mut [u8] {
-        // SAFETY: the caller of the system call has passed a buffer of this length, and does not use it meanwhile.
         if length == 0 {
-            &mut []
-        } else {
-            unsafe { std::slice::from_raw_parts_mut(self.0 as *mut u8, length) }
+            return &mut [];
         }
+        // SAFETY: the caller of the system call has passed a buffer of this length, and does not use it meanwhile.
+        unsafe { std::slice::from_raw_parts_mut(self.0 as *mut u8, length) }
     }
 
     /// Returns the buffers of an array of `iovec`, each as its address and its length.

@@ -139,7 +139,7 @@ replace! {
     epoll_ctl => call!(SYS_epoll_ctl),
     epoll_wait => call!(SYS_epoll_pwait, [a, b, c, d, ..] => [a, b, c, d, 0, 0]),
     eventfd => call!(SYS_eventfd2),
-    sched_yield => call!(SYS_sched_yield, _ => [0; 6]),
+    sched_yield => call!(SYS_sched_yield, [..] => [0; 6]),
     pthread_create => create_thread,
     pthread_join => join_thread,
     getaddrinfo => resolve,

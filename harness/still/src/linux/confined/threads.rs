@@ -248,7 +248,7 @@ unsafe extern "C-unwind" fn begin(birth: *mut c_void) -> *mut c_void {
     unsafe {
         World::set_current(world);
         inherit();
-        libc::pthread_setspecific(end_key(), 1 as *const c_void);
+        libc::pthread_setspecific(end_key(), std::ptr::without_provenance(1));
         start(argument)
     }
 }
