@@ -47,7 +47,7 @@ fn a_certificate_is_verified_or_refused() {
     let honest = std::fs::read_to_string(folder.join("c.json")).expect("written");
     let changes = [
         ("[0,1]", "[1,0]", "#1 is not allowed in the state nil", 1),
-        ("[0,1]", "[0]", "the order lacks #1, although it completed", 1),
+        ("[0,1]", "[0]", "linearization lacks #1, although it completed", 1),
         (
             r#""verdict":"valid""#,
             r#""verdict":"invalid""#,
@@ -86,7 +86,7 @@ fn a_proof_that_is_too_large_names_the_bound() {
     put_with_unreduced_proof(folder.path(), &(writes.collect::<String>() + "30\t20\t30\tr\tx\t31\n"));
     let text = result(folder.path(), "verify h.tsv c.json");
     assert!(
-        text.contains("31 operations have more than 1000000 positions") && text.ends_with("exit 3"),
+        text.contains("31 operations takes more than 1000000 steps") && text.ends_with("exit 3"),
         "{text}"
     );
     let text = result(folder.path(), "verify h.tsv c.json --timeout 0s");

@@ -155,7 +155,7 @@ pub enum Malformed {
     },
     /// A completed operation has no stamp for its return.
     #[error(
-        "operation at {place}: it completed, but the stamp of the return is missing; add it, or mark the operation as indeterminate"
+        "operation at {place}: it completed, but the time of its return is missing; add it, or mark the operation as indeterminate"
     )]
     NoReturn {
         /// The line or index of the operation in its source.

@@ -164,7 +164,7 @@ fn times_may_be_dates_fractions_and_durations() {
         ["6001;1", "6000;1"].map(|read| stale("start_us;latency_ms", "1000;5", read)),
         ["invalid", "valid"]
     );
-    assert_snapshot!(stale("start;latency_ms", "1000;5", "6001;1"), @"h:2:1: only one of the two times of the operation has a known unit; name both fields with their units, such as start_ns and duration_ms");
+    assert_snapshot!(stale("start;latency_ms", "1000;5", "6001;1"), @"h:2:1: the operation has a start and an end, but only one of them has a known unit of time; name both fields with their units, such as start_ns and duration_ms");
     assert_snapshot!(stale("start;end", "1.7E+18;1.7E+18", "1.7E+18;1.7E+18"), @"h:2:1: the times have lost digits, as in a spreadsheet; save them as text or as whole numbers");
 }
 

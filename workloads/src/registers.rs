@@ -141,7 +141,7 @@ impl Workload for Registers {
     fn check_step(&self, step: &RegistersStep) -> Result<(), String> {
         match step {
             RegistersStep::Swap { .. } if !self.swaps => {
-                Err("multi does not swap; use the workload swap".into())
+                Err("the workload multi has no operation that swaps two registers; use the workload swap".into())
             }
             RegistersStep::Swap { without, .. } if *without >= self.width => {
                 Err(format!("a group has no register {without}; use one of 0 to {}", self.width - 1))

@@ -70,7 +70,7 @@ impl Dialog {
     /// Returns the states before any operation. `None` after a failure, as for all questions.
     pub(super) fn initial_states(&mut self) -> Option<Arc<[u32]>> {
         self.exchange(r#"{"init":true}"#, &["states"], |dialog, answer| match dialog.states_of(answer)? {
-            states if states.is_empty() => Err("a model needs an initial state"),
+            states if states.is_empty() => Err("the model program must answer with the initial state of its model"),
             states => Ok(states),
         })
     }
@@ -80,7 +80,7 @@ impl Dialog {
         let question = format!("{{\"key\":{{{}}}}}", self.calls[call as usize]);
         self.exchange(&question, &["key", "read_only", "indeterminate"], |_, answer| {
             let flag = |name: &str| {
-                field(answer, name).unwrap_or("false").parse().or(Err("a flag must be true or false"))
+                field(answer, name).unwrap_or("false").parse().or(Err("the fields `read_only` and `indeterminate` of the answer must be true or false"))
             };
             let key = match field(answer, "key")
                 .ok_or(r#"expected {"key": ...}, with null if there are no keys"#)?
@@ -112,7 +112,7 @@ impl Dialog {
                 return Err("the program had called this operation read-only, so it must return the same state or none");
             }
             let why = field(answer, "why").map(serde_json::from_str::<Option<String>>).transpose();
-            let why = why.or(Err("the field `why` must be a string"))?.flatten();
+            let why = why.or(Err("in the answer of the model program, the field `why` must be a JSON string"))?.flatten();
             Ok(Successors { states, why: why.map(|why| shortened(&why, SHOWN_CHARS).into()) })
         })?;
         self.bytes += ENTRY_BYTES + successors.why.as_ref().map_or(0, |why| why.len());

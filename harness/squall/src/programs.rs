@@ -64,10 +64,10 @@ pub enum ProgramError {
     #[error("{0:?} is not a command: quotes are missing, or it is empty")]
     Command(String),
     /// The run is not one of programs.
-    #[error("a run of mode {0} has no programs, so there are no other builds of them")]
+    #[error("--program replays a run with another build of your program or server, but this run tested mode {0}, which starts neither; remove --program")]
     NoPrograms(String),
     /// This process already tests another system.
-    #[error("this process already tests another system")]
+    #[error("`test_programs` was called twice in one process, which can test only one system that way")]
     Occupied,
 }
 

@@ -109,7 +109,7 @@ impl Pace {
             "key-count" => self.key_count = Some(number(value, 1..=10_000)?),
             "max-txn-length" => self.max_txn_length = number(value, 1..=PARTS_MAX)?,
             "max-writes-per-key" => self.max_writes_per_key = number(value, 1..=u32::MAX)?,
-            _ => return Err("this build has no such setting".into()),
+            _ => return Err("this version of Squall does not know this setting of the workload".into()),
         }
         Ok(())
     }

@@ -173,7 +173,7 @@ impl<'a> Mapped<'_, 'a> {
         let Phase { is_invocation, mut signals, function } = view.phase()?;
         if is_invocation == Some(true) {
             return Err(
-                "the row is an invocation, but those before it are whole operations; write all in one way"
+                "this row is only the start of an operation (invoke), but earlier rows each hold a start and an end; write all rows in one of the two ways"
                     .into(),
             );
         }

@@ -97,7 +97,7 @@ const WORKLOADS: &[(WorkloadConstructor, &str, &str)] = &[
 
 /// The error for a step of a script that a workload cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the plan's script: client {client}, step {step}: {problem}")]
+#[error("in the plan file, operation {step} of client {client} under \"script\" cannot be run: {problem}")]
 pub struct InvalidStep {
     /// The index of the client whose step is invalid, from 0.
     pub client: usize,

@@ -150,7 +150,7 @@ pub enum SelectionError {
     #[error("no fault is named: use none, all, or a list such as partition,crash")]
     Empty,
     /// `none` or `all` stands beside other names.
-    #[error("{word} cannot be combined with other names")]
+    #[error("in --nemesis, {word} cannot be combined with other faults")]
     NotAlone {
         /// The word that must stand alone: `none` or `all`.
         word: &'static str,

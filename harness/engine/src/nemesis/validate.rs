@@ -155,7 +155,7 @@ impl FaultCheck<'_> {
             return Ok(());
         }
         Err(self.problem(format!(
-            "it begins at {at_ms} ms and lasts {for_ms} ms, but the chaos phase ends at {horizon_ms} ms: move it or \
+            "it begins at {at_ms} ms and lasts {for_ms} ms, but faults may only be active until {horizon_ms} ms (--duration): move it or \
              make it shorter"
         )))
     }
@@ -217,7 +217,7 @@ impl FaultCheck<'_> {
         if let Links::Between { from, to } = links
             && from == to
         {
-            return Err(self.problem("from and to are the same server"));
+            return Err(self.problem("the link leads from a server to itself: name two different servers"));
         }
         if matches!(links, Links::Servers | Links::Between { .. }) {
             self.servers_min(2)?;
@@ -267,7 +267,7 @@ impl FaultCheck<'_> {
         if BTreeSet::from_iter(list).len() == list.len() {
             return Ok(());
         }
-        Err(self.problem("a list names the same index twice"))
+        Err(self.problem("the fault lists the same server or client twice"))
     }
 
     /// Checks that a fault that repeats every `period_ms` milliseconds does not repeat too often.

@@ -14,7 +14,7 @@ use super::exit::Exit;
 use super::flags::{self, ExperimentFlags, OutputFlags};
 use super::progress::ProgressMeter;
 
-/// Compare the speed of the simulators on the same plans
+/// Run the same seeds in both simulators (the event loop and turmoil), and compare their speed
 #[derive(Args, Debug)]
 pub(super) struct BenchCommand {
     #[command(flatten)]

@@ -17,7 +17,7 @@ use super::traced_run::TracedRun;
 #[command(after_help = "Exits with 0 if the runs have the same events, and with 1 if they differ.\n\n\
     Example:\n  squall diff results/latest/shrunk results/latest/shrunk/without-1.json")]
 pub(super) struct DiffCommand {
-    /// The directory of a stored run, or the file of a plan; events that only it has are marked with -
+    /// The first run: its directory of results, or its plan.json; events that only it has are marked with -
     first: PathBuf,
     /// The other run; events that only it has are marked with +
     second: PathBuf,

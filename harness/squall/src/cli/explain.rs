@@ -21,7 +21,7 @@ use super::traced_run::TracedRun;
     Example:\n  squall explain results/latest"
 )]
 pub(super) struct ExplainCommand {
-    /// The directory of a stored run, or the file of a plan
+    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
     #[command(flatten)]

@@ -49,25 +49,27 @@ pub(super) struct ExploreCommand {
     /// between clients [default: 'append; read'; with --from, the next operations of the run]
     #[arg(long, value_name = "OPERATIONS")]
     ops: Option<String>,
-    /// A planted bug to switch on; repeat the flag for several; `squall list bugs` shows all bugs
+    /// A deliberate bug of the built-in cluster to switch on, to see it found; repeat the flag for several; `squall list bugs`
+    /// shows all bugs
     #[arg(long = "bug", value_name = "NAME")]
     bugs: Vec<String>,
     /// How the built-in Paxos serves reads: log or read-index
     #[arg(long, value_name = "NAME")]
     reads: Option<String>,
-    /// Search for the shortest way to an event, such as 'snapshot-installed of n3', instead of a bug
+    /// Search for the shortest interleaving in which an event happens, such as 'snapshot-installed of n3', instead of one with a bug
     #[arg(long, value_name = "EVENT", value_parser = goal)]
     goal: Option<Goal>,
     /// The number of log slots after which replicas take a snapshot [default: 1000]
     #[arg(long, value_name = "N")]
     compaction: Option<u64>,
-    /// Give each group of mode sharded one replica instead of three
+    /// With --mode sharded, give each replica group one server instead of three, which makes the search smaller
     #[arg(long)]
     unreplicated: bool,
-    /// Begin in a stored run or plan, to see what else could have happened there
+    /// Start the search from a moment (--at) of a stored run, to see what else could have happened from there
     #[arg(long, value_name = "RUN", conflicts_with_all = ["mode", "nodes", "bugs", "reads", "compaction", "unreplicated"])]
     from: Option<PathBuf>,
-    /// The moment in that run: a time such as 1.2s, or an event such as 'leader-elected of n2' [default: the earliest
+    /// With --from, the moment of that run at which the search starts: a time such as 1.2s, or an event such as 'leader-elected
+    /// of n2' [default: the earliest
     /// moment around its faults from which random interleavings break an invariant]
     #[arg(long, value_name = "MOMENT", requires = "from", value_parser = moment)]
     at: Option<RunMoment>,
@@ -80,7 +82,7 @@ pub(super) struct ExploreCommand {
     /// Let servers also restart with an empty or corrupted disk
     #[arg(long, help_heading = "Faults")]
     lose_disks: bool,
-    /// The number of connections per client; with more than 1, a client may time out and reconnect
+    /// How often each client may connect, one connection after the other; with 2, it may give up a request once, reconnect and go on
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Faults")]
     connections: u32,
     /// The number of random interleavings to try before the exhaustive search; 0 for none
@@ -89,10 +91,11 @@ pub(super) struct ExploreCommand {
     /// Try only random interleavings, and skip the exhaustive search
     #[arg(long, help_heading = "Search")]
     random_only: bool,
-    /// Check liveness in the exhaustive search too, and not only in random interleavings. This takes much longer
+    /// Also search exhaustively for interleavings in which a client never gets an answer; by default only random ones are
+    /// checked for that. This takes much longer
     #[arg(long, help_heading = "Search")]
     hangs: bool,
-    /// Switch off the reductions that merge equivalent states. This is slower, and must give the same verdict
+    /// Do not merge equivalent states of the cluster during the search. This is slower, and must give the same verdict
     #[arg(long, help_heading = "Search")]
     no_reductions: bool,
     /// The time limit of the search

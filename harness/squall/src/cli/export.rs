@@ -13,11 +13,11 @@ use super::exit::Exit;
 use super::program_flag::ProgramFlag;
 use super::traced_run::TracedRun;
 
-/// Write all events of a run for other tools
+/// Write all events of a stored run in a format that other tools read, such as a trace viewer
 #[derive(Args, Debug)]
 #[command(after_help = "Example:\n  squall export results/latest/shrunk --to perfetto -o trace.json")]
 pub(super) struct ExportCommand {
-    /// The directory of a stored run, or the file of a plan
+    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
     /// The format to write

@@ -30,8 +30,8 @@ pub(crate) struct ExperimentFlags {
     /// A prepared sequence of faults, instead of --nemesis; `squall list scenarios` shows all scenarios
     #[arg(long, value_name = "NAME", conflicts_with = "nemesis")]
     scenario: Option<String>,
-    /// A file with one fault per line, in words, instead of --nemesis; `squall run` also takes a complete plan.json, which
-    /// replaces all other flags of this section
+    /// A fixed schedule of faults instead of --nemesis: a file with lines such as `at 1s: crash n1 for 300ms`. `squall run`
+    /// also takes the plan.json of a stored run, which replaces all other flags of this section
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nemesis", "scenario"], value_parser = plan_text)]
     plan: Option<PlanText>,
     /// The number of servers [default: 5; 1 in mode single, 7 in mode sharded]
@@ -56,7 +56,8 @@ pub(crate) struct ExperimentFlags {
     /// [default: 2s; 5s in mode sharded; 10s for servers]
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     recovery: Option<u64>,
-    /// A planted bug to switch on; repeat the flag for several; `squall list bugs` shows all bugs
+    /// A deliberate bug of the built-in cluster to switch on, to see it found; repeat the flag for several; `squall list bugs`
+    /// shows all bugs
     #[arg(long = "bug", value_name = "NAME")]
     bugs: Vec<String>,
     #[command(flatten)]

@@ -54,7 +54,7 @@ impl MaelstromCommand {
             Some("serve") => return OpenCommand::default().execute(),
             Some("test") | None => {}
             Some(other) => anyhow::bail!(
-                "squall maelstrom has no command {other:?}: use test or serve, or name the program behind --"
+                "squall maelstrom has no command {other:?}: use test or serve, or name the program after --"
             ),
         }
         let is_test = command.is_some() || self.maelstrom.is_any_given();
@@ -68,7 +68,7 @@ impl MaelstromCommand {
         if !self.soak.has_program() {
             let workload = self.soak.workload().unwrap_or_default();
             anyhow::bail!(
-                "name the program behind --, as in: squall maelstrom --workload {workload} -- ./node"
+                "name the program after --, as in: squall maelstrom --workload {workload} -- ./node"
             );
         }
         match self.soak.into_run() {

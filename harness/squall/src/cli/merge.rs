@@ -15,16 +15,18 @@ use super::flags::{OutputFlags, ResultsFlag};
 use super::soak::output::{pages, print_summary, publish};
 use super::soak::{exit_code, known_causes};
 
-/// Merge the results of several soaks, such as the shards of one
+/// Merge the results of several `squall soak` commands, such as those of CI machines that each ran a part of the seeds
 #[derive(Args, Debug)]
 pub(super) struct MergeCommand {
     /// Directories that `squall soak` or `squall merge` wrote, or addresses that `squall soak --upload` wrote to
     #[arg(value_name = "DIR", required = true)]
     folders: Vec<PathBuf>,
-    /// The directory for the merged results; an existing soak there is replaced [default: a new directory below --results]
+    /// The directory for the merged results; earlier results of `squall soak` or `squall merge` there are replaced [default: a
+    /// new directory below --results]
     #[arg(long, value_name = "DIR")]
     into: Option<PathBuf>,
-    /// Known failures, which do not change the exit code, as for `squall soak --known`
+    /// A file of known failures, which then do not change the exit code; each line is a cause as the summary prints it, such as
+    /// `paxos missed-write`
     #[arg(long, value_name = "FILE", value_parser = known_causes)]
     known: Option<KnownCauses>,
     /// Fail if no seed satisfies one of the programs' Antithesis assertions of the kinds "sometimes" and "reachable"

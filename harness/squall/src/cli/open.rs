@@ -10,13 +10,13 @@ use crate::store::below;
 use super::console::{error_text, print_error};
 use super::exit::Exit;
 
-/// Show the report of a run or a soak in the browser
+/// Show the HTML report of `squall run` or `squall soak` in the browser
 #[derive(Args, Debug, Default)]
 #[command(
     after_help = "If the run was shrunk, the report of the shrunk run opens. The variable BROWSER chooses the browser."
 )]
 pub(super) struct OpenCommand {
-    /// The directory of a stored run or soak [default: the latest one]
+    /// The directory of results that `squall run` or `squall soak` wrote [default: the latest one]
     #[arg(value_name = "PATH")]
     path: Option<PathBuf>,
 }

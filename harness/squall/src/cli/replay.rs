@@ -26,10 +26,10 @@ use super::run_output::print_run;
 /// Reproduce a stored run, and compare the result with the stored one
 #[derive(Args, Debug)]
 pub(super) struct ReplayCommand {
-    /// The directory of a stored run, or the file of a plan
+    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
-    /// Save the plan in this directory, for regression tests
+    /// Save the run's plan (its faults and operations) in this directory, so that a regression test can replay it
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
     /// Replay with another build, to see whether it fails in the same way: the command of a program, or a cluster file. Can
@@ -130,7 +130,7 @@ fn save(console: &Console, folder: &Path, stored: &StoredPlan, outcome: &Outcome
     plan.minima = None;
     let check = outcome.violations.first().map_or(String::new(), |first| format!("-{}", first.check));
     let name = format!("{}{check}-{}-{:#x}", plan.config.workload_name(), plan.config.mode, plan.seed);
-    let path = Store::save_plan(folder, &name, &plan_text(&plan)).context("cannot save the plan")?;
+    let path = Store::save_plan(folder, &name, &plan_text(&plan)).context("cannot save the run's plan in the directory of --save")?;
     console.say(format!("  saved as   {}", path.display()));
     Ok(())
 }

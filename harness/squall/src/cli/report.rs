@@ -18,10 +18,10 @@ use super::traced_run::TracedRun;
 /// Write the HTML report of a stored run again
 #[derive(Args, Debug)]
 pub(super) struct ReportCommand {
-    /// The directory of a stored run, or the file of a plan
+    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
-    /// The file to write [default: report.html in the directory of the plan]
+    /// The file to write [default: report.html in the directory of the run]
     #[arg(long, short, value_name = "FILE")]
     output_file: Option<PathBuf>,
     #[command(flatten)]

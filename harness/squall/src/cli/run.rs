@@ -77,7 +77,7 @@ impl RunCommand {
             if requested != (ExperimentConfig { plan: requested.plan.clone(), ..options.clone() }) {
                 let PlanText { path, .. } = plan;
                 anyhow::bail!(
-                    "{path} is a complete plan and cannot be combined with other flags; remove them, or change the file"
+                    "{path} is the complete plan of a run, with its settings, and cannot be combined with flags that change them; remove them, or change the file"
                 );
             }
             let stored = replay::read_for(system, Path::new(&plan.path))?;

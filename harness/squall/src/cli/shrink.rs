@@ -23,10 +23,10 @@ use super::shrunk_run::with_shrink_budget;
 /// Minimize a failing run: remove faults and operations while it still fails
 #[derive(Args, Debug)]
 pub(super) struct ShrinkCommand {
-    /// The directory of a stored run, or the file of a plan
+    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
-    /// The time limit; the smallest plan found until then is stored
+    /// The time limit; the smallest failing run found until then is stored
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = flags::duration)]
     budget: Duration,
     #[command(flatten)]

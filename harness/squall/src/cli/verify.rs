@@ -29,13 +29,15 @@ pub(super) struct VerifyCommand {
     /// The file that `squall check --certificate` wrote
     #[arg(value_name = "CERTIFICATE")]
     certificate: PathBuf,
-    /// The --level of the check, for a certificate that does not name it [default: strict-serializable]
+    /// The consistency level with which the history was checked; needed only for an old certificate that does not record it
+    /// [default: strict-serializable]
     #[arg(long, value_name = "NAME")]
     level: Option<String>,
-    /// The --failed-cas of the check, for a certificate that does not name it [default: evidence]
+    /// The value of `squall check --failed-cas` with which the history was checked; needed only for an old certificate that
+    /// does not record it [default: evidence]
     #[arg(long, value_name = "NAME")]
     failed_cas: Option<String>,
-    /// The time limit; the verdict is then not proven
+    /// The time limit for verifying; if it is reached, the verdict counts as not proven
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     timeout: Option<Duration>,
     #[command(flatten)]

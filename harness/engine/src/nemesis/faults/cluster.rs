@@ -98,7 +98,7 @@ impl FaultDefinition for ClusterFault {
             Self::Storm { changes } => changes,
         };
         if changes.is_empty() {
-            return Err(check.problem("changes is empty: name at least one change"));
+            return Err(check.problem("the fault's list `changes` is empty: name at least one change"));
         }
         if check.topology.mode != Mode::Sharded {
             return Err(check.problem("only mode sharded has groups that join and leave"));

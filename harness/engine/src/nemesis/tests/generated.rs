@@ -287,7 +287,7 @@ fn selections_are_read_written_and_explained() {
     assert_eq!(spaced.to_string(), "partition,wipe");
     let error = |text: &str| text.parse::<Selection>().expect_err("it means nothing").to_string();
     assert_eq!(error(""), "no fault is named: use none, all, or a list such as partition,crash");
-    assert_eq!(error("all,wipe"), "all cannot be combined with other names");
+    assert_eq!(error("all,wipe"), "in --nemesis, all cannot be combined with other faults");
     assert_eq!(
         error("partitoin"),
         "unknown fault \"partitoin\"; did you mean partition? `squall list faults` shows all faults"

@@ -65,7 +65,7 @@ fn hostile_windows_are_refused() {
     assert_eq!(error_of(0, 0, pause.clone()), "fault 7 (pause): it lasts 0 ms, but must last at least 1 ms");
     assert_eq!(
         error_of(59_999, 2, pause.clone()),
-        "fault 7 (pause): it begins at 59999 ms and lasts 2 ms, but the chaos phase ends at 60000 ms: move it or make \
+        "fault 7 (pause): it begins at 59999 ms and lasts 2 ms, but faults may only be active until 60000 ms (--duration): move it or make \
          it shorter"
     );
     assert!(error_of(u64::MAX, u64::MAX, pause.clone()).contains("but the chaos phase ends"));

@@ -31,7 +31,7 @@ pub(super) struct BenchCheckCommand {
     /// Measure only histories whose names contain this text
     #[arg(long, value_name = "TEXT", default_value = "")]
     only: String,
-    /// The number of rounds; the best value counts
+    /// How often each history is checked; the fastest time is reported
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     /// A directory with recorded histories; the logs in its subdirectory porcupine/jepsen are measured too

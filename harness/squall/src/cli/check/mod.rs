@@ -64,17 +64,18 @@ pub(super) struct CheckCommand {
     /// nil, unless the first reads show another value]
     #[arg(long, value_name = "VALUE", value_parser = initial::parse)]
     initial: Option<InitialValues>,
-    /// When a failed compare-and-set proves that the value differed: if its error says so (evidence), always, or never
-    /// (ignore)
+    /// Whether a failed compare-and-set counts as a read which saw another value than the expected one: only if its error says
+    /// so (evidence), always, or never (ignore)
     #[arg(long, default_value = "evidence", value_parser = failed_cas())]
     failed_cas: FailedCas,
     /// The consistency or isolation level to check, such as causal or serializable; `squall list levels` shows all levels
     #[arg(long, value_name = "NAME", default_value = "strict-serializable", value_parser = level)]
     level: ConsistencyLevel,
-    /// The time limit per history; a history that exceeds it is unknown
+    /// The time limit per history; a history that needs longer gets the verdict unknown
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     timeout: Option<Duration>,
-    /// The memory limit of the command, of which the search gets a quarter; a history that exceeds it is unknown
+    /// The memory limit of the command, of which the search for a linearization gets a quarter; a history that needs more gets
+    /// the verdict unknown
     #[arg(long, value_name = "SIZE", default_value = "4G", value_parser = bytes)]
     memory: usize,
     /// Draw the operations of each violation and explain it step by step
@@ -95,7 +96,7 @@ pub(super) struct CheckCommand {
     /// Convert a single history instead of checking it: jsonl, edn or tsv, or a file with one of these extensions
     #[arg(long, value_name = "FORMAT", conflicts_with_all = ["report", "certificate", "verify"])]
     convert: Option<PathBuf>,
-    /// The file for the converted history [default: stdout]
+    /// With --convert, the file to which the history is written in the new format [default: stdout]
     #[arg(long = "output", short, value_name = "FILE", requires = "convert")]
     output_file: Option<PathBuf>,
     #[command(flatten)]

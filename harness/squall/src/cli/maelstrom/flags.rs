@@ -30,19 +30,21 @@ pub(super) struct MaelstromFlags {
     /// The number of requests per second, of all clients together [default: 5]
     #[arg(long, value_name = "N")]
     rate: Option<String>,
-    /// The mean latency between nodes and to services, in milliseconds; a message takes at least 1 [default: 0]
+    /// The mean latency between nodes, and to Maelstrom's services such as lin-kv, in milliseconds; a message takes at least 1
+    /// [default: 0]
     #[arg(long, value_name = "MS")]
     latency: Option<String>,
     /// The distribution of latencies: constant, uniform or exponential [default: constant]
     #[arg(long, value_name = "NAME")]
     latency_dist: Option<String>,
-    /// The neighbours in the workload broadcast: grid, line, total, tree2, tree3 or tree4 [default: grid]
+    /// With the workload broadcast, the graph of neighbours that each node is given: grid, line, total, tree2, tree3 or tree4
+    /// [default: grid]
     #[arg(long, value_name = "NAME")]
     topology: Option<String>,
     /// The mean time between two changes of the network under --nemesis partition [default: 10]
     #[arg(long, value_name = "SECONDS")]
     nemesis_interval: Option<String>,
-    /// The levels that transactions must have, separated by commas [default: strict-serializable]
+    /// The isolation levels against which transactions are checked, separated by commas [default: strict-serializable]
     #[arg(long, value_name = "LEVELS")]
     consistency_models: Option<String>,
     /// The fraction of requests that must succeed: total, or a number from 0 to 1

@@ -83,11 +83,11 @@ fn print_comparisons(console: &Console, bugs: &[SearchComparison]) -> Option<f64
     console.say(table(&header, &mut rows.into_iter()).trim_end());
     if let Some(ratio) = median {
         console
-            .say(format!("the guided search takes {ratio:.1} times fewer runs in the median of these bugs"));
+            .say(format!("coverage-guided search takes {ratio:.1} times fewer runs than random seeds, in the median of these bugs"));
     }
     let easy = bugs.len() - ratios.len();
     console.say(format!(
-        "{easy} bugs are not listed, because one plan per seed finds them within {EASY_RUNS_MAX} runs"
+        "{easy} bugs are not listed, because random seeds find them within {EASY_RUNS_MAX} runs"
     ));
     median
 }

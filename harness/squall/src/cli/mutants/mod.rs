@@ -57,19 +57,20 @@ pub(super) struct MutantsCommand {
     /// Shrink the first failure of each bug, and print the size and the cost
     #[arg(long, help_heading = "Output")]
     shrink: bool,
-    /// Fail if bugs are found clearly later than in this file
+    /// Fail if finding the bugs takes clearly more seeds than in this file, which --save-baseline wrote
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     baseline: Option<PathBuf>,
     /// Write the results to a file for --baseline
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     save_baseline: Option<PathBuf>,
-    /// Shrink the first failure of each bug, and write the plans to a file, one per line; skips the runs without a bug
+    /// Minimize the first failing run of each bug, and write these runs to a file as JSON, one per line, for replay; skips the
+    /// check that the cluster passes without bugs
     #[arg(long, value_name = "FILE", help_heading = "Output", conflicts_with_all = ["baseline", "save_baseline", "report", "json"])]
     save_plans: Option<PathBuf>,
     /// Write the results as an HTML page
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     report: Option<PathBuf>,
-    /// Compare the search of `squall soak --guided` with one plan per seed: the runs until each bug is found
+    /// Compare coverage-guided search (`squall soak --guided`) with random seeds, by the number of runs until each bug is found
     #[arg(long)]
     guided: bool,
     /// Also measure `squall explore`: the CPU time until random interleavings of small clusters show each bug

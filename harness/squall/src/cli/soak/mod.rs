@@ -64,7 +64,7 @@ pub(super) struct SoakCommand {
     /// Split the seeds into N shards and run only shard I, counted from 0; with N alone, I is read from JOB_COMPLETION_INDEX
     #[arg(long, value_name = "I/N", value_parser = shard)]
     shard: Option<ShardFlag>,
-    /// Start a new soak, even if an unfinished one could be resumed
+    /// Start again with the first seed, even if an interrupted command with the same seeds could be resumed
     #[arg(long)]
     anew: bool,
     /// Run every seed twice, and fail if the two runs differ
@@ -73,7 +73,8 @@ pub(super) struct SoakCommand {
     /// Coverage-guided search: mutate the runs that reached new states, instead of drawing each run at random
     #[arg(long, conflicts_with_all = ["check_determinism", "shard"])]
     guided: bool,
-    /// Known failures, which do not change the exit code; each line has a mode and a cause, such as `paxos missed-write`
+    /// A file of known failures, which then do not change the exit code; each line is a cause as the summary of the seeds
+    /// prints it, such as `paxos missed-write`
     #[arg(long, value_name = "FILE", value_parser = known_causes, conflicts_with = "guided")]
     known: Option<KnownCauses>,
     /// The percentage of seeds that may be vacuous, which means that too little happened to judge
@@ -86,8 +87,8 @@ pub(super) struct SoakCommand {
     shrink: ShrinkFlag,
     #[command(flatten)]
     results: ResultsFlag,
-    /// Copy the results to an object store while the soak runs, such as s3://bucket/prefix; if the directory is lost, the soak
-    /// is resumed from there
+    /// While many seeds run, copy their results to an object store, such as s3://bucket/prefix; if the local directory is lost,
+    /// the same command resumes from there
     #[arg(long, value_name = "URL")]
     upload: Option<String>,
     #[command(flatten)]
@@ -386,7 +387,7 @@ impl SoakJob<'_> {
         let path = folder.path().display();
         self.console.say(format!("resuming the soak in {path}: {count} {noun} are finished"));
         if is_torn {
-            self.console.say("  the last line is incomplete and will be written again");
+            self.console.say("  the last line of the stored results is incomplete, so its seed runs again");
         }
         Ok(folder)
     }
