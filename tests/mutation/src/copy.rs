@@ -50,10 +50,9 @@ impl Copy {
         let root = from.join("target/mutation/copy");
         let mut copy = Self { root, mutants: Vec::new() };
         let checker = copy.root.join("checker");
-        if checker.exists() {
-            fs::remove_dir_all(&checker).expect("an old copy goes");
-        }
         copy.folder(&from.join("checker"), &checker, &chosen);
+        // Tests compare the manual with the code.
+        copy.folder(&from.join("docs"), &copy.root.join("docs"), &chosen);
         let manifest = fs::read_to_string(from.join("Cargo.toml")).expect("the manifest is there");
         write_changed(&copy.root.join("Cargo.toml"), &workspace(&manifest));
         fs::copy(from.join("Cargo.lock"), copy.root.join("Cargo.lock")).expect("the lock is copied");
@@ -65,6 +64,13 @@ impl Copy {
         let mut entries: Vec<_> =
             fs::read_dir(from).expect("the checker is there").map(|entry| entry.unwrap().path()).collect();
         entries.sort();
+        for old in fs::read_dir(to).expect("the copy is there").map(|entry| entry.unwrap()) {
+            if !from.join(old.file_name()).exists() {
+                fs::remove_file(old.path())
+                    .or_else(|_| fs::remove_dir_all(old.path()))
+                    .expect("an old file goes");
+            }
+        }
         for path in entries {
             let name = path.file_name().expect("an entry has a name");
             let target = to.join(name);
@@ -74,7 +80,8 @@ impl Copy {
                 }
                 continue;
             }
-            let text = fs::read_to_string(&path).expect("the checker is text");
+            // Pictures are left out.
+            let Ok(text) = fs::read_to_string(&path) else { continue };
             let source = path.to_str().and_then(|path| path.split_once("/checker/src/"));
             let text = match source {
                 Some((_, "lib.rs")) => text + SWITCH,
@@ -84,7 +91,7 @@ impl Copy {
                 _ if name == "Cargo.toml" => without_lints(&text),
                 _ => text,
             };
-            fs::write(&target, text).expect("the copy is written");
+            write_changed(&target, &text);
         }
     }
 }

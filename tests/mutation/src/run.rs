@@ -79,7 +79,7 @@ impl Suite {
             .args([
                 "test",
                 "--no-run",
-                "--message-format=json",
+                "--message-format=json-render-diagnostics",
                 "-p",
                 "squall-checker",
                 "--lib",
