@@ -51,7 +51,7 @@ fn a_certificate_is_verified_or_refused() {
         (
             r#""verdict":"valid""#,
             r#""verdict":"invalid""#,
-            "does not follow from the verdicts on its partitions",
+            "does not follow from the certificate's verdicts on its single keys",
             1,
         ),
         (

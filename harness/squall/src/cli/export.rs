@@ -13,7 +13,7 @@ use super::exit::Exit;
 use super::program_flag::ProgramFlag;
 use super::traced_run::TracedRun;
 
-/// Write all events of a stored run in a format that other tools read, such as a trace viewer
+/// Write all events of a stored run for other tools, such as a trace viewer
 #[derive(Args, Debug)]
 #[command(after_help = "Example:\n  squall export results/latest/shrunk --to perfetto -o trace.json")]
 pub(super) struct ExportCommand {

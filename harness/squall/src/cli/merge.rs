@@ -15,7 +15,7 @@ use super::flags::{OutputFlags, ResultsFlag};
 use super::soak::output::{pages, print_summary, publish};
 use super::soak::{exit_code, known_causes};
 
-/// Merge the results of several `squall soak` commands, such as those of CI machines that each ran a part of the seeds
+/// Merge results of `squall soak`, such as those of several CI machines
 #[derive(Args, Debug)]
 pub(super) struct MergeCommand {
     /// Directories that `squall soak` or `squall merge` wrote, or addresses that `squall soak --upload` wrote to

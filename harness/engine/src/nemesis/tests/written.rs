@@ -68,7 +68,7 @@ fn hostile_windows_are_refused() {
         "fault 7 (pause): it begins at 59999 ms and lasts 2 ms, but faults may only be active until 60000 ms (--duration): move it or make \
          it shorter"
     );
-    assert!(error_of(u64::MAX, u64::MAX, pause.clone()).contains("but the chaos phase ends"));
+    assert!(error_of(u64::MAX, u64::MAX, pause.clone()).contains("but faults may only be active until"));
     let twice = PlannedFault { id: 3, at_ms: 0, for_ms: 1, on: None, fault: pause.into() };
     assert_eq!(
         validate(&[twice.clone(), twice.clone()], &five()).expect_err("ids clash").to_string(),
