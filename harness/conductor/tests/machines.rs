@@ -55,7 +55,7 @@ fn nothing_of_the_host_shows() {
         return;
     }
     let command = shell(
-        "uname -n; id -un; pwd; nproc; ls -A /tmp; cat /proc/$$/comm; sleep 60; touch /tmp/new; stat -c %Y /tmp/new
+        "uname -n; id -un; pwd; nproc; ls -A /tmp; cat /proc/$$/comm; sleep 60; touch /tmp/made-here; stat -c %Y /tmp/made-here
          echo; cat /proc/self/stat /proc/meminfo /proc/stat /proc/loadavg /proc/sys/kernel/random/uuid; df .; times",
     );
     let [first, second] = [(); 2].map(|()| run(&machine_for(&command), &command).0);
