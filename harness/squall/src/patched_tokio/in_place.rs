@@ -20,7 +20,8 @@ struct Loan<'a> {
 
 impl Drop for Loan<'_> {
     fn drop(&mut self) {
-        self.stop = None;
+        // A wake-up from within the scheduler would not interrupt the wait of the other thread.
+        context::without_scheduler(|| self.stop = None);
         *self.context.core.borrow_mut() = self.returned.recv().ok().flatten();
         // The other thread has taken the wake-ups of the future that this one blocks on.
         self.context.handle.shared.woken.store(true, Ordering::Release);
