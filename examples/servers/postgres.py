@@ -13,8 +13,8 @@ class Postgres(SqlClient):
         self.open = cache(lambda host: psycopg2.connect(host=host, dbname="postgres", sslmode="disable", gssencmode="disable"))
 
     def txn(self, steps: list[list[Any]]) -> list[list[Any]]:
-        # A standby has no serializable transactions, but reads of one list need none.
-        self.connection = self.open(sys.argv[1] if all(step[:2] == ["r", steps[0][1]] for step in steps) else "n1")
+        # A standby has no serializable transactions, but a single read needs none.
+        self.connection = self.open(sys.argv[1] if [step[0] for step in steps] == ["r"] else "n1")
         return super().txn(steps)
 
     def append(self, key: str, element: int) -> None:
