@@ -273,7 +273,7 @@ fn a_stored_run_needs_its_program_again() {
     assert_eq!([&again, &changed].map(|output| stderr(output).contains("have changed")), [false, true]);
     let without = squall(&replay, &[]);
     assert_eq!(without.status.code(), Some(2));
-    assert!(stderr(&without).contains("must be named again"), "{}", stderr(&without));
+    assert!(stderr(&without).contains("a stored run does not say how to start it"), "{}", stderr(&without));
     let builds = ["ids-without-node", ""].map(|mistake| format!("{example} unique-ids {mistake}"));
     let replay = replay.split(' ').chain(builds.iter().flat_map(|build| ["--program", build]));
     let mut command = Process::new(env!("CARGO_BIN_EXE_squall"));

@@ -156,7 +156,7 @@ fn a_wrong_address_is_refused() {
     let (store, results) = (folder(), folder());
     for (address, reason) in [
         ("s3://", "such as s3://bucket/prefix or file:///folder"),
-        ("gs://bucket/prefix", "\"gs\" is not a supported kind of store"),
+        ("gs://bucket/prefix", "\"gs\" is not a supported kind of object store"),
         ("results", "relative URL without a base"),
     ] {
         let output = done(results.path(), &format!("{SMALL} --seeds 0..2 --upload {address}"));

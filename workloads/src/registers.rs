@@ -144,7 +144,7 @@ impl Workload for Registers {
                 Err("the workload multi has no operation that swaps two registers; use the workload swap".into())
             }
             RegistersStep::Swap { without, .. } if *without >= self.width => {
-                Err(format!("a group has no register {without}; use one of 0 to {}", self.width - 1))
+                Err(format!("the registers that one operation uses together are numbered from 0, and there is no register {without}; use one of 0 to {}", self.width - 1))
             }
             _ => self.groups.check([step.slot()]),
         }

@@ -235,7 +235,7 @@ impl Workload for TestCommands {
         if self.commands.iter().any(|(_, name)| *name == step.command) {
             return Ok(());
         }
-        Err(format!("there is no command {}", step.command))
+        Err(format!("the directory `tests` of the cluster file has no test command {}", step.command))
     }
 
     fn operation(&self, step: &ScriptedStep<CommandStep>, _: &IssueContext<'_, ()>) -> RunCommand {

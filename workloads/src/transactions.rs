@@ -288,7 +288,7 @@ impl Workload for Transactions {
     fn check_step(&self, step: &TransactionStep) -> Result<(), String> {
         let count = step.steps.len();
         if count == 0 || count > STEPS_MAX as usize {
-            return Err(format!("a transaction of {count} steps; use 1 to {STEPS_MAX}"));
+            return Err(format!("a transaction has {count} reads and writes; use 1 to {STEPS_MAX}"));
         }
         self.keys.check(step.steps.iter().map(|micro| micro.slot()))
     }

@@ -164,7 +164,7 @@ impl FaultCheck<'_> {
         match target {
             Target::Leader => Ok(()),
             Target::Follower(_) if self.topology.servers < 2 => {
-                Err(self.problem("a cluster of one server has no followers"))
+                Err(self.problem("a cluster of one server has no followers; name n1, or use more --nodes"))
             }
             Target::Server(server) | Target::Follower(server) => self.server(server),
             Target::Role { role, .. } => self.role(role),
@@ -191,7 +191,7 @@ impl FaultCheck<'_> {
         if DISK_EVENTS.contains(&event.as_str()) && system != SystemKind::Driven {
             if system != SystemKind::Server {
                 return Err(
-                    self.problem(format!("only the servers of a cluster file have the event {event}"))
+                    self.problem(format!("the trigger {event} exists only for your own servers, which --programs names"))
                 );
             }
             if trigger.moment != Moment::After {
@@ -223,7 +223,7 @@ impl FaultCheck<'_> {
             self.servers_min(2)?;
         }
         if kinds.len() > MESSAGE_KINDS_MAX {
-            return Err(self.problem(format!("it names more than {MESSAGE_KINDS_MAX} kinds of messages")));
+            return Err(self.problem(format!("the fault names more than {MESSAGE_KINDS_MAX} kinds of messages; split it into several faults")));
         }
         let possible = Message::kinds(self.topology.mode);
         let is_possible = |kind: &str| possible.contains(&kind) || self.topology.system == SystemKind::Driven;

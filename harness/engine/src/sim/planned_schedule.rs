@@ -137,13 +137,13 @@ impl PlannedSchedule {
         let count = self.events.len();
         if count > EVENTS_MAX || self.until_ms > duration_ms {
             return Err(format!(
-                "the schedule has {count} events until {} ms; at most {EVENTS_MAX} events and {duration_ms} ms are possible",
+                "in the plan file, the prescribed order of events (`schedule`) has {count} events until {} ms; at most {EVENTS_MAX} events and {duration_ms} ms are possible",
                 self.until_ms
             ));
         }
         if self.from_ms > self.until_ms {
             return Err(format!(
-                "the schedule ends before it begins; set from_ms to at most {}",
+                "in the plan file, the prescribed order of events (`schedule`) ends before it begins; set its from_ms to at most {}",
                 self.until_ms
             ));
         }

@@ -12,7 +12,7 @@ use super::flags::OutputFlags;
 use super::program_flag::ProgramFlag;
 use super::traced_run::TracedRun;
 
-/// Say where two runs diverge, and which events differ
+/// Compare two stored runs: the first event that differs, and the ones after it
 #[derive(Args, Debug)]
 #[command(after_help = "Exits with 0 if the runs have the same events, and with 1 if they differ.\n\n\
     Example:\n  squall diff results/latest/shrunk results/latest/shrunk/without-1.json")]

@@ -14,7 +14,7 @@ use super::open::shrunk_or_original;
 use super::program_flag::ProgramFlag;
 use super::traced_run::TracedRun;
 
-/// Say how a failing run came about
+/// Explain a failing run: the violation, its cause, and the events that led to it
 #[derive(Args, Debug)]
 #[command(
     after_help = "If the run was shrunk, the story is that of the shrunk run, which fails in the same way.\n\n\

@@ -73,7 +73,8 @@ pub(super) struct ExploreCommand {
     /// moment around its faults from which random interleavings break an invariant]
     #[arg(long, value_name = "MOMENT", requires = "from", value_parser = moment)]
     at: Option<RunMoment>,
-    /// The largest number of faults in one interleaving. Each further fault takes about a hundred times as long
+    /// The largest number of faults (crashes, timeouts, duplicated messages) in one interleaving. Each further fault takes
+    /// about a hundred times as long
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Faults")]
     faults: u8,
     /// Do not duplicate messages
@@ -239,7 +240,7 @@ impl ExploreCommand {
         let stopwatch = Stopwatch::start();
         let Some(confirmed) = confirm(origin, story) else {
             console.say(
-                "  unconfirmed: no simulated run shows the same. This is a bug of `squall explore`; please report it.",
+                "  unconfirmed: the model checker has found a violation, but replaying its interleaving in the simulator shows none. This is a bug of `squall explore`; please report it.",
             );
             return Ok(None);
         };
@@ -250,7 +251,7 @@ impl ExploreCommand {
         let folder = folder.display().to_string();
         if !confirmed.impossible_timers.is_empty() {
             let timers = confirmed.impossible_timers.join(", ");
-            console.say(format!("  this needs a pause or a wrong clock, so that these timers fire outside their range: {timers}"));
+            console.say(format!("  this interleaving can only happen if a server is paused or its clock is wrong, because these timers fire earlier or later than they are set to: {timers}"));
         }
         console.say(format!("  report:    {folder}/report.html"));
         console.say(format!("  replay:    {}", record.run.replay));

@@ -62,7 +62,8 @@ pub(crate) struct ExperimentFlags {
     bugs: Vec<String>,
     #[command(flatten)]
     simulator: SimulatorFlag,
-    /// End each run as soon as an invariant inside the cluster is broken; faster, but the history ends before clients see the effect
+    /// End each run as soon as an internal invariant of the built-in cluster is broken; faster, but the history ends before
+    /// clients see the effect
     #[arg(long)]
     until_breach: bool,
 }
@@ -99,7 +100,8 @@ impl ExperimentFlags {
 /// The flag that selects the simulator.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SimulatorFlag {
-    /// The simulator of the built-in cluster: event-loop, or turmoil, which gives the same runs more slowly [default: event-loop]
+    /// The simulator that runs the built-in cluster: Squall's own (event-loop), or the crate turmoil, which gives the same runs
+    /// more slowly [default: event-loop]
     #[arg(long, value_name = "NAME")]
     simulator: Option<String>,
 }

@@ -20,11 +20,12 @@ use crate::store::write_file;
 use super::console::{Console, table};
 use super::exit::Exit;
 
-/// List modes, workloads, faults, bugs, models, formats, levels and scenarios
+/// List the names that options take, such as workloads, faults and history formats
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:\n  squall list bugs local-reads\n  squall list bugs --report bugs.html")]
 pub(super) struct ListCommand {
-    /// The kind of names to list [default: all]
+    /// What to list: kinds of clusters (modes), client workloads, faults, deliberate bugs, data types to check (models),
+    /// history formats, consistency levels, or prepared fault sequences (scenarios) [default: all]
     #[arg(value_enum, value_name = "KIND")]
     topic: Option<Topic>,
     /// The name of a planted bug: show the mistake, a command that finds it, and how the failure comes about

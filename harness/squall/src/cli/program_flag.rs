@@ -72,12 +72,12 @@ impl ProgramFlag {
         let path = path.display();
         if is_program && self.program.is_empty() {
             anyhow::bail!(
-                "{path} is a run of a program, which must be named again: add -- and the program with its arguments"
+                "{path} tested your own program, and a stored run does not say how to start it: add -- and the program with its arguments"
             );
         }
         if are_servers && self.programs.is_none() {
             anyhow::bail!(
-                "{path} is a run of servers, which must be named again: add --programs and their file"
+                "{path} tested your own servers, and a stored run does not say how to start them: add --programs with their cluster file (TOML)"
             );
         }
         if (!is_program && self.is_given()) || (!are_servers && self.programs.is_some()) {

@@ -70,7 +70,7 @@ impl ReplayCommand {
             return Ok(exit);
         }
         if stored.record.as_ref().is_some_and(|record| have_other_files(&record.build, &run.system.build())) {
-            console.say("  the files of the program have changed since the run was stored");
+            console.say("  the files of the tested program have changed since the run was stored, so the replay may differ");
         }
         let comparison = stored.compare(&run.outcome);
         if comparison == Comparison::Same {
@@ -83,7 +83,7 @@ impl ReplayCommand {
     fn compare_builds(&self, console: &Console) -> anyhow::Result<Exit> {
         let (path, plan, record) = replay::read_files(&self.path)?;
         let cause = record.and_then(|record| Cause::from_line(&record.run));
-        let Some(cause) = cause else { anyhow::bail!("{} is not a stored failing run", path.display()) };
+        let Some(cause) = cause else { anyhow::bail!("{} is not a stored failing run, so there is no failure to compare other builds with", path.display()) };
         let mut exit = Exit::Valid;
         for build in &self.builds {
             let experiment = experiment_with(build, &plan.config.mode, &plan.config.workload)?;

@@ -26,7 +26,7 @@ pub enum ExperimentError {
     },
     /// The file holds the JSON plan of a whole run instead of a list of faults.
     #[error(
-        "{path} is the plan of a whole run: use squall run --plan, or write its faults in words, one per line"
+        "{path} is the plan.json of one whole run, which only `squall run --plan` takes; for other commands, give a file with lines such as `at 1s: crash n1 for 300ms`"
     )]
     WholePlan {
         /// The path of the file with the JSON plan.
@@ -36,7 +36,7 @@ pub enum ExperimentError {
     #[error(transparent)]
     InvalidPlan(#[from] InvalidPlan),
     /// A user's system has no planted bug with this name.
-    #[error("your system has no planted bug {bug:?}; a trial lists its bugs with .mutants(…)")]
+    #[error("your system has no planted bug {bug:?}; list the names of its deliberate bugs in your Rust test with .mutants(…)")]
     BugNotPlanted {
         /// The name of the bug.
         bug: String,

@@ -40,7 +40,7 @@ pub enum MergeError {
     },
     /// Two folders hold results of different soaks.
     #[error(
-        "cannot merge {} with {}: they differ in {difference}; give only results of the same soak, made by the same build",
+        "cannot merge {} with {}: they differ in {difference}; give only results of `squall soak` with the same options, made by the same build",
         one.display(),
         other.display()
     )]
@@ -53,7 +53,7 @@ pub enum MergeError {
         difference: &'static str,
     },
     /// A source is a guided soak, in which every run depends on the runs before it.
-    #[error("cannot merge {}: it holds a guided soak; give only directories of soaks without --guided", path.display())]
+    #[error("cannot merge {}: it holds results of `squall soak --guided`, which cannot be merged; give only results made without --guided", path.display())]
     Guided {
         /// The folder of the guided soak.
         path: PathBuf,

@@ -29,7 +29,7 @@ pub enum StoreError {
         path: PathBuf,
     },
     /// A text that should name a file or folder leads elsewhere or nowhere.
-    #[error("{name:?} cannot be the name of a file in {}; correct the results that contain it", folder.display())]
+    #[error("{name:?} cannot be the name of a file in {}; stored results contain this text as a name, so correct or remove them", folder.display())]
     NotAName {
         /// The folder in which the file would be.
         folder: PathBuf,
@@ -59,13 +59,13 @@ pub enum StoreError {
         path: PathBuf,
     },
     /// Another process runs the soak in a folder.
-    #[error("another process runs this soak, in {}; wait until it ends, or begin a new soak with --anew", path.display())]
+    #[error("another process runs the same `squall soak`, in {}; wait until it ends, or begin a new soak with --anew", path.display())]
     InUse {
         /// The path of the folder that is in use.
         path: PathBuf,
     },
     /// A name for a new folder or file exists already, and so do all its numbered variants.
-    #[error("{} and {tried} numbered names like it exist already; remove some of them", path.display())]
+    #[error("{} and {tried} numbered names like it exist already, so the results have no free name; remove some of them", path.display())]
     NamesTaken {
         /// The path with the name itself, without a number.
         path: PathBuf,

@@ -20,7 +20,7 @@ struct ObjectStoreClient {
 pub(super) fn connect(address: &str) -> Result<Box<dyn Objects>, String> {
     let url: url::Url = address.parse().map_err(|error: url::ParseError| error.to_string())?;
     if !matches!(url.scheme(), "s3" | "s3a" | "file") {
-        return Err(format!("{:?} is not a supported kind of store", url.scheme()));
+        return Err(format!("{:?} is not a supported kind of object store", url.scheme()));
     }
     // The HTTP client is built without cryptography of its own. This fails if it has been installed before.
     let _ = rustls::crypto::ring::default_provider().install_default();

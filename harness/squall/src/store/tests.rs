@@ -128,7 +128,7 @@ fn a_soak_is_resumed_if_it_has_the_same_configuration_and_has_not_ended() {
     let path = soak.path().to_owned();
     soak.add_line("one").expect("written");
     let error = store.resume_soak("config").expect_err("it is running").to_string();
-    assert!(error.starts_with("another process runs this soak, in "), "{error}");
+    assert!(error.starts_with("another process runs the same `squall soak`, in "), "{error}");
     drop(soak);
     assert!(store.resume_soak("another config").expect("readable").is_none());
 

@@ -28,13 +28,14 @@ use table::{Measured, MeasuredRow, table};
 /// Measure the speed and memory of the checker
 #[derive(Args, Debug)]
 pub(super) struct BenchCheckCommand {
-    /// Measure only histories whose names contain this text
+    /// Measure only those of the benchmark's histories whose names contain this text
     #[arg(long, value_name = "TEXT", default_value = "")]
     only: String,
     /// How often each history is checked; the fastest time is reported
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// A directory with recorded histories; the logs in its subdirectory porcupine/jepsen are measured too
+    /// A directory with recorded histories; the etcd logs of Jepsen in its subdirectory porcupine/jepsen are measured besides
+    /// the generated histories
     #[arg(long, value_name = "DIR", env = "SQUALL_HISTORIES", hide_env_values = true)]
     histories: Option<PathBuf>,
     /// The stage that a measured process runs; set by the parent process
@@ -80,7 +81,7 @@ impl BenchCheckCommand {
     }
 
     fn simulated(&self, row: &BenchHistory) -> anyhow::Result<MeasuredRow> {
-        let text = write_tsv(&row.shape.history()).context("cannot write a simulated history")?;
+        let text = write_tsv(&row.shape.history()).context("cannot write a generated history for the benchmark; check the free space of the temporary directory")?;
         let file = below(&env::temp_dir(), &format!("squall-bench-{}.tsv", std::process::id()))?;
         write_file(&file, text.as_bytes())?;
         drop(text);
@@ -131,15 +132,15 @@ impl BenchCheckCommand {
 
 /// Runs a stage in a new process and returns what it measured.
 fn process(stage: BenchStage, threads: usize, files: &[PathBuf]) -> anyhow::Result<Measured> {
-    let program = env::current_exe().context("cannot find the file of this program")?;
+    let program = env::current_exe().context("cannot find Squall's own executable, which the benchmark starts again for each measurement")?;
     let stage = stage.to_possible_value().expect("no stage is hidden");
     let output = Command::new(program)
         .args(["bench-check", "--stage", stage.get_name(), "--threads", &threads.to_string()])
         .args(files)
         .output()
-        .context("cannot start this program again")?;
+        .context("cannot start Squall's own executable again for a measurement")?;
     anyhow::ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim());
-    serde_json::from_slice(&output.stdout).context("cannot read the output of the measured process")
+    serde_json::from_slice(&output.stdout).context("cannot read the result of a measurement from the process that took it; run the benchmark again")
 }
 
 /// Runs a stage in this process and measures it.

@@ -81,7 +81,7 @@ pub(super) struct CheckCommand {
     /// Draw the operations of each violation and explain it step by step
     #[arg(long)]
     explain: bool,
-    /// Check the proof of every verdict with an independent verifier
+    /// Have each verdict's proof, such as its linearization, checked again by separate, simpler code
     #[arg(long)]
     verify: bool,
     /// Write the proofs of the verdicts as JSON; only for a single history

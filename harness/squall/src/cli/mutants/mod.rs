@@ -48,19 +48,19 @@ pub(super) struct MutantsCommand {
     experiment: ExperimentFlags,
     #[command(flatten)]
     seeds: SeedsFlags,
-    /// Search only for bugs that are found soon, with fewer seeds
+    /// Search only for the deliberate bugs that need few seeds, and try fewer seeds
     #[arg(long)]
     quick: bool,
     /// The number of times to find each bug; the table shows the median of the seeds needed [default: 5; 3 with --quick]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     finds: Option<u16>,
-    /// Shrink the first failure of each bug, and print the size and the cost
+    /// Minimize the first failing run of each bug, and print how many operations and faults remain and the CPU time that it took
     #[arg(long, help_heading = "Output")]
     shrink: bool,
     /// Fail if finding the bugs takes clearly more seeds than in this file, which --save-baseline wrote
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     baseline: Option<PathBuf>,
-    /// Write the results to a file for --baseline
+    /// Write the number of seeds that each bug needed to a file, with which --baseline compares later
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     save_baseline: Option<PathBuf>,
     /// Minimize the first failing run of each bug, and write these runs to a file as JSON, one per line, for replay; skips the
@@ -73,7 +73,7 @@ pub(super) struct MutantsCommand {
     /// Compare coverage-guided search (`squall soak --guided`) with random seeds, by the number of runs until each bug is found
     #[arg(long)]
     guided: bool,
-    /// Also measure `squall explore`: the CPU time until random interleavings of small clusters show each bug
+    /// Also measure the model checker (`squall explore`): the CPU time until its random interleavings of a small cluster show each bug
     #[arg(long)]
     explore: bool,
     #[command(flatten)]
