@@ -77,6 +77,11 @@ impl<C: ClientOfServers> RunningCluster<C> {
         NodeId(u32::try_from(index + 1).expect("few servers"))
     }
 
+    /// Returns true unless a server has crashed and has not started again.
+    pub(crate) fn is_up(&self, server: NodeId) -> bool {
+        self.world.borrow().is_up(server.0 as usize - 1)
+    }
+
     /// Opens the UDP socket of the turmoil host on which the caller runs.
     async fn open_socket(&self) -> std::io::Result<HostSocket> {
         let socket = UdpSocket::bind(("0.0.0.0", PORT)).await?;

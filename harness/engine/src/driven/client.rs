@@ -95,9 +95,11 @@ impl<N: DrivenNode> ConnectClient for DrivenClients<N> {
 
     async fn connect(self: Rc<Self>, node: NodeName, process: ProcessId) -> Result<Connection<N>, OpError> {
         let client = usize::try_from(process.0 % self.clients).expect("few clients");
+        let (cluster, server) = (Rc::clone(&self.cluster), self.cluster.server_id(&node));
+        let connection = Connection { cluster, client, server, sees_crashes: self.service.shows_crashes };
+        connection.check_server()?;
         self.cluster.connect(client, process).await?;
-        let server = self.cluster.server_id(&node);
-        Ok(Connection { cluster: Rc::clone(&self.cluster), client, server })
+        Ok(connection)
     }
 }
 
@@ -106,10 +108,20 @@ pub(super) struct Connection<N: DrivenNode> {
     cluster: Rc<RunningCluster<Requester<N>>>,
     client: usize,
     server: NodeId,
+    sees_crashes: bool,
+}
+
+impl<N: DrivenNode> Connection<N> {
+    /// Fails if the client can see that its server is down. It then goes to another one, instead of waiting for its timeout.
+    fn check_server(&self) -> Result<(), OpError> {
+        let is_down = self.sees_crashes && !self.cluster.is_up(self.server);
+        if is_down { Err(OpError::Definite("the server is down".into())) } else { Ok(()) }
+    }
 }
 
 impl<N: DrivenNode> Client<N::Spec> for Connection<N> {
     async fn invoke(&mut self, operation: OperationOf<N>) -> Result<ResultOf<N>, OpError> {
+        self.check_server()?;
         match self.cluster.invoke(self.client, (self.server, operation)).await {
             Ok(result) => result,
             Err(_) => Err(OpError::Indeterminate("client crashed".into())),

@@ -87,10 +87,11 @@ impl<N: DrivenNode> Driven<N> {
     }
 
     /// Lets clients ask only so many of the first nodes, and wait for this time for the first answer. `None` leaves the usual time.
+    /// A node that is down refuses their requests.
     #[doc(hidden)]
     #[must_use]
     pub fn serving(self, servers: u32, start_max: Option<std::time::Duration>) -> Self {
-        Self { service: Service { servers: Some(servers), start_max }, ..self }
+        Self { service: Service { servers: Some(servers), start_max, shows_crashes: true }, ..self }
     }
 
     /// Sets the machines on which the nodes run programs, for one run.

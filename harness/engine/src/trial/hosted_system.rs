@@ -59,6 +59,8 @@ pub(crate) struct Service {
     pub(crate) servers: Option<u32>,
     /// The time for the first answer; `None` for the usual one.
     pub(crate) start_max: Option<std::time::Duration>,
+    /// True if a request to a server that is down is refused at once.
+    pub(crate) shows_crashes: bool,
 }
 
 /// Connects clients to the nodes of a system.

@@ -97,6 +97,8 @@ impl<N: Server> Surface for World<N> {
         server.crash(loss, &self.config.decide);
         server.crashed_by = Some(fault);
         let losses = self.machines.as_mut().map(|machines| machines.crash(index, server.incarnation, loss));
+        // The crash of a machine has ended programs, whether or not a message misses them.
+        self.fault_effects.extend(losses.is_some().then_some(fault));
         self.add_to_digest(DigestEvent::Crash, index as u64);
         let lost = match loss {
             DiskLoss::Nothing => "its disk loses nothing",
