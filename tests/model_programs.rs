@@ -121,7 +121,11 @@ fn a_model_program_judges_runs_of_servers() {
     fs::copy(format!("{MODELS}/squall_model.py"), directory.path().join("squall_model.py"))
         .expect("the adapter");
     let run = |model: &str| {
-        judged(directory.path(), "run --programs cluster.toml --nemesis none --duration 2s --shrink 0s", model)
+        judged(
+            directory.path(),
+            "run --programs cluster.toml --nemesis none --duration 2s --shrink 0s",
+            model,
+        )
     };
     let (code, text) = run(&format!("python3 '{MODELS}/cas_register.py'"));
     assert_eq!(code, 0, "{text}");

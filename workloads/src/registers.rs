@@ -141,11 +141,13 @@ impl Workload for Registers {
     fn check_step(&self, step: &RegistersStep) -> Result<(), String> {
         match step {
             RegistersStep::Swap { .. } if !self.swaps => {
-                Err("the workload multi has no operation that swaps two registers; use the workload swap".into())
+                Err("the workload multi has no operation that swaps two registers; use the workload swap"
+                    .into())
             }
-            RegistersStep::Swap { without, .. } if *without >= self.width => {
-                Err(format!("the registers that one operation uses together are numbered from 0, and there is no register {without}; use one of 0 to {}", self.width - 1))
-            }
+            RegistersStep::Swap { without, .. } if *without >= self.width => Err(format!(
+                "the registers that one operation uses together are numbered from 0, and there is no register {without}; use one of 0 to {}",
+                self.width - 1
+            )),
             _ => self.groups.check([step.slot()]),
         }
     }

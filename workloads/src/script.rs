@@ -136,7 +136,10 @@ impl Keys {
     pub(crate) fn check(self, slots: impl IntoIterator<Item = u32>) -> Result<(), String> {
         match slots.into_iter().find(|slot| *slot >= self.0) {
             None => Ok(()),
-            Some(slot) => Err(format!("the plan names the key in slot {slot}, but the run has {} keys, numbered from 0", self.0)),
+            Some(slot) => Err(format!(
+                "the plan names the key in slot {slot}, but the run has {} keys, numbered from 0",
+                self.0
+            )),
         }
     }
 }

@@ -70,7 +70,9 @@ impl Dialog {
     /// Returns the states before any operation. `None` after a failure, as for all questions.
     pub(super) fn initial_states(&mut self) -> Option<Arc<[u32]>> {
         self.exchange(r#"{"init":true}"#, &["states"], |dialog, answer| match dialog.states_of(answer)? {
-            states if states.is_empty() => Err("the model program must answer with the initial state of its model"),
+            states if states.is_empty() => {
+                Err("the model program must answer with the initial state of its model")
+            }
             states => Ok(states),
         })
     }
@@ -80,7 +82,10 @@ impl Dialog {
         let question = format!("{{\"key\":{{{}}}}}", self.calls[call as usize]);
         self.exchange(&question, &["key", "read_only", "indeterminate"], |_, answer| {
             let flag = |name: &str| {
-                field(answer, name).unwrap_or("false").parse().or(Err("the fields `read_only` and `indeterminate` of the answer must be true or false"))
+                field(answer, name)
+                    .unwrap_or("false")
+                    .parse()
+                    .or(Err("the fields `read_only` and `indeterminate` of the answer must be true or false"))
             };
             let key = match field(answer, "key")
                 .ok_or(r#"expected {"key": ...}, with null if there are no keys"#)?

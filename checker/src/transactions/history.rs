@@ -111,7 +111,9 @@ pub enum TransactionHistoryError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
     /// A step does not belong to the history's datatype.
-    #[error("transaction at {place}: `{step}` is no operation on {expected}; all transactions of a history must use either registers or lists")]
+    #[error(
+        "transaction at {place}: `{step}` is no operation on {expected}; all transactions of a history must use either registers or lists"
+    )]
     Step {
         /// The number of the transaction, from 0, in the order in which transactions were added.
         place: u64,

@@ -64,7 +64,9 @@ pub enum ProgramError {
     #[error("{0:?} is not a command: quotes are missing, or it is empty")]
     Command(String),
     /// The run is not one of programs.
-    #[error("--program replays a run with another build of your program or server, but this run tested mode {0}, which starts neither; remove --program")]
+    #[error(
+        "--program replays a run with another build of your program or server, but this run tested mode {0}, which starts neither; remove --program"
+    )]
     NoPrograms(String),
     /// This process already tests another system.
     #[error("`test_programs` was called twice in one process, which can test only one system that way")]

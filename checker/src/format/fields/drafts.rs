@@ -83,7 +83,9 @@ pub(crate) fn interval(view: &View<'_, '_>, given: &Columns) -> Result<(Moment, 
     if units.0.is_some() != units.1.is_some() && (second == Part::Duration || is_date(start) || is_date(end))
     {
         let names = "name both fields with their units, such as start_ns and duration_ms";
-        return Err(format!("the operation has a start and an end, but only one of them has a known unit of time; {names}"));
+        return Err(format!(
+            "the operation has a start and an end, but only one of them has a known unit of time; {names}"
+        ));
     }
     if second == Part::Duration {
         end = start.with_exact(start.exact() + end.exact()).ok_or_else(too_large)?;

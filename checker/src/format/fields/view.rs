@@ -76,7 +76,9 @@ impl<'a> FieldNames<'a> {
             let number = entry.index();
             let role = *entry.or_insert_with(|| given.role(field.scope, &field.name));
             if number >= FIELDS_MAX {
-                return Err(format!("the history has more than {FIELDS_MAX} different fields (columns or JSON keys); remove those that are no part of operations"));
+                return Err(format!(
+                    "the history has more than {FIELDS_MAX} different fields (columns or JSON keys); remove those that are no part of operations"
+                ));
             }
             match role {
                 Role::Holds { .. } if shape.numbers.contains(&number) => {

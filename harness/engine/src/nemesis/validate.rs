@@ -190,9 +190,9 @@ impl FaultCheck<'_> {
         let (event, system) = (&trigger.event, self.topology.system);
         if DISK_EVENTS.contains(&event.as_str()) && system != SystemKind::Driven {
             if system != SystemKind::Server {
-                return Err(
-                    self.problem(format!("the trigger {event} exists only for your own servers, which --programs names"))
-                );
+                return Err(self.problem(format!(
+                    "the trigger {event} exists only for your own servers, which --programs names"
+                )));
             }
             if trigger.moment != Moment::After {
                 return Err(

@@ -101,6 +101,8 @@ fn find_bug(console: &Console, store: &Store) -> anyhow::Result<bool> {
         print_kept_run(console, &run, &kept);
         return Ok(print_not_deterministic(&run).is_none());
     }
-    print_error(&format!("the demonstration has not found its deliberate bug in {BUG_SEEDS} seeds. This is a bug of squall; please report it"));
+    print_error(&format!(
+        "the demonstration has not found its deliberate bug in {BUG_SEEDS} seeds. This is a bug of squall; please report it"
+    ));
     Ok(false)
 }

@@ -135,7 +135,7 @@ pub(super) fn print_figures(console: &Console, plan: &ClusterPlan, outcome: &Out
         console.say(format!("  stable:    median latency {} ms, largest {} ms", latency.median, latency.max));
     }
     console.say(format!(
-        "  available: {} of {operations} operations succeeded ({})",
+        "  available: {} of {operations} operations succeeded (an availability of {})",
         outcome.operations.ok,
         figures.availability_in_words()
     ));

@@ -81,7 +81,9 @@ impl ProgramFlag {
             );
         }
         if (!is_program && self.is_given()) || (!are_servers && self.programs.is_some()) {
-            anyhow::bail!("{path} is a run of mode {mode}, which starts no such program; remove the program from the command");
+            anyhow::bail!(
+                "{path} is a run of mode {mode}, which starts no such program; remove the program from the command"
+            );
         }
         self.system(default, Some(&workload))
     }

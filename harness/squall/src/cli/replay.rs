@@ -83,7 +83,12 @@ impl ReplayCommand {
     fn compare_builds(&self, console: &Console) -> anyhow::Result<Exit> {
         let (path, plan, record) = replay::read_files(&self.path)?;
         let cause = record.and_then(|record| Cause::from_line(&record.run));
-        let Some(cause) = cause else { anyhow::bail!("{} is not a stored failing run, so there is no failure to compare other builds with", path.display()) };
+        let Some(cause) = cause else {
+            anyhow::bail!(
+                "{} is not a stored failing run, so there is no failure to compare other builds with",
+                path.display()
+            )
+        };
         let mut exit = Exit::Valid;
         for build in &self.builds {
             let experiment = experiment_with(build, &plan.config.mode, &plan.config.workload)?;
@@ -130,7 +135,8 @@ fn save(console: &Console, folder: &Path, stored: &StoredPlan, outcome: &Outcome
     plan.minima = None;
     let check = outcome.violations.first().map_or(String::new(), |first| format!("-{}", first.check));
     let name = format!("{}{check}-{}-{:#x}", plan.config.workload_name(), plan.config.mode, plan.seed);
-    let path = Store::save_plan(folder, &name, &plan_text(&plan)).context("cannot save the run's plan in the directory of --save")?;
+    let path = Store::save_plan(folder, &name, &plan_text(&plan))
+        .context("cannot save the run's plan in the directory of --save")?;
     console.say(format!("  saved as   {}", path.display()));
     Ok(())
 }

@@ -57,7 +57,11 @@ impl VerifyCommand {
         let mut fields: Map<String, Value> = serde_json::from_slice(&text).with_context(unreadable)?;
         let sources = find_histories(&self.history)?;
         let [source] = sources.as_slice() else {
-            anyhow::bail!("{} has {} histories, but a certificate is for one; give the file of that one", self.history.display(), sources.len())
+            anyhow::bail!(
+                "{} has {} histories, but a certificate is for one; give the file of that one",
+                self.history.display(),
+                sources.len()
+            )
         };
         let (name, (bytes, _)) = (source.name(), source.read()?);
         let names_settings = fields.contains_key("format");

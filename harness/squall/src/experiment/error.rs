@@ -36,7 +36,9 @@ pub enum ExperimentError {
     #[error(transparent)]
     InvalidPlan(#[from] InvalidPlan),
     /// A user's system has no planted bug with this name.
-    #[error("your system has no planted bug {bug:?}; list the names of its deliberate bugs in your Rust test with .mutants(…)")]
+    #[error(
+        "your system has no planted bug {bug:?}; list the names of its deliberate bugs in your Rust test with .mutants(…)"
+    )]
     BugNotPlanted {
         /// The name of the bug.
         bug: String,

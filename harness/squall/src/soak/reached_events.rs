@@ -80,7 +80,10 @@ impl TryFrom<BTreeMap<String, u64>> for ReachedEvents {
             let column = columns().position(|column| name(column) == text);
             let column = column.ok_or_else(|| format!("unknown family of faults {text:?}"))?;
             if bits >> Event::KINDS.len() != 0 {
-                return Err(format!("the stored set of reached events, {bits:#x}, has bits beyond the {} known events", Event::KINDS.len()));
+                return Err(format!(
+                    "the stored set of reached events, {bits:#x}, has bits beyond the {} known events",
+                    Event::KINDS.len()
+                ));
             }
             reached.0[column] = bits;
         }

@@ -168,7 +168,9 @@ impl FaultDefinition for LinkFault {
                 check.links(*links, kinds)
             }
             Self::Filter { links, kinds } if !kinds.is_empty() => check.links(*links, kinds),
-            Self::Filter { .. } => Err(check.problem("the fault's list `kinds` is empty: name the kinds of messages to drop")),
+            Self::Filter { .. } => {
+                Err(check.problem("the fault's list `kinds` is empty: name the kinds of messages to drop"))
+            }
             Self::Swizzle { cut, restore, .. } => {
                 check.servers_min(2)?;
                 cut.iter().chain(restore).try_for_each(|server| check.server(*server))?;
@@ -179,7 +181,9 @@ impl FaultDefinition for LinkFault {
                     servers
                 };
                 if cut.is_empty() || sorted(cut) != sorted(restore) {
-                    return Err(check.problem("the fault's lists `cut` and `restore` must name the same servers, once each"));
+                    return Err(check.problem(
+                        "the fault's lists `cut` and `restore` must name the same servers, once each",
+                    ));
                 }
                 Ok(())
             }

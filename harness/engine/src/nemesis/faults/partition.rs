@@ -170,7 +170,8 @@ impl FaultDefinition for PartitionFault {
             Self::Split { left, right, .. } => {
                 check.servers_min(2)?;
                 if left.is_empty() {
-                    return Err(check.problem("one side of the partition (`left`) is empty: name at least one server"));
+                    return Err(check
+                        .problem("one side of the partition (`left`) is empty: name at least one server"));
                 }
                 if left.iter().any(|target| right.contains(target)) {
                     return Err(check.problem("a server is on both sides of the partition: name it once"));

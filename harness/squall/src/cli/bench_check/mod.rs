@@ -132,7 +132,9 @@ impl BenchCheckCommand {
 
 /// Runs a stage in a new process and returns what it measured.
 fn process(stage: BenchStage, threads: usize, files: &[PathBuf]) -> anyhow::Result<Measured> {
-    let program = env::current_exe().context("cannot find Squall's own executable, which the benchmark starts again for each measurement")?;
+    let program = env::current_exe().context(
+        "cannot find Squall's own executable, which the benchmark starts again for each measurement",
+    )?;
     let stage = stage.to_possible_value().expect("no stage is hidden");
     let output = Command::new(program)
         .args(["bench-check", "--stage", stage.get_name(), "--threads", &threads.to_string()])
@@ -140,7 +142,9 @@ fn process(stage: BenchStage, threads: usize, files: &[PathBuf]) -> anyhow::Resu
         .output()
         .context("cannot start Squall's own executable again for a measurement")?;
     anyhow::ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim());
-    serde_json::from_slice(&output.stdout).context("cannot read the result of a measurement from the process that took it; run the benchmark again")
+    serde_json::from_slice(&output.stdout).context(
+        "cannot read the result of a measurement from the process that took it; run the benchmark again",
+    )
 }
 
 /// Runs a stage in this process and measures it.

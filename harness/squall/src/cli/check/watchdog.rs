@@ -205,5 +205,7 @@ fn continue_in_new_process(state: &CheckState) -> anyhow::Error {
 
 #[cfg(not(unix))]
 fn continue_in_new_process(_: &CheckState) -> anyhow::Error {
-    anyhow::anyhow!("Squall cannot restart itself on this platform, so check the other histories with a new command")
+    anyhow::anyhow!(
+        "Squall cannot restart itself on this platform, so check the other histories with a new command"
+    )
 }

@@ -29,7 +29,8 @@ pub(super) fn answering_store(console: &Console, address: &str) -> Result<Option
     if answers(address, START_PATIENCE)? {
         return RemoteStore::open(address).map(Some);
     }
-    console.say(format!("the object store {address} does not answer, so earlier results there are not resumed"));
+    console
+        .say(format!("the object store {address} does not answer, so earlier results there are not resumed"));
     Ok(None)
 }
 
