@@ -164,6 +164,21 @@ fn no_level_holds_without_those_that_it_implies() {
     }
 }
 
+#[test]
+fn an_element_with_several_appends_proves_no_rewritten_list() {
+    // The first append of 2 may have been read, and then undone.
+    let undone = "0 0 - a x 2\n1 1 2 r x 2\n1 3 4 a x 5, r x 5\n1 5 6 a x 2";
+    let committed = "0 0 1 a x 2, r x 2\n1 6 7 a x 5, r x 5\n0 8 9 a x 2";
+    for (lines, wrong) in [(undone, Verdict::Invalid), (committed, Verdict::Valid)] {
+        let history = script(Datatype::ListAppend, lines);
+        assert_ne!(
+            check_level_verified(&history, level("read-uncommitted")).outcome.verdict,
+            wrong,
+            "{lines}"
+        );
+    }
+}
+
 /// Returns true if the verifier accepts a proof about a history of registers.
 fn proves(lines: &str, name: &str, proof: Proof) -> bool {
     let history = script(Datatype::Register, lines);

@@ -218,6 +218,9 @@ impl<'h> ListOrder<'h> {
         if !of_longest.starts_with(&of_read) {
             observations.anomalies.rewritten(read, longest);
         }
+        let writer = |element: &u32| observations.writes.writer(read.key, *element);
+        let has_several = read.observed.iter().any(|element| matches!(writer(element), ValueWriter::Several));
+        observations.is_ambiguous |= has_several;
     }
 
     /// Adds an edge from each append to the next one, and from the last observed one to all that no read observed. Records
@@ -279,12 +282,11 @@ impl<'h> ListOrder<'h> {
 }
 
 /// Returns the elements of an observed list that count at the level: all of them, or under read uncommitted those that
-/// committed transactions appended.
+/// committed transactions appended. An element with several appends may be one that was undone.
 fn counted_elements<'h>(observations: &Observations<'h>, key: u32, observed: &'h [u32]) -> Cow<'h, [u32]> {
     let counts = |element: &u32| match observations.writes.writer(key, *element) {
         ValueWriter::Step(step) => observations.took_effect[observations.writes.transaction(step) as usize],
-        ValueWriter::Several => true,
-        ValueWriter::Aborted(_) | ValueWriter::Missing => false,
+        ValueWriter::Several | ValueWriter::Aborted(_) | ValueWriter::Missing => false,
     };
     if observations.reads_are_committed() || observed.iter().all(counts) {
         return Cow::Borrowed(observed);
