@@ -471,7 +471,9 @@ fn list_commands(folder: PathBuf) -> Result<(PathBuf, Vec<String>), String> {
     names.sort_unstable();
     if !test_commands(names.iter().map(String::as_str)).has_drivers() {
         let folder = folder.display();
-        return Err(format!("tests: {folder} has no command with a name such as parallel_driver_transfer"));
+        return Err(format!(
+            "tests: {folder} has no executable file whose name begins with parallel_driver_, serial_driver_ or singleton_driver_"
+        ));
     }
     Ok((folder, names))
 }

@@ -205,7 +205,7 @@ impl ServerSystem {
     pub fn prepare(&self) -> Result<(), ClusterFileError> {
         let has_own_addresses = self.cluster.simulated_ports().has_own_addresses();
         let prepared = match (self.is_in_real_time, has_own_addresses) {
-            (true, true) => Err("`port` needs simulated time; for --real-time, remove it, and let the servers listen at {client} and {peer}".into()),
+            (true, true) => Err("`port` needs simulated time; for --real-time, remove it, and write the placeholders {client} and {peer} as the addresses in `command`".into()),
             (true, false) => Ok(()),
             (false, true) => check_own_addresses().map_err(|error| format!("{error}; see `squall doctor`")),
             (false, false) => Ok(()),

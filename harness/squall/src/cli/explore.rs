@@ -56,7 +56,8 @@ pub(super) struct ExploreCommand {
     /// How the built-in Paxos serves reads: log or read-index
     #[arg(long, value_name = "NAME")]
     reads: Option<String>,
-    /// Search for the shortest interleaving in which an event happens, such as 'snapshot-installed of n3', instead of one with a bug
+    /// Search for the shortest interleaving in which an event happens, such as 'snapshot-installed of n3', instead of one with
+    /// a bug; docs/plans.md lists the events
     #[arg(long, value_name = "EVENT", value_parser = goal)]
     goal: Option<Goal>,
     /// The number of log slots after which replicas take a snapshot [default: 1000]

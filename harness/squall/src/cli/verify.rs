@@ -29,12 +29,13 @@ pub(super) struct VerifyCommand {
     /// The file that `squall check --certificate` wrote
     #[arg(value_name = "CERTIFICATE")]
     certificate: PathBuf,
-    /// The consistency level with which the history was checked; needed only for an old certificate that does not record it
+    /// The consistency level with which the history was checked; needed only for a proof file of an early release, which does
+    /// not record it
     /// [default: strict-serializable]
     #[arg(long, value_name = "NAME")]
     level: Option<String>,
-    /// The value of `squall check --failed-cas` with which the history was checked; needed only for an old certificate that
-    /// does not record it [default: evidence]
+    /// How failed compare-and-sets were treated when the history was checked (see `squall check --help`); needed only for a
+    /// proof file of an early release, which does not record it [default: evidence]
     #[arg(long, value_name = "NAME")]
     failed_cas: Option<String>,
     /// The time limit for verifying; if it is reached, the verdict counts as not proven
