@@ -119,7 +119,7 @@ fn nonsense_is_an_error_and_no_verdict() {
     };
     assert!(judged("none", "").unwrap().violations[0].message.ends_with("at first: not so"));
     for (prefix, answer, expected) in [
-        (r#"{"init"#, r#"{"states":[]}"#, "needs an initial state"),
+        (r#"{"init"#, r#"{"states":[]}"#, "must answer with the initial state"),
         (r#"{"init"#, "hello", "write other output to stderr"),
         (r#"{"key"#, "{}", r#"expected {"key": ...}"#),
         (r#"{"key"#, r#"{"key":1,"read_only":1}"#, "true or false"),

@@ -177,7 +177,12 @@ impl<'h> ListOrder<'h> {
         }
         let shows = |append: &u32| match is_prefix {
             true => self.holds(read.observed, *append),
-            false => read.observed.contains(&observations.history.written_value(*append)),
+            false => {
+                // An element with several appends may be that of another transaction.
+                let element = observations.history.written_value(*append);
+                read.observed.contains(&element)
+                    && !matches!(observations.writes.writer(key, element), ValueWriter::Several)
+            }
         };
         let mut own_later = observations.history.write_steps_within(id, key, step + 1..u32::MAX);
         if let Some(append) = own_later.find(shows) {
