@@ -180,7 +180,11 @@ fn stored_soaks_merge_to_their_sum() {
         }
         // A guided soak is recognized. Only the build that began it can resume it.
         let output = squall(&folder, &format!("merge {}", soak("guided").display()));
-        assert!(stderr(&output).contains("it holds a guided soak"), "{release}: {}", stderr(&output));
+        assert!(
+            stderr(&output).contains("it holds results of `squall soak --guided`"),
+            "{release}: {}",
+            stderr(&output)
+        );
     }
     let lines =
         files(&released("3ce1c2e/results/guided")).into_iter().find(|path| path.ends_with("seeds.jsonl"));

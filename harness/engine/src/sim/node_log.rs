@@ -193,7 +193,9 @@ impl Subscriber for LogSubscriber {
         });
         let (metadata, spans) = (event.metadata(), spans.unwrap_or_default());
         let FieldText { message, others } = fields;
-        let place = metadata.file().zip(metadata.line());
+        // Squall logs the output and the calls of programs itself.
+        let is_of_program = ["output", "call"].contains(&metadata.target());
+        let place = metadata.file().zip(metadata.line()).filter(|_| !is_of_program);
         let place = place.map(|(file, line)| format!(" ({}:{line})", from_its_package(file).display()));
         let (level, target, place) = (metadata.level(), metadata.target(), place.unwrap_or_default());
         NodeLog::add("log", format!("{level} {target}: {spans}{message}{others}{place}"));

@@ -172,7 +172,7 @@ impl<T: System> Hosted<T> {
                 }
                 let client = self.address(client);
                 return Err(format!(
-                    "liveness violation: {client} got no answer within three seconds after the last fault"
+                    "hang: {client} got no answer within three seconds after the last fault"
                 ));
             }
         }
