@@ -111,7 +111,7 @@ impl Machine {
         self.network = Some(network.map_err(|error| format!("has no network: {error}"))?);
         let site = self.site(Side::Server)?;
         let set_up = match (&site.machine, self.restarts) {
-            (Some(machine), _) if run.hardware.is_blank(number.into()) => {
+            (Some(machine), _) if run.hardware.is_blank(number) => {
                 run.setup.install(&run.cluster, number, machine)
             }
             (None, 0) => set_up_on_host(&run.cluster, number, self.ports(), &site.data),

@@ -84,9 +84,12 @@ pub(super) fn complete<S: Spec>(
     partitions.values().all(|left| has_order(spec, &spec.init_for(&left[0].1.0.value), left))
 }
 
+/// An operation of a history, with its identity.
+type Named<'a, S> = (&'a OperationId, &'a Entry<<S as Spec>::Op, <S as Spec>::Ret>);
+
 /// Returns true if the operations that are left have a legal order after a state. Those without a result may be left out.
-fn has_order<S: Spec>(spec: &S, state: &S::State, left: &[(&OperationId, &Entry<S::Op, S::Ret>)]) -> bool {
-    let can_be_next = |(next, (_, (operation, ending, earlier))): (usize, &(_, &Entry<S::Op, S::Ret>))| {
+fn has_order<S: Spec>(spec: &S, state: &S::State, left: &[Named<'_, S>]) -> bool {
+    let can_be_next = |(next, (_, (operation, ending, earlier))): (usize, &Named<'_, S>)| {
         let result = ending.key().ok().map(|result| &result.value);
         let after = spec
             .step(state, &operation.value, result)
