@@ -73,7 +73,7 @@ mod tests {
     fn a_wrong_address_is_refused_with_an_example_of_a_right_one() {
         for (address, reason) in [
             ("results", "relative URL without a base"),
-            ("ftp://host/folder", "\"ftp\" is not a supported kind of store"),
+            ("ftp://host/folder", "\"ftp\" is not a supported kind of object store"),
             ("s3:///no-bucket", ""),
         ] {
             let error = RemoteStore::open(address).expect_err("refused").to_string();
