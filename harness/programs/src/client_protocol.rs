@@ -46,8 +46,8 @@ impl ClientProtocol {
         if let Self::Http(http) = self { http.mistake() } else { None }
     }
 
-    /// Returns the names of all workloads, each with the requests that the description lacks for it. A program shows only in a run
-    /// what it lacks.
+    /// Returns the names of all workloads, each with the requests that the description lacks for it. The missing functions of a
+    /// client program are known only when it runs.
     pub(crate) fn workloads(&self) -> Vec<(&'static str, Vec<&'static str>)> {
         let lacks = |function: &&str| matches!(self, Self::Http(http) if !http.has(function));
         SERVED_WORKLOADS

@@ -14,7 +14,7 @@ use super::image::{Image, Inode};
 const FILES_MAX: usize = 5;
 const SHOWN_MAX: usize = 120;
 
-/// Compares the files below a directory with what is durable of them. Returns the differences as words that follow "loses".
+/// Compares the files below a directory with what is durable of them. Returns a phrase for each file that differs.
 pub(super) fn describe(image: &mut Image, root: u64, directory: &Path) -> io::Result<Vec<String>> {
     let (mut lost, mut directories) = (Vec::new(), vec![(root, directory.to_owned())]);
     while let Some((parent, path)) = directories.pop() {

@@ -137,7 +137,7 @@ impl SealedMachine {
         Ok(disk.synced_elsewhere.clone())
     }
 
-    /// Returns the changes of files that the last power loss has taken, as words that follow "loses".
+    /// Returns a phrase for each change that the last power loss has taken, such as "bytes 3 to 6 of log".
     pub fn take_losses(&self) -> Vec<String> {
         std::mem::take(&mut self.disk().losses)
     }

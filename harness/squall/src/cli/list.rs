@@ -24,7 +24,7 @@ use super::exit::Exit;
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:\n  squall list bugs local-reads\n  squall list bugs --report bugs.html")]
 pub(super) struct ListCommand {
-    /// What to list: kinds of clusters (modes), client workloads, faults, deliberate bugs, data types to check (models),
+    /// The category: kinds of clusters (modes), client workloads, faults, deliberate bugs, data types to check (models),
     /// history formats, consistency levels, or prepared fault sequences (scenarios) [default: all]
     #[arg(value_enum, value_name = "KIND")]
     topic: Option<Topic>,

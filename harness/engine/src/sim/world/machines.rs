@@ -34,8 +34,8 @@ pub trait Machines: Debug + Send + Sync {
     /// Sets the fault that stalls the threads of a node, with the longest stall in microseconds.
     fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>);
 
-    /// Lets a disk suffer the crash of its node, which has been started so many times and whose programs have ended. Returns the changes
-    /// of files that it has lost, as words that follow "loses".
+    /// Lets a disk suffer the crash of its node, which has been started so many times and whose programs have ended. Returns a phrase
+    /// for each lost change, such as "bytes 3 to 6 of log".
     fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<String>;
 
     /// Damages the disk of a node that is down. Returns the damage in words; `None` if there was nothing to damage.
