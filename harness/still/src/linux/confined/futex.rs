@@ -96,8 +96,9 @@ fn wait(world: &World, thread: &Thread, call: Call) -> Option<Answer> {
         return Some(Err(Errno(libc::EAGAIN)));
     }
     if call.is_of_library && is_relative && value == CONTENDED {
-        // The third word of a `pthread_mutex_t` names its holder.
-        let holder = word.element::<u32>(2).futex().cast_signed();
+        // The third word of a `pthread_mutex_t` names its holder. That of the allocator's lock is often 0, like the number of a
+        // thread that has not begun yet.
+        let holder = Some(word.element::<u32>(2).futex().cast_signed()).filter(|holder| *holder != 0)?;
         world.threads.try_borrow().ok()?.iter().find(|other| other.loan.thread_id.load(Relaxed) == holder)?;
     } else if value != PARKED
         && !world.own_futexes.borrow().contains(&word.size())
