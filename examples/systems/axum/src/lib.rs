@@ -34,7 +34,7 @@ impl Store {
             lists.entry(key.into()).or_default().push(element);
             log.write_all(line.as_bytes()).await?;
         }
-        log.sync_all().await?;
+        sync(&mut log).await?;
         fs::rename("log.new", "log").await?;
         File::open(".").await?.sync_all().await?;
         tracing::info!(lists = lists.len(), "has read the log");
@@ -44,10 +44,16 @@ impl Store {
     async fn append(&mut self, key: String, element: i64) -> io::Result<()> {
         let log = self.log.as_mut().ok_or(io::ErrorKind::NotFound)?;
         log.write_all(format!("{key} {element}\n").as_bytes()).await?;
-        log.sync_all().await?;
+        sync(log).await?;
         self.lists.entry(key).or_default().push(element);
         Ok(())
     }
+}
+
+/// Tokio writes in the background, and only `flush` reports that this has failed.
+async fn sync(file: &mut File) -> io::Result<()> {
+    file.flush().await?;
+    file.sync_all().await
 }
 
 struct Service {
