@@ -64,3 +64,11 @@ fn tcp_survives_every_fault() {
 fn tcp_must_not_read_copies() {
     store().bug("reads-copies").shrink_s(5).assert_valid();
 }
+
+/// A project may take a type from either place.
+#[test]
+fn the_types_of_the_hosts_are_those_of_tokio() {
+    use std::any::TypeId;
+    assert_eq!(TypeId::of::<squall::host::net::TcpStream>(), TypeId::of::<tokio::net::TcpStream>());
+    assert_eq!(TypeId::of::<squall::host::fs::File>(), TypeId::of::<tokio::fs::File>());
+}

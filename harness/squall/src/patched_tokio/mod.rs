@@ -90,10 +90,19 @@ const IN_PLACE: [Change; 5] = [
 const SCHEDULER_LITERAL: &str =
     "CurrentThread {\n            core,\n            notify: Notify::new(),\n        }";
 
-/// The condition under which tokio's own sockets and files stay: their system calls are simulated, or the tokio is that of a
-/// build script, without the feature `test-util`.
-const KEEPS_MODULES: &str = r#"any(not(feature = "test-util"), all(target_os = "linux", target_env = "gnu",
-    target_pointer_width = "64", any(target_arch = "x86_64", target_arch = "aarch64"), not(target_feature = "crt-static")))"#;
+/// The condition under which system calls are simulated, so that tokio's own sockets and files stay.
+const SYSTEM_IS_SIMULATED: &str = r#"all(target_os = "linux", target_env = "gnu", target_pointer_width = "64",
+    any(target_arch = "x86_64", target_arch = "aarch64"), not(target_feature = "crt-static"))"#;
+
+/// The package `squall-host`. Its files and TCP sockets are the same types as tokio's on every platform. Its `UdpSocket` stays, because
+/// `Hosts` outside a trial need a socket.
+const HOST_EXPORTS: &str = r"pub use tokio::squall_host::*;
+#[cfg(KEEPS_MODULES)] pub use tokio::fs;
+#[cfg(KEEPS_MODULES)] pub mod net {
+    pub use tokio::net::{TcpListener, TcpSocket, TcpStream, ToSocketAddrs, lookup_host, tcp};
+    pub use tokio::squall_host::net::*;
+}
+";
 
 /// The new end of tokio's `lib.rs`.
 const EXPORTS: &str = r#"
@@ -155,7 +164,9 @@ impl Project {
     /// Writes the patched packages, unless they exist. Returns the folder that holds both.
     pub(crate) fn patch(&self) -> Result<PathBuf, PatchError> {
         let (host, tokio) = (self.package("squall-host")?, self.package("tokio")?);
-        let mut patched = patched_tokio(&tokio.version, tokio.sources()?, &host.sources()?)?;
+        let host_sources = host.sources()?;
+        let mut patched = patched_tokio(&tokio.version, tokio.sources()?, &host_sources)?;
+        let keeps_modules = if has_threads(&host_sources) { SYSTEM_IS_SIMULATED } else { "any()" };
         // Earlier releases have no such package.
         if let Ok(durability) = self.package("squall-durability") {
             patched.extend(
@@ -165,7 +176,7 @@ impl Project {
         let mut files: SourceFiles =
             patched.into_iter().map(|(path, text)| (Path::new("tokio").join(path), text)).collect();
         files.insert("host/Cargo.toml".into(), host.plain_manifest());
-        files.insert("host/src/lib.rs".into(), "pub use tokio::squall_host::*;\n".into());
+        files.insert("host/src/lib.rs".into(), HOST_EXPORTS.replace("KEEPS_MODULES", keeps_modules));
         let mut hasher = SipHasher13::new();
         files.hash(&mut hasher);
         let folder = self.build_folder().join(format!("patched-{:016x}", hasher.finish()));
@@ -221,9 +232,7 @@ fn patched_tokio(
         tokio.insert(Path::new("src/squall_host").join(path), source);
     }
     let _ = replace_all(&mut tokio, &SKIPPING);
-    // The host of an earlier release has no threads, and its sockets and files are always needed.
-    let has_threads = host.contains_key(Path::new("src/process.rs"));
-    if has_threads && replace_all(&mut tokio, &IN_PLACE).is_ok() {
+    if has_threads(host) && replace_all(&mut tokio, &IN_PLACE).is_ok() {
         tokio.insert(
             "src/runtime/scheduler/current_thread/in_place.rs".into(),
             include_str!("in_place.rs").into(),
@@ -239,11 +248,17 @@ fn patched_tokio(
     }
     tokio.insert("src/squall_modules.rs".into(), include_str!("modules.rs").into());
     tokio.insert(RULES_FILE.into(), String::new());
-    let exports = EXPORTS
-        .replace("KEEPS_MODULES", if has_threads { KEEPS_MODULES } else { r#"not(feature = "test-util")"# });
+    // The tokio of a build script lacks the feature.
+    let platforms = if has_threads(host) { SYSTEM_IS_SIMULATED } else { "any()" };
+    let exports = EXPORTS.replace("KEEPS_MODULES", &format!(r#"any(not(feature = "test-util"), {platforms})"#));
     let root = tokio.entry("src/lib.rs".into()).or_default();
     *root = format!("#![allow(warnings)] {root}{exports}");
     Ok(tokio)
+}
+
+/// Returns false for the sources of an earlier `squall-host`, which has no threads, and whose sockets and files are always needed.
+fn has_threads(host: &SourceFiles) -> bool {
+    host.contains_key(Path::new("src/process.rs"))
 }
 
 /// Makes all changes, or none. The error is the first change whose text is missing.
