@@ -51,7 +51,7 @@ mod platform;
 pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};
 #[doc(hidden)]
-pub use machine_faults::{DiskConditions, FileDamage, MachineActivity, Stalls};
+pub use machine_faults::{DiskConditions, FileDamage, MachineActivity, Span, SpanKind, StallChoice, Stalls};
 #[doc(hidden)]
 pub use platform::{DATA_DIRECTORY, HostFiles, NetworkCard, Routes, SealedMachine};
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_processor_time, widen};

@@ -31,8 +31,37 @@ pub struct Stalls {
     pub key: u64,
     /// The longest stall, in nanoseconds.
     pub longest_ns: u64,
-    /// The number of calls among which one stalls, on average.
-    pub one_in: u64,
+    /// The calls at which threads stall.
+    pub choice: StallChoice,
+}
+
+/// The calls and readings of clocks at which a fault stalls threads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StallChoice {
+    /// One in so many, on average.
+    Calls(u64),
+    /// Those at one in so many places in the code. A place that is seldom reached then has its share.
+    Places(u64),
+}
+
+/// A time for which a thread waits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Span {
+    /// The reason why it waits.
+    pub kind: SpanKind,
+    /// The thread, the length and the place.
+    pub words: String,
+}
+
+/// The reason why a thread waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SpanKind {
+    /// A fault stalls it.
+    Stall,
+    /// It has one of the short stalls of every run.
+    UsualStall,
+    /// It syncs a file.
+    Sync,
 }
 
 /// The events on a machine since they were taken last.
@@ -42,10 +71,12 @@ pub struct MachineActivity {
     pub is_disk_disturbed: bool,
     /// The first error that they have caused, in words.
     pub disk_error: Option<String>,
-    /// The stalls that a fault has caused, in words.
-    pub stalls: Vec<String>,
+    /// The stalls that a fault has caused. Programs that describe their spans add all other stalls, and their syncs.
+    pub spans: Vec<Span>,
     /// True if a sync has begun.
     pub has_begun_sync: bool,
+    /// True if it is the first that follows a stall which a fault has caused.
+    pub has_synced_after_stall: bool,
     /// True if a sync was in flight when a program came to rest.
     pub is_syncing: bool,
     /// True if a file of the disk was renamed.

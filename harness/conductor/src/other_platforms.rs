@@ -148,7 +148,7 @@ impl SealedMachine {
     }
 
     /// Returns the changes of files that the last power loss has taken.
-    pub fn take_losses(&self) -> Vec<String> {
+    pub fn take_losses(&self) -> Vec<(String, String)> {
         match self.0 {}
     }
 
@@ -208,6 +208,24 @@ impl Program {
     /// Lets the threads of the program stall.
     #[doc(hidden)]
     pub fn allow_stalls(&mut self) {
+        match self.0 {}
+    }
+
+    /// Does nothing.
+    #[doc(hidden)]
+    pub fn describe_spans(&mut self) {
+        match self.0 {}
+    }
+
+    /// Does nothing.
+    #[doc(hidden)]
+    pub fn signal(&mut self, _signal: i32) {
+        match self.0 {}
+    }
+
+    /// Does nothing.
+    #[doc(hidden)]
+    pub fn give_to_debugger(&mut self) -> Vec<u32> {
         match self.0 {}
     }
 

@@ -15,7 +15,9 @@ use squall_workloads::test_commands::{CommandKind, TestCommands, test_commands};
 
 use crate::client_protocol::{ClientProtocol, Words};
 use crate::disk_keys::{FileSystem, survived_damage};
+use crate::leader::LeaderSign;
 use crate::life_cycle::LifeCycle;
+use crate::operator::Operator;
 use crate::placeholders::{Mistake, Placeholders};
 use crate::ports::{PortKind, Ports};
 
@@ -39,8 +41,6 @@ pub struct ClusterFile {
     /// The port for clients, if each machine has an address of its own.
     port: Option<u16>,
     pub(crate) life_cycle: LifeCycle,
-    /// The text that a server writes when it becomes the leader.
-    pub(crate) leader_text: Option<String>,
     /// The time in which the servers must serve again after faults, if the file names one.
     pub(crate) recovery_ms: Option<u64>,
     environment: BTreeMap<String, String>,
@@ -103,7 +103,9 @@ struct Description {
     after_start: Option<Words>,
     #[serde(default)]
     restart: bool,
-    leader: Option<String>,
+    leader: Option<LeaderSign>,
+    #[serde(default)]
+    operator: Operator,
     recovery_timeout_s: Option<NonZeroU32>,
 }
 
@@ -149,6 +151,9 @@ impl Description {
                 },
             }
         };
+        if let Some(mistake) = self.operator.mistake() {
+            return Err(Mistake("operator".into(), mistake));
+        }
         let is_awaited = self.port.is_some() || self.ready.is_some() || self.after_start.is_some();
         let timeout_s = self.ready_timeout_s.map(u32::from).or(is_awaited.then_some(READY_TIMEOUT_S));
         Ok(LifeCycle {
@@ -159,6 +164,11 @@ impl Description {
             after_start: self.after_start.take(),
             ready_timeout: timeout_s.map(|seconds| Duration::from_secs(seconds.into())),
             restarts: self.restart,
+            leader: self
+                .leader
+                .take()
+                .filter(|sign| !matches!(sign, LeaderSign::Text(text) if text.is_empty())),
+            operator: std::mem::take(&mut self.operator),
         })
     }
 
@@ -253,7 +263,6 @@ impl ClusterFile {
             port: description.port.map(u16::from),
             life_cycle,
             recovery_ms: description.recovery_timeout_s.map(|seconds| u64::from(seconds.get()) * 1_000),
-            leader_text: description.leader.filter(|text| !text.is_empty()),
             environment,
             client,
             tests,
@@ -356,9 +365,15 @@ impl ClusterFile {
     }
 
     /// Returns the commands of the processes that run on a node all the time: the server, then its sidecars.
-    pub(crate) fn services(&self, node: u32) -> Vec<&Words> {
+    pub(crate) fn services(&self, node: u32, is_upgraded: bool) -> Vec<&Words> {
+        let upgrade = self.life_cycle.operator.upgrade.as_ref().filter(|_| is_upgraded);
         let sidecars = self.life_cycle.sidecars.iter().filter(|_| node <= self.servers);
-        [&self.commands[node as usize - 1]].into_iter().chain(sidecars).collect()
+        [upgrade.unwrap_or(&self.commands[node as usize - 1])].into_iter().chain(sidecars).collect()
+    }
+
+    /// Returns the way in which a node shows that it leads. A monitor never does.
+    pub(crate) fn leader_sign(&self, node: u32) -> Option<&LeaderSign> {
+        self.life_cycle.leader.as_ref().filter(|_| node <= self.servers)
     }
 
     /// Returns the command that sets up the disk of a node in a folder. Only servers have one.
@@ -507,6 +522,9 @@ mod tests {
                 "nodes = 7\ncommand = 's'\n[monitors]\nnodes = 3\ncommand = 'm'",
                 "line 3: 7 servers and 3 monitors",
             ),
+            ("nodes = 2\ncommand = 's'\noperator.stop = 'SIGSTOP'", "line 3: stop cannot be SIGSTOP; write"),
+            ("nodes = 2\ncommand = 's'\n[operator]\nremove = 'r'", "line 3: a server that is removed must"),
+            ("nodes = 2\ncommand = 's'\nleader = 1", "a text of the log, or { command"),
             ("nodes = 2\ncomand = 's'", "unknown field `comand`"),
         ];
         for (head, expected) in cases {

@@ -5,17 +5,23 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use squall_conductor::{DiskConditions, DiskRules, FileDamage, Program, SealedMachine, Stalls, Tearing};
-use squall_engine::nemesis::{DiskEffect, DiskLoss, Family, Fault, FaultId};
+use squall_conductor::{
+    DiskConditions, DiskRules, FileDamage, Program, SealedMachine, SpanKind, StallChoice, Stalls, Tearing,
+};
+use squall_engine::nemesis::{Action, DiskEffect, DiskLoss, Family, Fault, FaultId};
 use squall_engine::sim::{MachineReport, Machines};
-use squall_engine::trial::Plan;
+use squall_engine::trial::{Plan, RunOptions};
 use squall_workloads::Decide;
 
+use crate::cluster_file::ClusterFile;
 use crate::disk_keys::FileSystem;
+use crate::leader::Traffic;
+use crate::operator::Agenda;
 use crate::program_run::ProgramRun;
 
-/// The numbers of calls among which one stalls. Each fault draws one.
-const CALLS_PER_STALL: [u64; 3] = [30, 30, 300];
+/// The calls at which threads stall. Each fault draws one of these choices.
+const STALL_CHOICES: [StallChoice; 4] =
+    [StallChoice::Calls(30), StallChoice::Calls(100), StallChoice::Places(8), StallChoice::Places(24)];
 
 /// The hardware of all nodes of a run.
 #[derive(Debug)]
@@ -26,6 +32,13 @@ pub(crate) struct Hardware {
     /// The shortest and the longest time of a sync.
     sync_ns: (u64, u64),
     decide: Decide,
+    /// True if the run records all stalls and syncs, and true if a trigger waits for a line of a log.
+    is_traced: bool,
+    awaits_lines: bool,
+    /// The actions that the operator can take on the first nodes, which are so many.
+    actions: Vec<Action>,
+    servers: u32,
+    traffic: Mutex<Traffic>,
     machines: Mutex<BTreeMap<usize, NodeHardware>>,
 }
 
@@ -35,17 +48,33 @@ struct NodeHardware {
     machine: Option<SealedMachine>,
     conditions: DiskConditions,
     stalls: Option<Stalls>,
+    agenda: Agenda,
+    /// The lines of output that the simulated world has not taken yet.
+    lines: Vec<String>,
 }
 
 impl Hardware {
     pub(crate) fn new<T>(
         run: &Arc<ProgramRun>,
         plan: &Plan<T>,
-        file_system: Option<FileSystem>,
+        options: RunOptions,
+        cluster: Option<&ClusterFile>,
     ) -> Arc<Self> {
+        let servers = cluster.map_or(0, |cluster| cluster.servers);
+        let operator =
+            cluster.filter(|_| run.real_time.is_none()).map(|cluster| &cluster.life_cycle.operator);
         Arc::new(Self {
             run: Arc::clone(run),
-            file_system,
+            file_system: cluster.map(|cluster| cluster.disk),
+            is_traced: options.trace,
+            awaits_lines: plan
+                .faults
+                .iter()
+                .flat_map(|fault| &fault.on)
+                .any(|on| on.event.starts_with("log ")),
+            actions: operator.map(|operator| operator.actions()).unwrap_or_default(),
+            servers,
+            traffic: Mutex::new(Traffic::new(servers)),
             sync_ns: (plan.config.sync_min_ms * 1_000_000, plan.config.sync_max_ms * 1_000_000),
             decide: Decide::new(plan.key),
             machines: Mutex::default(),
@@ -59,6 +88,9 @@ impl Hardware {
         let is_new = self.machine(server).is_none();
         self.change(server, |own| own.machine = Some(machine.clone()));
         program.allow_stalls();
+        if self.is_traced || tracing::enabled!(tracing::Level::DEBUG) {
+            program.describe_spans();
+        }
         let Some(file_system) = self.file_system else { return };
         let rules = match file_system {
             FileSystem::Ext4 => DiskRules::Ext4,
@@ -73,6 +105,28 @@ impl Hardware {
     /// Returns true if the disk of the node with this number lacks its first files: it is new, or was wiped.
     pub(crate) fn is_blank(&self, node: u32) -> bool {
         self.machine(node as usize - 1).is_none()
+    }
+
+    /// Reads or changes the steps of the operator on the node with this number.
+    pub(crate) fn agenda<R>(&self, node: u32, act: impl FnOnce(&mut Agenda) -> R) -> R {
+        act(&mut self.machines().entry(node as usize - 1).or_default().agenda)
+    }
+
+    /// Notes new lines of output of the node with this number.
+    pub(crate) fn note_lines(&self, node: u32, lines: Vec<String>) {
+        if self.awaits_lines {
+            self.machines().entry(node as usize - 1).or_default().lines.extend(lines);
+        }
+    }
+
+    /// Notes that so many bytes of a server have reached another, each by its number.
+    pub(crate) fn note_traffic(&self, from: u64, to: u32, bytes: usize) {
+        let from = usize::try_from(from - 1).expect("few nodes");
+        self.traffic().note((from, to as usize - 1), bytes, squall_engine::sim::elapsed());
+    }
+
+    fn traffic(&self) -> MutexGuard<'_, Traffic> {
+        self.traffic.lock().expect("no panic while it is in use")
     }
 
     fn machines(&self) -> MutexGuard<'_, BTreeMap<usize, NodeHardware>> {
@@ -96,6 +150,13 @@ impl Hardware {
 
 impl Machines for Hardware {
     fn supports(&self, fault: &Fault) -> bool {
+        if let Some((action, _)) = Action::of(fault).filter(|(action, _)| !self.actions.contains(action)) {
+            let name = action.name();
+            self.run.gaps.remark(format!(
+                "the fault {name} did not happen: it needs simulated time, and its command in [operator]"
+            ));
+            return false;
+        }
         match fault.family() {
             Family::Disk => self.file_system.is_some() && self.run.real_time.is_none(),
             Family::Clock => self.run.real_time.is_none(),
@@ -124,12 +185,13 @@ impl Machines for Hardware {
     fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>) {
         let stalls = stalls.map(|(fault, longest_us)| {
             let mut draw = self.decide.at("machine.stalls", &[server as u64, fault.into()]);
-            Stalls { key: draw.u64(), longest_ns: longest_us * 1_000, one_in: *draw.pick(&CALLS_PER_STALL) }
+            Stalls { key: draw.u64(), longest_ns: longest_us * 1_000, choice: *draw.pick(&STALL_CHOICES) }
         });
         self.change(server, |own| own.stalls = stalls);
     }
 
     fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<String> {
+        self.traffic().forget(server);
         let tearing = match (loss, self.file_system) {
             (DiskLoss::Nothing, _) | (_, None) => return Vec::new(),
             (DiskLoss::Unsynced, _) => Tearing::None,
@@ -148,7 +210,10 @@ impl Machines for Hardware {
             )),
             Err(error) => gaps.note(format!("the power loss of n{node} was not simulated: {error}")),
         }
-        machine.take_losses()
+        let with_text = |(words, text): (String, String)| {
+            if text.is_empty() { words } else { format!("{words}: {text}") }
+        };
+        machine.take_losses().into_iter().map(with_text).collect()
     }
 
     fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {
@@ -167,13 +232,32 @@ impl Machines for Hardware {
         })
     }
 
+    fn begin_action(&self, server: usize, fault: FaultId, action: Action) -> bool {
+        server < self.servers as usize
+            && self.machines().entry(server).or_default().agenda.begin(fault, action)
+    }
+
+    fn end_action(&self, server: usize, fault: FaultId) {
+        self.machines().get_mut(&server).into_iter().for_each(|own| own.agenda.end(fault));
+    }
+
+    fn likely_leader(&self) -> Option<usize> {
+        self.traffic().hub()
+    }
+
     fn take_report(&self, server: usize) -> MachineReport {
         let mut report = MachineReport::default();
         if let Some(activity) = self.machine(server).map(|machine| machine.take_activity()) {
             (report.is_disk_disturbed, report.disk_error) = (activity.is_disk_disturbed, activity.disk_error);
             (report.has_begun_sync, report.is_syncing) = (activity.has_begun_sync, activity.is_syncing);
-            (report.has_renamed, report.stalls) = (activity.has_renamed, activity.stalls);
+            (report.has_renamed, report.has_synced_after_stall) =
+                (activity.has_renamed, activity.has_synced_after_stall);
+            report.has_stalled = activity.spans.iter().any(|span| span.kind == SpanKind::Stall);
+            let kind = |kind| if kind == SpanKind::Sync { "sync" } else { "stall" };
+            report.spans = activity.spans.into_iter().map(|span| (kind(span.kind), span.words)).collect();
         }
+        report.lines =
+            self.machines().get_mut(&server).map(|own| std::mem::take(&mut own.lines)).unwrap_or_default();
         report
     }
 }

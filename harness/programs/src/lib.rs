@@ -17,13 +17,16 @@ mod cluster_file;
 mod command_clients;
 mod command_run;
 mod connection;
+mod debugger;
 mod disk_keys;
+mod errand;
 mod figures;
 mod gaps;
 mod hardware;
 mod http_client;
 mod http_conditions;
 mod last_words;
+mod leader;
 mod life_cycle;
 mod line_client;
 mod machine;
@@ -32,8 +35,10 @@ mod messages;
 mod network;
 mod node;
 mod node_program;
+mod operator;
 mod own_network;
 mod packets;
+mod payloads;
 mod peers;
 mod placeholders;
 mod ports;
@@ -50,6 +55,7 @@ mod server_run;
 mod services;
 mod setup;
 mod shared_network;
+mod sights;
 mod site;
 mod stream_log;
 mod wire;
@@ -76,6 +82,8 @@ pub use call_record::{RecordedCall, record_calls};
 use clients::{Clients, WorkloadClients};
 pub use cluster_file::{ClusterFile, ClusterFileError};
 #[doc(hidden)]
+pub use debugger::with_debugger;
+#[doc(hidden)]
 pub use figures::{Figures, Quantiles};
 use hardware::Hardware;
 pub use maelstrom_tests::MaelstromTestSystem;
@@ -86,6 +94,8 @@ use served_workloads::ServedWorkload;
 use server_node::ServerNode;
 use server_run::ServerRun;
 use setup::Setup;
+#[doc(hidden)]
+pub use sights::line_shape;
 
 /// A cluster of programs that speak Maelstrom's protocol.
 #[derive(Clone)]
@@ -196,6 +206,13 @@ impl ServerSystem {
         self.cluster.recovery_ms
     }
 
+    /// Returns the actions for which the file has the commands of an operator, and the number of nodes that serve clients.
+    #[doc(hidden)]
+    pub fn actions(&self) -> (Vec<squall_engine::nemesis::Action>, u32) {
+        let actions = self.cluster.life_cycle.operator.actions();
+        (actions.into_iter().filter(|_| !self.is_in_real_time).collect(), self.cluster.servers)
+    }
+
     /// Runs the setup of the cluster, which the first run would do otherwise.
     ///
     /// # Errors
@@ -238,7 +255,8 @@ impl ServerSystem {
         let duties = (1..=nodes).map(|node| (node, self.cluster.duty(node, &ports)));
         let readiness = Arc::new(Readiness::new(duties, &self.cluster.life_cycle));
         let programs = ProgramRun::new(self.is_in_real_time);
-        let hardware = Hardware::new(&programs, plan, Some(self.cluster.disk));
+        let options = program_options(options, self.is_in_real_time);
+        let hardware = Hardware::new(&programs, plan, options, Some(&self.cluster));
         let run = Arc::new(ServerRun {
             cluster: Arc::clone(&self.cluster),
             programs: Arc::clone(&programs),
@@ -252,7 +270,6 @@ impl ServerSystem {
             hardware: Arc::clone(&hardware),
         });
         let start = move |boot: Boot<()>| ServerNode::new(&boot, &run, clients(&run.programs));
-        let options = program_options(options, self.is_in_real_time);
         let system = driven(nodes, start).ordered_links().on_machines(hardware);
         let system = system.serving(self.cluster.servers, self.cluster.life_cycle.ready_timeout);
         readiness.complete(programs.complete(system.run(workload, plan, options)))

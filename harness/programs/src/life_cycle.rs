@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::client_protocol::Words;
+use crate::leader::LeaderSign;
+use crate::operator::Operator;
 
 /// A command that runs on a node until it succeeds, before clients and faults begin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +39,8 @@ pub(crate) struct LifeCycle {
     pub(crate) ready_timeout: Option<Duration>,
     /// True if a process starts again after it has ended by itself.
     pub(crate) restarts: bool,
+    pub(crate) leader: Option<LeaderSign>,
+    pub(crate) operator: Operator,
 }
 
 impl LifeCycle {
@@ -48,6 +52,9 @@ impl LifeCycle {
     }
 
     pub(crate) fn commands(&self) -> impl Iterator<Item = &Words> {
-        self.setup.iter().chain(&self.sidecars).chain(&self.ready).chain(&self.after_start)
+        let leader =
+            if let Some(LeaderSign::Command { command }) = &self.leader { Some(command) } else { None };
+        let own = self.setup.iter().chain(&self.sidecars).chain(&self.ready).chain(&self.after_start);
+        own.chain(leader).chain(self.operator.commands())
     }
 }

@@ -9,11 +9,14 @@ use std::time::Duration;
 use squall_conductor::{Command, SealedMachine};
 
 use crate::assertion_file::AssertionFile;
+use crate::client_protocol::Words;
 use crate::cluster_file::ClusterFile;
 use crate::connection::Connection;
+use crate::leader::LeaderSign;
 use crate::life_cycle::Task;
 use crate::network::{Network, Outgoing, Side};
 use crate::node_program::{NodeProgram, NodeTime};
+use crate::operator::{Agenda, Step};
 use crate::own_network::OwnNetwork;
 use crate::packets::Datagram;
 use crate::ports::{PortKind, Ports, Target};
@@ -22,6 +25,7 @@ use crate::server_run::ServerRun;
 use crate::setup::set_up_on_host;
 use crate::shared_network::SharedNetwork;
 use crate::site::Site;
+use crate::stream_log::SERVER;
 
 /// The time between two attempts to reach a server in real time that has shown no sign of life.
 const PROBE: Duration = Duration::from_millis(500);
@@ -84,6 +88,11 @@ impl Machine {
         &self.run.cluster
     }
 
+    /// Returns the description of the cluster without borrowing the machine.
+    pub(crate) fn shared_cluster(&self) -> Arc<ClusterFile> {
+        Arc::clone(&self.run.cluster)
+    }
+
     fn network(&mut self) -> &mut dyn Network {
         self.network.as_deref_mut().expect("the machine has booted")
     }
@@ -122,16 +131,18 @@ impl Machine {
 
     /// Starts the server, or the sidecar with this number.
     pub(crate) fn start_service(&mut self, index: usize) -> Result<MachineProgram, String> {
-        let name = if index == 0 { "server".into() } else { format!("sidecar {index}") };
-        let command = self.command(Side::Server, self.cluster().services(self.number)[index].words())?;
+        let name = if index == 0 { SERVER.into() } else { format!("sidecar {index}") };
+        let is_upgraded = self.run.hardware.agenda(self.number, |agenda| agenda.is_upgraded);
+        let command =
+            self.command(Side::Server, self.cluster().services(self.number, is_upgraded)[index].words())?;
         self.start_at(Side::Server, name, command)
     }
 
-    /// Starts the command of a task.
-    pub(crate) fn start_task(&mut self, task: Task) -> Result<MachineProgram, String> {
-        let words = self.cluster().life_cycle.command(task).expect("a task has a command").words();
-        let command = self.site(Side::Server)?.with_python_module(self.command(Side::Server, words)?)?;
-        self.start_at(Side::Server, task.key().into(), command)
+    /// Starts the command of this key of the cluster's file.
+    pub(crate) fn start_errand(&mut self, key: &str, words: &Words) -> Result<MachineProgram, String> {
+        let command =
+            self.site(Side::Server)?.with_python_module(self.command(Side::Server, words.words())?)?;
+        self.start_at(Side::Server, key.into(), command)
     }
 
     /// Returns the command of a client's program: these words, with the names and addresses of this server.
@@ -201,12 +212,14 @@ impl Machine {
             let now = self.now.steady;
             self.network().note_turn(running.side, &mut running.program, now);
         }
-        if let Some(text) = self.cluster().leader_text.as_deref().filter(|_| running.side == Side::Server)
-            && [&output, &running.program.new_errors]
-                .iter()
-                .any(|new| String::from_utf8_lossy(new).contains(text))
-        {
-            self.election = self.run.elections.fetch_add(1, Ordering::Relaxed) + 1;
+        let lines = std::mem::take(&mut running.program.new_lines);
+        if running.side == Side::Server && !lines.is_empty() {
+            if let Some(LeaderSign::Text(text)) = self.cluster().leader_sign(self.number)
+                && lines.iter().any(|line| line.contains(text))
+            {
+                self.election = self.run.elections.fetch_add(1, Ordering::Relaxed) + 1;
+            }
+            self.run.hardware.note_lines(self.number, lines);
         }
         for line in running.assertions.take_lines() {
             if let Some(broken) = self.run.programs.note_assertion(&line) {
@@ -287,6 +300,30 @@ impl Machine {
     /// Returns true if this server is the last one that has said that it has become the leader.
     pub(crate) fn is_leader(&self) -> bool {
         self.election > 0 && self.election == self.run.elections.load(Ordering::Relaxed)
+    }
+
+    /// Notes whether the server says that it leads.
+    pub(crate) fn set_leading(&mut self, is_leading: bool) {
+        if !is_leading {
+            self.election = 0;
+        } else if !self.is_leader() {
+            self.election = self.run.elections.fetch_add(1, Ordering::Relaxed) + 1;
+        }
+    }
+
+    /// Notes bytes that another node has sent to this one.
+    pub(crate) fn note_bytes(&self, from: u64, bytes: &[u8]) {
+        self.run.programs.sights.note_message(bytes);
+        self.run.hardware.note_traffic(from, self.number, bytes.len());
+    }
+
+    /// Returns the step that the operator takes on this node now.
+    pub(crate) fn step(&self) -> Option<Step> {
+        self.run.hardware.agenda(self.number, Agenda::step)
+    }
+
+    pub(crate) fn finish_step(&self) {
+        self.run.hardware.agenda(self.number, Agenda::finish_step);
     }
 
     /// Returns true if clients must still wait for the cluster.

@@ -39,7 +39,7 @@ impl MaelstromSystem {
         let run = Arc::new(NodeRun {
             test: test.clone(),
             command: (*self.command).clone(),
-            hardware: Hardware::new(&programs, plan, None),
+            hardware: Hardware::new(&programs, plan, options, None),
             programs,
             names,
             clients: plan.config.clients,

@@ -51,6 +51,8 @@ pub(crate) struct NodeProgram {
     errors: LastWords,
     /// What it has written there in its last turn.
     pub(crate) new_errors: Vec<u8>,
+    /// The lines that its last turn has added to its log.
+    pub(crate) new_lines: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -69,6 +71,7 @@ impl NodeProgram {
             running: None,
             errors: LastWords::default(),
             new_errors: Vec::new(),
+            new_lines: Vec::new(),
         }
     }
 
@@ -133,6 +136,9 @@ impl NodeProgram {
     pub(crate) fn run(&mut self, now: NodeTime) -> Vec<u8> {
         let [output, errors] = match &mut self.running {
             Some(Running::Simulated(program)) => {
+                if self.log.as_ref().is_none_or(StreamLog::is_of_server) {
+                    self.run.debugger.iter().for_each(|stop| stop.offer(self.node, program));
+                }
                 program.set_wall_offset_ns(now.wall_ahead_ns);
                 program.run(now.steady_ns());
                 if let Some(what) = program.unsupported() {
@@ -147,7 +153,14 @@ impl NodeProgram {
             None => return Vec::new(),
         };
         let has_ended = self.end().is_some();
-        self.log.iter_mut().for_each(|log| log.add([&output, &errors], has_ended));
+        self.new_lines = self.log.iter_mut().flat_map(|log| log.add([&output, &errors], has_ended)).collect();
+        match &self.log {
+            Some(_) if self.is_server => {
+                self.new_lines.iter().for_each(|line| self.run.sights.note_line(line))
+            }
+            Some(_) => {}
+            None => String::from_utf8_lossy(&errors).lines().for_each(|line| self.run.sights.note_line(line)),
+        }
         if self.is_server {
             self.errors.add(&output, now.steady);
         }

@@ -14,7 +14,8 @@ use crate::connection::{Connection, Sent};
 use crate::machine::Machine;
 use crate::network::Outgoing;
 use crate::packets::Datagram;
-use crate::ports::{PortKind, Target};
+use crate::payloads::payload_text;
+use crate::ports::{PortKind, Target, is_client_address};
 
 /// The time between two reports of open connections to the nodes behind them, and between two attempts to connect.
 pub(crate) const ALIVE: Duration = Duration::from_millis(500);
@@ -22,8 +23,6 @@ pub(crate) const ALIVE: Duration = Duration::from_millis(500);
 const FULL_BYTES: usize = 1 << 16;
 /// The number of bytes that a connection takes from a program before the receiver has read any of them.
 const UNCONFIRMED_BYTES_MAX: usize = 16 << 20;
-/// The most characters of sent bytes that a trace shows.
-const SHOWN_BYTES_MAX: usize = 120;
 
 /// The identity of one end of a connection: the node that has opened it, its restarts, a number, and true at that node's end.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,25 +94,32 @@ impl Piece {
 impl fmt::Debug for Piece {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bytes = self.payload();
-        let (count, shown) =
-            (bytes.len(), String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN_BYTES_MAX)]));
+        let (count, shown) = (bytes.len(), payload_text(bytes));
         match self {
             Self::Open(id, Target::Port(PortKind::Peer)) => write!(f, "open {id:?} to the port for servers"),
             Self::Open(id, Target::Port(PortKind::Client)) => {
                 write!(f, "open {id:?} to the port for clients")
             }
             Self::Open(id, Target::Address(address)) => write!(f, "open {id:?} to {address}"),
+            Self::Open(id, target @ Target::Between(_, to)) if is_of_client(*target) => {
+                write!(f, "open {id:?} of a client to {to}")
+            }
             Self::Open(id, Target::Between(from, to)) => write!(f, "open {id:?} from {from} to {to}"),
             Self::Accept(id) => write!(f, "accept {id:?}"),
-            Self::Bytes(id, ..) => write!(f, "{count} bytes on {id:?}: {shown:?}"),
+            Self::Bytes(id, ..) => write!(f, "{count} bytes on {id:?}: {shown}"),
             Self::Datagram(Datagram { to, is_icmp: true, .. }) => write!(f, "ICMP to {}", to.ip()),
-            Self::Datagram(Datagram { to, .. }) => write!(f, "{count} bytes of UDP to {to}: {shown:?}"),
+            Self::Datagram(Datagram { to, .. }) => write!(f, "{count} bytes of UDP to {to}: {shown}"),
             Self::End(id, _) => write!(f, "end of {id:?}"),
             Self::Again(id, from) => write!(f, "repeat {id:?} from byte {from}"),
             Self::Reset(id) => write!(f, "reset of {id:?}"),
             Self::Alive(reports) => write!(f, "{} open connections", reports.len()),
         }
     }
+}
+
+/// Returns true if a connection to this target comes from the machine of the clients.
+fn is_of_client(target: Target) -> bool {
+    matches!(target, Target::Between(from, _) if is_client_address(*from.ip()))
 }
 
 /// A connection to another machine.
@@ -124,6 +130,7 @@ struct PeerConnection {
     connection: Connection,
     /// The place that the connection is for, until the other end has accepted it.
     wanted: Option<Target>,
+    is_of_client: bool,
     sent: u64,
     received: u64,
     /// The last bytes that were sent, if the connection sends lost ones again.
@@ -131,9 +138,17 @@ struct PeerConnection {
 }
 
 impl PeerConnection {
-    fn new(id: ConnectionId, peer: u64, connection: Connection, machine: &Machine) -> Self {
+    fn new(id: ConnectionId, peer: u64, target: Target, connection: Connection, machine: &Machine) -> Self {
         let unconfirmed = machine.repeats_lost_bytes(id.0).then(VecDeque::new);
-        Self { peer, connection, wanted: None, sent: 0, received: 0, unconfirmed }
+        Self {
+            peer,
+            connection,
+            wanted: None,
+            is_of_client: is_of_client(target),
+            sent: 0,
+            received: 0,
+            unconfirmed,
+        }
     }
 
     /// Forgets the bytes before a position.
@@ -170,7 +185,7 @@ impl Peers {
                     let wanted = matches!(target, Target::Between(..)).then_some(target);
                     let open = PeerConnection {
                         wanted,
-                        ..PeerConnection::new(id, peer.into(), connection, machine)
+                        ..PeerConnection::new(id, peer.into(), target, connection, machine)
                     };
                     self.connections.insert(id, open);
                     self.outbox.push_back((peer.into(), Piece::Open(id, target)));
@@ -232,6 +247,16 @@ impl Peers {
         }
     }
 
+    /// Returns true if a message has bytes that a server has sent to another.
+    pub(crate) fn is_between_servers(&self, piece: &Piece) -> bool {
+        match piece {
+            Piece::Bytes(id, ..) => {
+                self.connections.get(&id.other_end()).is_some_and(|open| !open.is_of_client)
+            }
+            _ => matches!(piece, Piece::Datagram(_)),
+        }
+    }
+
     /// Passes a message on to the machines of this node. Returns false if no program can have noticed it.
     pub(crate) fn receive(&mut self, from: u64, piece: Piece, machine: &mut Machine) -> bool {
         match piece {
@@ -274,7 +299,7 @@ impl Peers {
             let Ok(connection) = machine.connect_to(target) else {
                 return self.outbox.push_back((from, Piece::Reset(id)));
             };
-            self.connections.insert(id, PeerConnection::new(id, from, connection, machine));
+            self.connections.insert(id, PeerConnection::new(id, from, target, connection, machine));
         }
         self.outbox.extend(matches!(target, Target::Between(..)).then_some((from, Piece::Accept(id))));
     }

@@ -47,6 +47,10 @@ pub(crate) fn client_address(node: u32) -> Ipv4Addr {
     Ipv4Addr::new(10, 0, 1, u8::try_from(node).expect("few nodes"))
 }
 
+pub(crate) fn is_client_address(address: Ipv4Addr) -> bool {
+    address == client_address(address.octets()[3].into())
+}
+
 /// The port of each server for each kind of caller.
 #[derive(Clone, Debug)]
 pub(crate) struct Ports {

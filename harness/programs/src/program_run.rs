@@ -10,9 +10,11 @@ use squall_engine::trial::Outcome;
 
 use crate::assertions::Assertions;
 use crate::call_record::CallRecord;
+use crate::debugger::DebuggerStop;
 use crate::gaps::Gaps;
 use crate::real_time::RealTime;
 use crate::sealed_machines::SealedMachines;
+use crate::sights::Sights;
 
 /// The name of the failure of a client that writes something else than answers.
 pub(crate) const CLIENT_OUTPUT: &str = "client-output";
@@ -25,6 +27,8 @@ pub(crate) struct ProgramRun {
     pub(crate) gaps: Gaps,
     pub(crate) machines: SealedMachines,
     pub(crate) calls: Option<CallRecord>,
+    pub(crate) debugger: Option<DebuggerStop>,
+    pub(crate) sights: Sights,
     was_interrupted: AtomicBool,
     processor_us: AtomicU64,
     calls_digest: AtomicU64,
@@ -38,6 +42,8 @@ impl ProgramRun {
             gaps: Gaps::default(),
             machines: SealedMachines::default(),
             calls: CallRecord::wanted(),
+            debugger: DebuggerStop::wanted(),
+            sights: Sights::default(),
             was_interrupted: AtomicBool::new(false),
             processor_us: AtomicU64::new(0),
             calls_digest: AtomicU64::new(0),
@@ -87,6 +93,7 @@ impl ProgramRun {
             outcome.remarks.insert(0, text);
             (outcome.verdict, outcome.violations) = (Verdict::Unknown, Vec::new());
         }
+        self.sights.complete(&mut outcome);
         self.gaps.complete(&mut outcome);
         outcome
     }

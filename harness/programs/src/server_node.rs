@@ -129,6 +129,9 @@ impl<C: Clients> DrivenNode for ServerNode<C> {
 
     fn receive(&mut self, from: u64, piece: Piece, io: &mut Io<Self>) {
         if self.begin(io) {
+            if self.peers.is_between_servers(&piece) {
+                self.machine.note_bytes(from, piece.payload());
+            }
             let is_noticed = self.peers.receive(from, piece, &mut self.machine);
             if Self::dispatch(&mut self.peers, &mut self.machine, io) || is_noticed {
                 self.advance(io);

@@ -5,6 +5,9 @@
 /// The longest line, in bytes. A longer one continues in the next.
 const LINE_BYTES_MAX: usize = 2_000;
 
+/// The name of the main program of a node that is a server.
+pub(crate) const SERVER: &str = "server";
+
 /// The log of one program.
 #[derive(Debug)]
 pub(crate) struct StreamLog {
@@ -19,8 +22,10 @@ impl StreamLog {
         Self { name, unfinished: Default::default() }
     }
 
-    /// Logs what the program has written to its two streams. With `is_last`, that includes lines without an end.
-    pub(crate) fn add(&mut self, streams: [&[u8]; 2], is_last: bool) {
+    /// Logs what the program has written to its two streams. With `is_last`, that includes lines without an end. Returns the
+    /// lines.
+    pub(crate) fn add(&mut self, streams: [&[u8]; 2], is_last: bool) -> Vec<String> {
+        let mut lines = Vec::new();
         for ((unfinished, bytes), stream) in self.unfinished.iter_mut().zip(streams).zip(["stdout", "stderr"])
         {
             unfinished.extend(bytes);
@@ -33,10 +38,17 @@ impl StreamLog {
             for line in
                 unfinished[..end].split(|byte| *byte == b'\n').flat_map(|line| line.chunks(LINE_BYTES_MAX))
             {
-                tracing::info!(target: "output", "{} {stream}: {}", self.name, String::from_utf8_lossy(line));
+                let line = String::from_utf8_lossy(line);
+                tracing::info!(target: "output", "{} {stream}: {line}", self.name);
+                lines.push(line.into());
             }
             unfinished.drain(..end);
         }
+        lines
+    }
+
+    pub(crate) fn is_of_server(&self) -> bool {
+        self.name == SERVER
     }
 
     /// Returns true if the log takes system calls.

@@ -11,15 +11,16 @@ use crate::clocks::{Stopwatch, Timestamp};
 use crate::determinism::{ConfirmedRun, NotDeterministic};
 use crate::experiment::{ClusterPlan, Experiment, TestedSystem};
 use crate::report::{Shrinking, link_to_shrunk_run, report_page};
-use crate::shrink::{PlanSize, RUNS_MAX, ShrinkOptions, Shrunk, regression, shrink};
+use crate::shrink::{Effort, PlanSize, RUNS_MAX, ShrinkLimit, ShrinkOptions, Shrunk, regression, shrink};
 use crate::store::{RunPlace, Store, StoreError, StoredRun, plan_text};
 use crate::story::tell;
 use crate::trial::record::{RunLine, RunRecord};
 use crate::trial::run_summary::{RunSummary, pluralize};
 use crate::trial::{Outcome, Story};
 
-/// The time for finding what a failure needs, even if shrinking has used up its own.
+/// The time and the runs for finding what a failure needs, even if shrinking has used up its limit.
 const EXPLAINING_MIN: Duration = Duration::from_secs(1);
+const EXPLAINING_RUNS_MIN: u64 = 4;
 
 /// The folder and the record of a stored run, or the reason why it could not be stored.
 type Stored = Result<(PathBuf, RunRecord), StoreError>;
@@ -40,11 +41,11 @@ pub(crate) struct FinishedRun {
 #[derive(Clone, Copy)]
 pub(crate) struct ShrinkBudget<'a> {
     pub(crate) jobs: usize,
-    /// The wall time that shrinking may take. Zero switches it off.
-    pub(crate) time: Duration,
+    /// The effort that shrinking may take; `None` for the usual one. Zero switches it off.
+    pub(crate) limit: Option<ShrinkLimit>,
     pub(crate) is_interrupted: &'a (dyn Fn() -> bool + Sync),
-    /// Called with the new size and the number of runs whenever the plan has become smaller.
-    pub(crate) on_progress: &'a dyn Fn(PlanSize, u64),
+    /// Called with the new size, the number of runs and the per cent of the limit whenever the plan has become smaller.
+    pub(crate) on_progress: &'a dyn Fn(PlanSize, u64, u64),
 }
 
 /// A run in the results, with its shrunk run.
@@ -159,17 +160,30 @@ impl ShrunkRun {
         folder: &Path,
         budget: ShrinkBudget<'_>,
     ) -> Result<Option<Self>, StoreError> {
-        if budget.time.is_zero() {
+        let ShrinkBudget { jobs, limit, is_interrupted, on_progress } = budget;
+        let limit = limit.unwrap_or_else(|| ShrinkLimit::usual(system));
+        if limit.percent(Effort::default()) == 100 {
             return Ok(None);
         }
         let experiment = system.experiment_of(plan).expect("the plan has been run");
-        let (system, stopwatch) = (experiment.system(), Stopwatch::start());
-        let ShrinkBudget { jobs, time, is_interrupted, on_progress } = budget;
-        let should_stop = || stopwatch.wall() >= time || is_interrupted();
-        let options = ShrinkOptions { jobs, runs_max: RUNS_MAX, should_stop: &should_stop, on_progress };
+        let (system, stopwatch, before) = (experiment.system(), Stopwatch::start(), system.usage());
+        let effort = || Effort::since(system, before, stopwatch);
+        let should_stop = || limit.percent(effort()) == 100 || is_interrupted();
+        let on_progress = &|size, runs| on_progress(size, runs, limit.percent(effort()));
+        // The shrinker counts runs as if it had one thread.
+        let (runs_max, should_stop_shrinking): (u64, &(dyn Fn() -> bool + Sync)) = match limit {
+            ShrinkLimit::Runs(runs) => (runs, is_interrupted),
+            _ => (RUNS_MAX, &should_stop),
+        };
+        let options = ShrinkOptions { jobs, runs_max, should_stop: should_stop_shrinking, on_progress };
         let Some(shrunk) = shrink(&experiment, plan, &options) else { return Ok(None) };
-        let explaining = Stopwatch::start();
-        let should_stop = || should_stop() && explaining.wall() >= EXPLAINING_MIN;
+        let shrinking = effort();
+        let should_stop = || {
+            let Effort { wall, runs, .. } = effort();
+            let has_had_enough =
+                wall >= shrinking.wall + EXPLAINING_MIN && runs >= shrinking.runs + EXPLAINING_RUNS_MIN;
+            should_stop() && has_had_enough || is_interrupted()
+        };
         let (story, changed) = shrunk.explain(&experiment, &should_stop).unzip();
         let has_test = system.traits().is_in_squall;
         let explanation = Explanation {

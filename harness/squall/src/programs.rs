@@ -3,10 +3,10 @@
 //! A stored run does not say which program to start, so that a foreign file cannot start one: `replay` gets the program again.
 
 pub(crate) mod maelstrom;
+mod server_plans;
 mod servers;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use squall_conductor::{
     Command, LaunchError, check_own_addresses, gain_network_rights, isolate_network, self_check,
@@ -17,14 +17,11 @@ pub use squall_programs::{
 };
 use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
 
-use crate::experiment::{Experiment, TestedSystem, TrialSubject, UnknownName};
+use crate::experiment::{Experiment, TestedSystem, UnknownName};
 use crate::invocation::Invocation;
 use crate::model_program::ModelCommand;
-use crate::nemesis::Selection;
 use crate::trial::run_summary::{self, shell_quote};
-use crate::trial::{
-    MAELSTROM_MODE, Outcome, PlanSettings, RunConfig, RunOptions, SERVERS_MODE, Simulator, SystemUnderTest,
-};
+use crate::trial::{MAELSTROM_MODE, Outcome, RunConfig, SERVERS_MODE};
 
 /// The time in which programs must serve again after all faults have ended. Elections in real time take a while.
 const RECOVERY_MS: u64 = 10_000;
@@ -252,26 +249,6 @@ fn config(mode: &str, nodes: u32, workload: &impl Workload) -> RunConfig {
         recovery_ms: RECOVERY_MS,
         ..RunConfig::default()
     }
-}
-
-/// Returns the experiment of a system of programs.
-fn experiment<S, W>(config: RunConfig, steps_per_client: Option<u32>, system: S, workload: W) -> Experiment
-where
-    S: SystemUnderTest<W> + 'static,
-    W: Workload + Send + 'static,
-{
-    let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client, swarm: true };
-    let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
-    Experiment::own(
-        Arc::new(TrialSubject {
-            system: Arc::new(system),
-            workload,
-            bugs: Vec::new(),
-            rules: Default::default(),
-        }),
-        settings,
-        options,
-    )
 }
 
 /// Returns the figures by which Maelstrom's exercises are graded; `None` for a run of another kind, or without operations.

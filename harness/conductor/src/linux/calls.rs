@@ -6,13 +6,17 @@ use crate::End;
 
 use super::classes::{Class, Handler, classify};
 use super::filter::FOREIGN;
-use super::thread::{Event, Handled, State, Thread};
+use super::thread::{Event, Handled, State, Thread, Wait};
 use super::{Program, ptrace};
 
 /// The most random bytes that a call returns.
 const RANDOM_BYTES_MAX: u64 = 32 << 20;
 /// The shortest sleep. Some runtimes have a thread that sleeps for microseconds again and again.
 const SLEEP_NS_MIN: u64 = 1_000_000;
+/// The time for which the monitor thread of Go asks to sleep, and the time for which it does while it has nothing to do. At the
+/// usual length, it would cause a third of all stops.
+const MONITOR_NS: u64 = 20_000;
+const NAP_NS: u64 = 10_000_000;
 /// The segment of code with 64 bits.
 const CODE_SEGMENT: u64 = 0x33;
 
@@ -108,12 +112,24 @@ impl Program {
         let has_clock = thread.call() == libc::SYS_clock_nanosleep;
         let time_ns = ptrace::read_time(thread.id, if has_clock { third } else { first }, 1);
         let now_ns = self.time.now_ns();
+        if !has_clock && time_ns == MONITOR_NS && !self.threads.iter().any(Thread::holds_processor) {
+            return Event::Nap.until(now_ns + NAP_NS);
+        }
         let end_ns = if has_clock && second as c_int & libc::TIMER_ABSTIME != 0 {
             self.time.since_start_ns(first as c_int, time_ns)
         } else {
             now_ns.saturating_add(time_ns)
         };
         Event::Time.until(end_ns.max(now_ns + SLEEP_NS_MIN))
+    }
+
+    /// Lets naps end as soon as any other sleep.
+    pub(super) fn end_naps(&mut self) {
+        for thread in &mut self.threads {
+            if let State::Waiting(Wait { event: Event::Nap, deadline_ns }) = &mut thread.state {
+                *deadline_ns = (*deadline_ns).min(self.time.now_ns() + SLEEP_NS_MIN);
+            }
+        }
     }
 
     fn exit(&mut self, thread: &Thread) -> Handled {
@@ -137,7 +153,7 @@ impl Program {
             return false;
         }
         self.threads[index].state = match wait.event {
-            Event::Time => State::Returning(0),
+            Event::Time | Event::Nap => State::Returning(0),
             Event::Sync(sync) if self.finish_sync(sync) => State::Ready(0),
             Event::Sync(_) => State::Returning(-i64::from(libc::EIO)),
             Event::Stall => State::AtCall,

@@ -36,8 +36,8 @@ pub(super) struct Disk {
     last_synced: u64,
     /// The first file on another file system that a program has synced.
     pub(super) synced_elsewhere: Option<PathBuf>,
-    /// The changes that the last power loss has taken, in words.
-    pub(super) losses: Vec<String>,
+    /// The changes that the last power loss has taken, in words, each with the text in its bytes.
+    pub(super) losses: Vec<(String, String)>,
 }
 
 /// A sync that has begun.

@@ -11,9 +11,12 @@ use std::sync::MutexGuard;
 use libc::c_int;
 use squall_durability::{PAGE_BYTES, WHOLE};
 
+use crate::SpanKind;
+
 use super::classes::name_of;
 use super::descriptors::open_flags;
 use super::disk::{Disk, PendingSync};
+use super::layout::DATA_DIRECTORY;
 use super::mappings::shared_place;
 use super::paths::path_of;
 use super::thread::{Event, Handled, State, Thread, Wait};
@@ -210,6 +213,10 @@ impl Program {
         match (ticket, self.sync_ns.clone().map(RangeInclusive::into_inner)) {
             (Ok(Some(ticket)), Some((least_ns, most_ns))) => {
                 let length_ns = least_ns + self.random.below(most_ns - least_ns + 1) + self.sync_delay_ns();
+                if self.describes_spans {
+                    let verb = format!("syncs {}", self.name_of_synced(thread));
+                    self.note_span(thread, SpanKind::Sync, &verb, length_ns, "");
+                }
                 Event::Sync(ticket).until(self.time.now_ns() + length_ns)
             }
             (Err(error), _) => self.lose_track(thread, &error),
@@ -217,10 +224,25 @@ impl Program {
         }
     }
 
+    /// Returns the name of the file that the call of a thread syncs, below the directory of the disk.
+    fn name_of_synced(&mut self, thread: &Thread) -> String {
+        let has_descriptor = !matches!(thread.call(), libc::SYS_sync | libc::SYS_syncfs | libc::SYS_msync);
+        let file = self.copy_descriptor(thread.process, thread.registers.rdi).filter(|_| has_descriptor);
+        let path = file.and_then(|file| fs::read_link(path_of(&file)).ok());
+        match path.as_ref().and_then(|path| path.strip_prefix(DATA_DIRECTORY).ok()) {
+            Some(name) if name.as_os_str().is_empty() => "its directory".into(),
+            Some(name) => name.display().to_string(),
+            None => "its files".into(),
+        }
+    }
+
     /// Notes that a sync begins, and returns the time by which faults delay it.
-    fn sync_delay_ns(&self) -> u64 {
+    fn sync_delay_ns(&mut self) -> u64 {
+        let follows_stall =
+            self.staller.as_mut().is_some_and(|staller| staller.note_sync(self.time.now_ns()));
         let mut disk = self.disk().expect("only a disk has syncs");
         disk.activity.has_begun_sync = true;
+        disk.activity.has_synced_after_stall |= follows_stall;
         disk.activity.is_disk_disturbed |= disk.conditions.sync_delay_ns > 0;
         disk.conditions.sync_delay_ns
     }

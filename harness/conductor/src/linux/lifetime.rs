@@ -42,6 +42,7 @@ impl Program {
         // The other threads of the process are gone.
         self.threads.retain(|other| other.process != thread.process);
         self.timers.forget_posix(thread.process);
+        self.stacks.forget(thread.process);
         self.release_parent(thread.process);
         match loaded::prepare(thread.process, &self.time, &mut self.random) {
             Ok(()) => Handled::Continues,
@@ -124,6 +125,7 @@ impl Program {
         wait_for_ends(gone);
         self.processes.remove(&process);
         self.timers.forget(process);
+        self.stacks.forget(process);
         self.release_parent(process);
         // The kernel has signalled the parent, and children that have asked for it. It has also released robust futexes.
         self.threads.iter_mut().for_each(|thread| thread.may_have_signal = true);

@@ -10,67 +10,65 @@ use squall_durability::PAGE_BYTES;
 use super::disk_files::{data_pages, read_page};
 use super::image::{Image, Inode};
 
-/// The most files that are named, and the most characters that are shown of one.
-const FILES_MAX: usize = 5;
-const SHOWN_MAX: usize = 120;
+/// The most files that are named, and the most characters that are kept of the text in one.
+const FILES_MAX: usize = 20;
+const TEXT_BYTES_MAX: usize = 1 << 16;
 
-/// Compares the files below a directory with what is durable of them. Returns a phrase for each file that differs.
-pub(super) fn describe(image: &mut Image, root: u64, directory: &Path) -> io::Result<Vec<String>> {
-    let (mut lost, mut directories) = (Vec::new(), vec![(root, directory.to_owned())]);
+/// Compares the files below a directory with what is durable of them. Returns a phrase for each file that differs, and the text in
+/// its lost bytes.
+pub(super) fn describe(image: &mut Image, root: u64, directory: &Path) -> io::Result<Vec<(String, String)>> {
+    let (mut lost, mut directories) = (Vec::new(), vec![(Some(root), directory.to_owned())]);
     while let Some((parent, path)) = directories.pop() {
         for entry in fs::read_dir(path)? {
             let (own_name, path, file) =
                 entry.and_then(|entry| Ok((entry.file_name(), entry.path(), entry.metadata()?)))?;
             let name = path.strip_prefix(directory).unwrap_or(&path).display().to_string();
-            let words = match image.entry(parent, &own_name) {
-                None if file.is_dir() => Some(format!("the directory {name}")),
-                None => Some(format!("the file {name} with its {} bytes", file.len())),
-                Some(durable) if durable != file.ino() => {
-                    Some(format!("the new {name}, and has the one before"))
-                }
-                Some(durable) if file.is_dir() => {
-                    directories.push((durable, path));
-                    None
-                }
-                Some(durable) if file.is_file() => {
-                    lost_bytes(&File::open(path)?, image.inode(durable), &name)?
-                }
-                Some(_) => None,
+            let durable = parent.and_then(|parent| image.entry(parent, &own_name));
+            let kept = durable.filter(|durable| *durable == file.ino());
+            if file.is_dir() {
+                directories.push((kept, path));
+                let is_first = kept.is_none() && parent.is_some();
+                lost.extend(is_first.then(|| (name.clone(), format!("the directory {name}"), String::new())));
+                continue;
+            }
+            let Some(Ok(opened)) = file.is_file().then(|| File::open(path)) else { continue };
+            let (range, text) = lost_bytes(&opened, kept.map(|kept| &*image.inode(kept)))?;
+            let words = match (durable, kept, range) {
+                (None, ..) => format!("the file {name} with its {} bytes", file.len()),
+                (Some(_), None, _) => format!("the new {name}, and has the one before"),
+                (.., Some((first, last))) => format!("bytes {first} to {last} of {name}"),
+                (.., None) => continue,
             };
-            lost.extend(words.map(|words| (name, words)));
+            lost.push((name, words, text));
         }
     }
-    lost.sort();
-    let others =
-        (lost.len() > FILES_MAX).then(|| format!("changes of {} more files", lost.len() - FILES_MAX));
-    Ok(lost.into_iter().take(FILES_MAX).map(|(_, words)| words).chain(others).collect())
+    // Files with text come first, because the others may be left out.
+    lost.sort_by_cached_key(|(name, _, text)| (text.is_empty(), name.clone()));
+    let others = lost.len().checked_sub(FILES_MAX).filter(|others| *others > 0);
+    let others = others.map(|others| (format!("changes of {others} more files"), String::new()));
+    Ok(lost.into_iter().take(FILES_MAX).map(|(_, words, text)| (words, text)).chain(others).collect())
 }
 
-/// Describes the bytes of a file that are not durable, with the text among them.
-fn lost_bytes(file: &File, durable: &Inode, name: &str) -> io::Result<Option<String>> {
-    let (mut range, mut text) = (None, String::new());
+/// Returns the first and the last byte of a file that are not durable, and the words among these bytes.
+fn lost_bytes(file: &File, durable: Option<&Inode>) -> io::Result<(Option<(u64, u64)>, String)> {
+    let (mut range, mut bytes) = (None, Vec::new());
     for number in data_pages(file, &(0..u64::MAX)) {
         let (page, start) = (read_page(file, number)?, number * PAGE_BYTES);
-        let old = durable.pages.get(&number).map_or(&[][..], Vec::as_slice);
-        let is_lost =
-            |at: &usize| start + *at as u64 >= durable.length || page[*at] != *old.get(*at).unwrap_or(&0);
+        let old = durable.and_then(|durable| durable.pages.get(&number)).map_or(&[][..], Vec::as_slice);
+        let length = durable.map_or(0, |durable| durable.length);
+        let is_lost = |at: &usize| start + *at as u64 >= length || page[*at] != *old.get(*at).unwrap_or(&0);
         let first = (page != old).then(|| (0..page.len()).find(is_lost)).flatten();
         let Some((first, last)) = first.zip(first.and_then(|_| (0..page.len()).rfind(is_lost))) else {
             continue;
         };
         range = Some((range.map_or(start + first as u64, |(first, _)| first), start + last as u64));
-        for word in page[first..=last].split(|byte| !byte.is_ascii_graphic()).filter(|word| !word.is_empty())
-        {
-            if text.len() < SHOWN_MAX {
-                text = format!("{text} {}", String::from_utf8_lossy(word));
+        for byte in page[first..=last].iter().map(|byte| if byte.is_ascii_graphic() { *byte } else { b' ' }) {
+            if bytes.len() < TEXT_BYTES_MAX
+                && (byte != b' ' || bytes.last().is_some_and(|last| *last != b' '))
+            {
+                bytes.push(byte);
             }
         }
     }
-    let shown = text.trim_start();
-    let shown = match shown.len() {
-        0 => String::new(),
-        1..SHOWN_MAX => format!(": {shown}"),
-        _ => format!(": {} ...", &shown[..SHOWN_MAX]),
-    };
-    Ok(range.map(|(first, last)| format!("bytes {first} to {last} of {name}{shown}")))
+    Ok((range, String::from_utf8_lossy(bytes.trim_ascii()).into()))
 }

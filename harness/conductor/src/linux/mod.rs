@@ -15,6 +15,7 @@ mod blocking;
 mod call_log;
 mod calls;
 mod classes;
+mod debugger;
 mod descriptors;
 mod disk;
 mod disk_files;
@@ -22,6 +23,7 @@ mod durability;
 mod file_times;
 mod filter;
 mod futex;
+mod go_functions;
 mod host_files;
 mod image;
 mod launch;
@@ -34,6 +36,7 @@ mod names;
 mod netlink;
 mod network;
 mod network_card;
+mod object_files;
 mod paths;
 mod processor;
 mod ptrace;
@@ -43,6 +46,7 @@ mod routes;
 mod sealed;
 mod signals;
 mod sockets;
+mod stacks;
 mod stalls;
 mod status;
 mod steps;
@@ -79,6 +83,7 @@ use call_log::CallLog;
 use file_times::FileTimes;
 use random::{Random, mix};
 use sockets::Membership;
+use stacks::Stacks;
 use stalls::Staller;
 use thread::{State, Thread};
 use ticker::Ticking;
@@ -134,6 +139,8 @@ pub struct Program {
     sync_ns: Option<RangeInclusive<u64>>,
     files: Option<SyncedFiles>,
     staller: Option<Staller>,
+    stacks: Stacks,
+    describes_spans: bool,
     /// The number of events after which a blocked call may succeed.
     progress: u64,
     /// The progress at which all packets had last arrived.
@@ -249,6 +256,8 @@ impl Program {
             sync_ns: None,
             files: None,
             staller: None,
+            stacks: Stacks::default(),
+            describes_spans: false,
             progress: 0,
             settled: None,
             has_signal_descriptor: false,
@@ -292,6 +301,7 @@ impl Program {
         let _ticking = Ticking::begin();
         // A thread that goes on may ask for what has arrived without waiting.
         self.progress += 1;
+        self.expect_packets();
         self.settle_network_once();
         while self.end.is_none() {
             self.feed_input();
@@ -325,6 +335,9 @@ impl Program {
         if let Some(thread) = self.take_turn(thread) {
             if !matches!(thread.state, State::AtCall) {
                 self.busy_turns = 0;
+            }
+            if thread.holds_processor() {
+                self.end_naps();
             }
             self.threads.push_back(thread);
         }

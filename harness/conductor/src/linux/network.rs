@@ -12,6 +12,7 @@ use libc::c_int;
 
 use crate::LaunchError;
 
+use super::ptrace::REQUESTS;
 use super::{Program, addresses};
 
 /// The bytes that a connection holds for the test, so that programs seldom wait for it.
@@ -26,8 +27,15 @@ const ARRIVAL_MAX: Duration = Duration::from_secs(1);
 impl Program {
     /// Does the same as [`settle_network`](Self::settle_network), unless nothing has happened since its last call.
     pub(super) fn settle_network_once(&mut self) {
-        if self.settled.replace(self.progress) != Some(self.progress) {
-            self.settle_network();
+        if self.settled.replace(self.progress) != Some(self.progress) && self.membership.is_some() {
+            settle_once();
+        }
+    }
+
+    /// Notes that the test may have written to the sockets of the program. That needs no note if they are behind a card.
+    pub(super) fn expect_packets(&self) {
+        if self.membership.as_ref().is_some_and(|member| !member.has_card()) {
+            note_packet();
         }
     }
 
@@ -117,12 +125,30 @@ pub fn widen(socket: &impl AsFd) {
     addresses::set_option(&socket.as_fd(), libc::SOL_SOCKET, libc::SO_RCVBUFFORCE, RECEIVED_BYTES_MAX);
 }
 
+thread_local! {
+    /// The number of requests to traced threads when everything had last arrived; `None` if a packet was sent since.
+    static SETTLED: Cell<Option<u64>> = const { Cell::new(None) };
+}
+
+/// Notes that the current thread has sent a packet.
+pub(super) fn note_packet() {
+    SETTLED.set(None);
+}
+
+/// Does the same as [`settle`], unless neither this thread nor its programs can have sent anything since.
+pub(super) fn settle_once() {
+    if SETTLED.get() != Some(REQUESTS.get()) {
+        settle();
+    }
+}
+
 /// Waits until everything that was sent on this machine by the current processor has arrived.
 ///
 /// The kernel may leave packets to a thread of its own if there are many. It delivers those of a processor in order, so the others
 /// have arrived when one that is sent now has.
 pub(super) fn settle() {
     thread_local!(static PROBE: io::Result<UdpSocket> = probe());
+    SETTLED.set(Some(REQUESTS.get()));
     PROBE.with(|probe| {
         if let Ok(probe) = probe
             && probe.send(&[0]).is_ok()

@@ -14,7 +14,7 @@ use crate::LaunchError;
 
 use super::descriptors::own;
 use super::netlink::{self, PACKET_BYTES_MAX};
-use super::network::{isolate_network, raise_loopback, settle};
+use super::network::{isolate_network, note_packet, raise_loopback, settle_once};
 use super::{addresses, processor};
 
 /// The settings of a machine's network, below `/proc/sys/net/ipv4`. With them, no result of a call depends on real time: buffers
@@ -114,6 +114,7 @@ impl NetworkCard {
     ///
     /// If the kernel has not taken it.
     pub fn send(&self, packet: &[u8]) -> io::Result<()> {
+        note_packet();
         addresses::send_to(&self.0.cable, packet, bytes_of(&self.0.link)).inspect(|()| self.collect())
     }
 
@@ -124,7 +125,7 @@ impl NetworkCard {
     ///
     /// If packets were lost, because the machine has sent too many at once.
     pub fn receive(&self) -> io::Result<Vec<Vec<u8>>> {
-        settle();
+        settle_once();
         self.collect();
         let packets = self.0.collected.take();
         if packets.len() >= MANY_PACKETS && self.has_dropped() {

@@ -56,6 +56,8 @@ pub(super) enum Stop {
 thread_local! {
     /// The processor time of the traced threads that have ended, in nanoseconds.
     static USED_NS: Cell<u64> = const { Cell::new(0) };
+    /// The number of requests that this thread has made. Without a new one, no traced thread has done anything.
+    pub(super) static REQUESTS: Cell<u64> = const { Cell::new(0) };
 }
 
 /// Returns the processor time of all programs of this thread that have ended since the last call.
@@ -70,6 +72,7 @@ pub(super) fn processor_time_ns(thread: pid_t) -> u64 {
 }
 
 fn request(operation: libc::c_uint, thread: pid_t, address: usize, data: usize) -> io::Result<()> {
+    REQUESTS.set(REQUESTS.get() + 1);
     // SAFETY: the callers pass the arguments that the operation expects, and buffers that outlive the call.
     let result = unsafe { libc::ptrace(operation, thread, address as *mut c_void, data as *mut c_void) };
     if result == -1 { Err(io::Error::last_os_error()) } else { Ok(()) }
@@ -94,6 +97,11 @@ pub(super) fn resume_to_boundary(thread: pid_t, signal: c_int) {
 /// Stops a thread. If it is stopped already, its next system call cannot sleep.
 pub(super) fn interrupt(thread: pid_t) {
     let _ = request(libc::PTRACE_INTERRUPT, thread, 0, 0);
+}
+
+/// Stops to trace a stopped thread.
+pub(super) fn detach(thread: pid_t) {
+    let _ = request(libc::PTRACE_DETACH, thread, 0, 0);
 }
 
 /// Lets a thread execute one instruction.

@@ -137,8 +137,9 @@ impl SealedMachine {
         Ok(disk.synced_elsewhere.clone())
     }
 
-    /// Returns a phrase for each change that the last power loss has taken, such as "bytes 3 to 6 of log".
-    pub fn take_losses(&self) -> Vec<String> {
+    /// Returns a phrase for each change that the last power loss has taken, such as "bytes 3 to 6 of log", with the words
+    /// that stood there.
+    pub fn take_losses(&self) -> Vec<(String, String)> {
         std::mem::take(&mut self.disk().losses)
     }
 

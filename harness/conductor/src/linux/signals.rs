@@ -11,6 +11,16 @@ use super::thread::{Event, Handled, State, Thread};
 use super::{Program, ptrace};
 
 impl Program {
+    /// Sends a signal to the first process of the program, which notices it when it runs.
+    #[doc(hidden)]
+    pub fn signal(&mut self, signal: i32) {
+        if self.end.is_none() {
+            // SAFETY: the call has no pointers. The process has not been waited for, so the number is its own.
+            unsafe { libc::kill(self.process, signal) };
+            self.mark_process(self.process);
+        }
+    }
+
     /// Handles a call that sends a signal.
     pub(super) fn send_signal(&mut self, sender: &mut Thread) -> Handled {
         let [first, second, third, ..] = sender.arguments().map(|argument| argument as c_int);
@@ -80,7 +90,7 @@ impl Program {
         if !Status::read(thread.id).has_signal() {
             return false;
         }
-        if matches!(wait.event, Event::Time) {
+        if matches!(wait.event, Event::Time | Event::Nap) {
             let [_, second, _, fourth, ..] = thread.arguments();
             let rest = match thread.call() {
                 libc::SYS_nanosleep => second,

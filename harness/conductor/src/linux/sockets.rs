@@ -252,6 +252,10 @@ impl Membership {
         self.card.iter().for_each(NetworkCard::collect);
     }
 
+    pub(super) fn has_card(&self) -> bool {
+        self.card.is_some()
+    }
+
     /// Binds a socket. Returns the error; 0 for none.
     fn bind(&self, socket: &File, protocol: Protocol, address: &[u8]) -> c_int {
         let error = self.routes.bind(socket, address);

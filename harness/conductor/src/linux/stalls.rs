@@ -1,22 +1,34 @@
 //! Stalls: a thread loses its turn for a simulated time before a call that would not wait, as if it were preempted.
 //!
 //! Another order of the threads that can run finds few races, because a request is mostly handled to its end before the next one
-//! arrives. Time must pass. So short stalls are a part of every run, and a fault makes them long and frequent.
+//! arrives. Time must pass. So short stalls are a part of every run, and a fault makes them long and frequent. Such a fault leaves
+//! a program alone for two thirds of its time, and spares Go's scheduler and the receipt of messages, where a stall would only
+//! repeat a pause or a delay.
 
-use crate::Stalls;
+use std::ops::Range;
+
+use crate::{Span, SpanKind, StallChoice, Stalls};
 
 use super::Program;
 use super::classes::name_of;
+use super::ptrace;
 use super::random::{Random, mix};
 use super::thread::{Event, Handled, Thread};
 use super::time_page::TimePage;
 
-/// The stalls without a fault.
-const USUAL: Stalls = Stalls { key: 0, longest_ns: 1_000_000, one_in: 128 };
+/// The longest stall without a fault, and the number of calls among which one has such a stall.
+const USUAL_NS_MAX: u64 = 1_000_000;
+const USUAL_ONE_IN: u64 = 128;
 /// The number of octaves below the longest stall, over which the lengths are spread evenly.
-const OCTAVES: u64 = 5;
-/// The factor by which readings of clocks stall less often than calls.
-const READINGS_PER_CALL: u64 = 3;
+const OCTAVES: u64 = 3;
+/// The number of calls and readings of clocks among which one is compared with the chosen places.
+const CALLS_PER_LOOK: u64 = 4;
+/// The time without stalls that follows one, as a multiple of its length.
+const REST_PER_STALL: u64 = 2;
+/// The times after a stall in which a sync counts as following it. By then, the syncs that the stall has held up are done.
+const AFTERMATH_NS: Range<u64> = 10_000_000..80_000_000;
+/// The most bytes that the words for a stall show of what the thread is about to write.
+const SHOWN_BYTES_MAX: u64 = 40;
 
 /// The stalls of a program.
 #[derive(Debug)]
@@ -24,8 +36,34 @@ pub(super) struct Staller {
     /// The fault that acts now.
     fault: Option<Stalls>,
     random: Random,
-    /// True if the limit in the time page is a reading at which a thread stalls.
+    /// True if the limit in the time page is a reading at which a thread may stall.
     awaits_reading: bool,
+    /// The end and the length of the last stall that a fault has caused.
+    last: (u64, u64),
+    /// True if a sync has followed that stall.
+    is_followed: bool,
+}
+
+impl Staller {
+    /// Returns the number of calls among which one is considered for a stall of the fault; `None` while the program rests.
+    fn one_in(&self, now_ns: u64) -> Option<u64> {
+        let (end_ns, length_ns) = self.last;
+        match self.fault.filter(|_| now_ns >= end_ns + REST_PER_STALL * length_ns)?.choice {
+            StallChoice::Calls(one_in) => Some(one_in),
+            StallChoice::Places(_) => Some(CALLS_PER_LOOK),
+        }
+    }
+
+    /// Notes a sync. Returns true if it is the first that follows a stall which a fault has caused.
+    pub(super) fn note_sync(&mut self, now_ns: u64) -> bool {
+        now_ns.checked_sub(self.last.0).is_some_and(|after_ns| AFTERMATH_NS.contains(&after_ns))
+            && !std::mem::replace(&mut self.is_followed, true)
+    }
+
+    fn draw_length_ns(&mut self, longest_ns: u64) -> u64 {
+        let least_ns = (longest_ns >> (1 + self.random.below(OCTAVES))).max(1);
+        least_ns + self.random.below(least_ns)
+    }
 }
 
 impl Program {
@@ -33,11 +71,18 @@ impl Program {
     #[doc(hidden)]
     pub fn allow_stalls(&mut self) {
         assert!(self.machine.is_some(), "only a sealed machine has faults");
+        let random = Random::new(mix(self.seed));
         self.staller =
-            Some(Staller { fault: None, random: Random::new(mix(self.seed)), awaits_reading: false });
+            Some(Staller { fault: None, random, awaits_reading: false, last: (0, 0), is_followed: true });
     }
 
-    /// Takes over the fault of the machine, and chooses the next reading of a clock at which a thread stalls.
+    /// Lets the [activity](crate::SealedMachine::take_activity) of the program's machine have every stall and sync, with its stack.
+    #[doc(hidden)]
+    pub fn describe_spans(&mut self) {
+        self.describes_spans = true;
+    }
+
+    /// Takes over the fault of the machine, and chooses the next reading of a clock at which a thread may stall.
     pub(super) fn plan_stalls(&mut self) {
         let (Some(staller), Some(machine)) = (&mut self.staller, &self.machine) else { return };
         let fault = machine.stalls();
@@ -46,9 +91,9 @@ impl Program {
             staller.random = Random::new(fault.map_or(self.now_ns, |fault| fault.key) ^ self.seed);
             staller.fault = fault;
         }
-        staller.awaits_reading = fault.is_some_and(|fault| {
+        staller.awaits_reading = staller.one_in(self.now_ns).is_some_and(|one_in| {
             // Each further reading has the same chance, however often the program rests in between.
-            let readings = (1..).find(|_| staller.random.below(fault.one_in * READINGS_PER_CALL) == 0);
+            let readings = (1..).find(|_| staller.random.below(one_in) == 0);
             self.time.stop_at_reading(readings.unwrap_or(1))
         });
     }
@@ -56,32 +101,89 @@ impl Program {
     /// Lets a thread stall before its call, if it is the turn of that call.
     pub(super) fn stall(&mut self, thread: &Thread) -> Option<Handled> {
         let is_reading = TimePage::is_reading_stop(&thread.registers);
-        let staller = self.staller.as_mut()?;
-        let Stalls { longest_ns, one_in, .. } = staller.fault.unwrap_or(USUAL);
-        let has_rivals = staller.fault.is_some() || !self.threads.is_empty();
-        let is_due = if is_reading {
+        let staller = self.staller.as_ref()?;
+        if staller.fault.is_none() {
+            return self.stall_as_usual(thread);
+        }
+        if !(if is_reading {
             staller.awaits_reading
         } else {
-            has_rivals && is_stalling_place(thread) && staller.random.below(one_in) == 0
-        };
-        if !is_due {
+            is_stalling_place(thread) && !is_receiving(thread)
+        }) {
             return None;
         }
-        let least_ns = (longest_ns >> (1 + staller.random.below(OCTAVES))).max(1);
-        let length_ns = least_ns + staller.random.below(least_ns);
-        if staller.fault.is_some() {
-            let place =
-                if is_reading { "a reading of the clock" } else { name_of(thread.registers.orig_rax) };
-            let (id, length_ms) = (thread.own_id, length_ns as f64 / 1e6);
-            let words = format!("thread {id} stalls for {length_ms:.1} ms at {place}");
-            self.machine.iter().for_each(|machine| machine.disk().activity.stalls.push(words.clone()));
+        let stalled = self.stall_by_fault(thread, is_reading);
+        if !is_reading {
+            return stalled;
         }
-        if is_reading {
-            self.time.pass(0);
-            self.plan_stalls();
+        self.time.pass(0);
+        self.plan_stalls();
+        // This stop was only for a look, so the thread keeps its turn.
+        stalled.or_else(|| Some(thread.skip(0)))
+    }
+
+    fn stall_as_usual(&mut self, thread: &Thread) -> Option<Handled> {
+        let staller = self.staller.as_mut()?;
+        if self.threads.is_empty() || !is_stalling_place(thread) || staller.random.below(USUAL_ONE_IN) != 0 {
+            return None;
+        }
+        let length_ns = staller.draw_length_ns(USUAL_NS_MAX);
+        if self.describes_spans {
+            self.note_stall(thread, SpanKind::UsualStall, length_ns);
         }
         Some(Event::Stall.until(self.time.now_ns() + length_ns))
     }
+
+    fn stall_by_fault(&mut self, thread: &Thread, is_reading: bool) -> Option<Handled> {
+        let (staller, now_ns) = (self.staller.as_mut()?, self.time.now_ns());
+        let (one_in, Stalls { key, longest_ns, choice }) = (staller.one_in(now_ns)?, staller.fault?);
+        if !is_reading && staller.random.below(one_in) != 0 {
+            return None;
+        }
+        let place = mix(self.stacks.of(thread).place()? ^ key) ^ thread.registers.orig_rax;
+        if matches!(choice, StallChoice::Places(one_in) if !mix(place).is_multiple_of(one_in)) {
+            return None;
+        }
+        let length_ns = staller.draw_length_ns(longest_ns);
+        (staller.last, staller.is_followed) = ((now_ns + length_ns, length_ns), false);
+        self.note_stall(thread, SpanKind::Stall, length_ns);
+        Some(Event::Stall.until(now_ns + length_ns))
+    }
+
+    fn note_stall(&mut self, thread: &Thread, kind: SpanKind, length_ns: u64) {
+        let [descriptor, address, length, ..] = thread.arguments();
+        let call = match thread.call() {
+            _ if TimePage::is_reading_stop(&thread.registers) => "a reading of the clock".into(),
+            libc::SYS_futex => "the waking of another thread".into(),
+            libc::SYS_write if descriptor <= 2 => {
+                let bytes = ptrace::read_bytes(thread.id, address, length.min(SHOWN_BYTES_MAX));
+                format!("the output of \"{}\"", bytes.trim_ascii().escape_ascii())
+            }
+            _ => format!("a call of {}", name_of(thread.registers.orig_rax)),
+        };
+        self.note_span(thread, kind, "stalls", length_ns, &format!(" before {call}"));
+    }
+
+    /// Notes that a thread begins to wait: `thread 7 VERB for 2.0 ms REST, in STACK`.
+    pub(super) fn note_span(
+        &mut self,
+        thread: &Thread,
+        kind: SpanKind,
+        verb: &str,
+        length_ns: u64,
+        rest: &str,
+    ) {
+        let stack = if self.describes_spans { self.stacks.of(thread).words() } else { String::new() };
+        let words =
+            format!("thread {} {verb} for {:.1} ms{rest}{stack}", thread.own_id, length_ns as f64 / 1e6);
+        let machine = self.machine.as_ref().expect("only a sealed machine has stalls and syncs");
+        machine.disk().activity.spans.push(Span { kind, words });
+    }
+}
+
+/// Returns true for the calls that mostly take a message.
+fn is_receiving(thread: &Thread) -> bool {
+    matches!(thread.call(), libc::SYS_read | libc::SYS_readv | libc::SYS_recvfrom | libc::SYS_recvmsg)
 }
 
 /// Returns true for the calls that move data or wake other threads.

@@ -59,6 +59,8 @@ pub(super) struct Wait {
 pub(super) enum Event {
     /// Nothing but time, in a call that sleeps.
     Time,
+    /// Nothing but time, in the sleep of Go's monitor. It ends early when another thread holds the processor.
+    Nap,
     /// Nothing but time, for a thread that was interrupted while it computed.
     Pause,
     /// Nothing but time, before a call that the conductor has not handled yet.
@@ -72,7 +74,7 @@ pub(super) enum Event {
 impl Event {
     /// Returns true if a signal ends the wait.
     pub(super) fn is_interruptible(&self) -> bool {
-        matches!(self, Self::Time | Self::Wake { .. })
+        matches!(self, Self::Time | Self::Nap | Self::Wake { .. })
     }
 
     /// Ends the turn of a thread, which waits for this event until a deadline.
@@ -124,6 +126,15 @@ impl Thread {
 
     pub(super) fn can_run(&self) -> bool {
         matches!(self.state, State::Ready(_) | State::Returning(_) | State::AtCall | State::Stopped(_))
+    }
+
+    /// Returns true if the thread waits where Go's scheduler does not expect it, so that its monitor must start another one.
+    pub(super) fn holds_processor(&self) -> bool {
+        match &self.state {
+            State::Waiting(wait) => matches!(wait.event, Event::Pause | Event::Stall | Event::Sync(_)),
+            State::Blocked(_) => !matches!(self.call(), libc::SYS_epoll_wait | libc::SYS_epoll_pwait),
+            _ => matches!(self.state, State::AtCall | State::Returning(_) | State::InKernel(_)),
+        }
     }
 
     /// Returns true if the thread was killed while it was stopped.

@@ -13,6 +13,7 @@ use libc::{c_int, pid_t, user_regs_struct};
 use crate::EPOCH_S;
 
 use super::ptrace;
+use super::thread::Thread;
 
 /// The address of the page in every program. The code follows in the next page.
 const ADDRESS: u64 = 0x2000_0000_0000;
@@ -188,6 +189,14 @@ impl TimePage {
     /// Returns true if a thread has stopped in a reading behind the limit.
     pub(super) fn is_reading_stop(registers: &user_regs_struct) -> bool {
         (CODE..ADDRESS + LENGTH as u64).contains(&registers.rip)
+    }
+
+    /// Returns the address and the stack pointer with which a thread continues after the reading in which it has stopped.
+    pub(super) fn caller(thread: &Thread) -> Option<(u64, u64)> {
+        // The code has pushed four registers.
+        let at = Self::is_reading_stop(&thread.registers).then(|| thread.registers.rsp + 32)?;
+        let [address] = ptrace::read_words(thread.id, at);
+        Some((address, at + 8))
     }
 
     pub(super) fn set_wall_offset_ns(&mut self, offset_ns: i64) {

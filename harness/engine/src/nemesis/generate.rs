@@ -14,8 +14,8 @@ use super::faults::clock::ClockFault;
 use super::faults::partition::PartitionFault;
 use super::faults::process::{DiskLoss, ProcessFault};
 use super::faults::{Family, Fault};
-use super::inside_steps::{draw_aimed_crash, draw_slow_syncs};
-use super::model::{REPLY_DURING_SYNC, SystemKind, Topology};
+use super::inside_steps;
+use super::model::{SystemKind, Topology};
 use super::patterns::{FaultPattern, PatternPart, patterns};
 use super::planned::PlannedFault;
 use super::target::{ClientSide, Target};
@@ -30,8 +30,6 @@ const FAULTS_PER_TEN_SECONDS_MAX: u64 = 15;
 const TRIGGERED_PPM: u32 = 350_000;
 /// The most faults with triggers in a generated plan.
 const TRIGGERED_MAX: u64 = 3;
-/// The probability that a seed for servers has crashes at events of their disks, in parts per million.
-const AIMED_PPM: u32 = 600_000;
 /// The time for which the last fault takes the leader of a user's system away, in per cent of its time for recovery.
 const LEADERLESS_PERCENT: (u64, u64) = (40, 75);
 /// The probability that all clocks of a user's system are wrong for the whole run, if the seed has faults of clocks, in
@@ -68,7 +66,7 @@ fn build<'topology>(
     }
     let profile = SeedProfile::draw(&selected, *selection == Selection::All, decide, topology);
     let mut plan = PlanBuilder::new(profile, topology);
-    plan.add_aimed_crashes(&selected, decide);
+    plan.add_faults_inside_steps(&selected, decide);
     plan.add_lasting_fault(decide);
     plan.add_changes(decide);
     plan.add_damage(decide);
@@ -209,29 +207,20 @@ impl<'topology> PlanBuilder<'topology> {
         Self { profile, topology, faults: Vec::new(), placed: Vec::new(), spent_ms: 0 }
     }
 
-    /// Adds crashes of servers at events of their disks, for some seeds. Syncs are slow meanwhile, if that is selected.
-    fn add_aimed_crashes(&mut self, selected: &[&'static FaultKind], decide: &Decide) {
-        let topology = self.topology;
-        let is_selected = |name: &&str| selected.iter().any(|kind| kind.name == *name);
-        let crashes: Vec<&str> = ["crash", "crash", "crash-all"].into_iter().filter(is_selected).collect();
-        let mut draw = decide.at("nemesis.aimed", &[]);
-        if topology.system != SystemKind::Server || crashes.is_empty() || !draw.chance(AIMED_PPM) {
+    /// Adds faults inside the steps of servers, for some seeds. They leave room for all others, but only half of their budget.
+    fn add_faults_inside_steps(&mut self, selected: &[&'static FaultKind], decide: &Decide) {
+        if self.topology.system != SystemKind::Server {
             return;
         }
-        for place in 0..draw.range(1..=TRIGGERED_MAX) {
-            let mut draw = decide.at("nemesis.aimed-crash", &[place]);
-            let strikes_all = *draw.pick(&crashes) == "crash-all";
-            let (crash, trigger) = draw_aimed_crash(&mut draw, strikes_all, topology);
-            let at_ms = draw.range(0..=topology.horizon_ms * 3 / 4);
-            let awaits_answer = trigger.event == REPLY_DURING_SYNC;
-            // These faults leave room for all others.
-            let others = self.profile.faults_max;
-            let (before, slow) = (self.faults.len(), draw_slow_syncs(&mut draw, topology));
-            self.profile.faults_max = usize::MAX;
-            if self.offer(at_ms, vec![crash], Some(trigger)) && awaits_answer && is_selected(&"slow-sync") {
-                self.offer(at_ms, slow, None);
+        let is_selected = |name: &str| selected.iter().any(|kind| kind.name == name);
+        for planned in inside_steps::draw_faults(&is_selected, decide, self.topology) {
+            if planned.end_ms() <= self.topology.horizon_ms
+                && self.keeps_service(std::slice::from_ref(&planned))
+            {
+                self.faults.push(planned);
+                self.profile.faults_max += 1;
+                self.spent_ms = self.profile.cost_max_ms / 2;
             }
-            self.profile.faults_max = others + self.faults.len() - before;
         }
     }
 
@@ -464,10 +453,10 @@ impl<'topology> PlanBuilder<'topology> {
         }));
     }
 
-    /// Aims the faults at servers by their numbers if the roles of the servers are unknown. The whole plan treats the same server as
-    /// the leader.
+    /// Aims the faults at servers by their numbers if they are programs that name no leader. The whole plan treats the same
+    /// server as the leader.
     fn replace_roles(&mut self, decide: &Decide) {
-        if !matches!(self.topology.system, SystemKind::Program | SystemKind::Server) {
+        if self.topology.system != SystemKind::Program {
             return;
         }
         let servers = self.topology.servers;

@@ -62,17 +62,38 @@ pub(super) fn nearest<'names>(word: &str, names: impl Iterator<Item = &'names st
     names.min_by_key(distance).filter(|name| distance(name) <= 1 + name.len() / 4)
 }
 
-/// Returns the places of the words and marks of a line. A unit belongs to the number before it: `300 ms` is one word.
+/// Returns the length of the pattern between slashes with which a text begins.
+fn pattern_length(text: &str) -> Option<usize> {
+    let mut is_escaped = false;
+    let is_end = |letter: char| {
+        let was_escaped = is_escaped;
+        is_escaped = letter == '\\' && !was_escaped;
+        letter == '/' && !was_escaped
+    };
+    text.strip_prefix('/')?.find(is_end).map(|at| at + 2)
+}
+
+/// Returns the places of the words and marks of a line before its comment. A unit belongs to the number before it: `300 ms` is one
+/// word. So is a pattern between slashes.
 fn spans(text: &str) -> Vec<Range<usize>> {
     let mark_at = |offset: usize| MARKS.into_iter().find(|mark| text[offset..].starts_with(mark));
     let mut spans: Vec<Range<usize>> = Vec::new();
     let mut offset = 0;
     while let Some(spaces) = text[offset..].find(|letter: char| !letter.is_whitespace()) {
         let start = offset + spaces;
-        let is_end = |(at, letter): &(usize, char)| letter.is_whitespace() || mark_at(start + at).is_some();
+        if text[start..].starts_with('#') {
+            break;
+        }
+        let is_end = |(at, letter): &(usize, char)| {
+            letter.is_whitespace() || *letter == '#' || mark_at(start + at).is_some()
+        };
         let word_length =
             || text[start..].char_indices().find(is_end).map_or(text.len() - start, |(at, _)| at);
-        offset = start + mark_at(start).map_or_else(word_length, str::len);
+        offset = start
+            + mark_at(start)
+                .map(str::len)
+                .or_else(|| pattern_length(&text[start..]))
+                .unwrap_or_else(word_length);
         let word = &text[start..offset];
         let is_unit = OTHER_UNITS.contains(&word) || milliseconds_in(word).is_some();
         match spans.last_mut() {
@@ -108,15 +129,16 @@ impl<'a> PlanLine<'a> {
     /// [`fold`](super::aliases::fold).
     pub(super) fn new(number: usize, typed: &'a str, folded: &'a str) -> Self {
         assert_eq!(typed.len(), folded.len(), "folding keeps all offsets");
-        let text = folded.split('#').next().unwrap_or_default();
+        let (text, spans) = (folded, spans(folded));
+        let end = text[..spans.last().map_or(0, |last| last.end)].chars().count() + 1;
         let (mut counted, mut column) = (0, 1);
         let word = |span: Range<usize>| {
             column += text[counted..span.start].chars().count();
             counted = span.start;
             PlanWord { text: &text[span.clone()], typed: &typed[span], column }
         };
-        let words = spans(text).into_iter().map(word).collect();
-        Self { number, words, taken: 0, end: text.trim_end().chars().count() + 1 }
+        let words = spans.into_iter().map(word).collect();
+        Self { number, words, taken: 0, end }
     }
 
     /// Returns true if the line of the plan is empty, apart from a comment.
@@ -415,9 +437,11 @@ impl<'a> PlanLine<'a> {
 
     /// Reads kinds of messages: `accept, promise`. They stay as typed, because users' systems name their own kinds.
     pub(super) fn message_kinds(&mut self) -> Result<Vec<String>, ReadError> {
-        self.list(|line| {
-            line.word("a kind of message, as in accept")?;
-            Ok(line.words[line.taken - 1].typed.to_owned())
-        })
+        self.list(|line| line.typed("a kind of message, as in accept").map(str::to_owned))
+    }
+
+    /// Reads the next word as it was typed.
+    pub(super) fn typed(&mut self, expected: &str) -> Result<&'a str, ReadError> {
+        self.word(expected).map(|_| self.words[self.taken - 1].typed)
     }
 }

@@ -14,6 +14,7 @@ mod inside_steps;
 pub mod interpreter;
 mod line;
 pub mod model;
+mod operator;
 mod patterns;
 pub mod planned;
 pub mod read;
@@ -41,7 +42,9 @@ pub use generate::generate;
 pub use interpreter::{Nemesis, NemesisEvent};
 pub use model::{Limits, Mode, REPORTED, SHARD_GROUPS, SurvivedDamage, SystemKind, Tolerance, Topology};
 pub use model::{PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN};
-pub(crate) use model::{RENAMED, REPLY_DURING_SYNC, SYNC_BEGUN};
+pub(crate) use model::{RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN};
+#[doc(hidden)]
+pub use operator::Action;
 pub use planned::{FaultId, PlannedFault, in_words};
 pub use read::{ParsedPlan, ReadError, read};
 pub use surface::{ClockChange, DiskEffect, Endpoint, LinkEffect, Surface};

@@ -82,10 +82,12 @@ const DRIVEN_EVENTS: &[(&str, bool)] =
 pub(crate) const SYNC_BEGUN: &str = "sync-begun";
 /// The event that a server answers a client while one of its syncs is in flight.
 pub(crate) const REPLY_DURING_SYNC: &str = "reply-during-sync";
+/// The event that a server begins its first sync 10 to 80 ms after a fault has stalled one of its threads.
+pub(crate) const SYNC_AFTER_STALL: &str = "sync-after-stall";
 /// The event that a server renames a file.
 pub(crate) const RENAMED: &str = "renamed";
 /// The events that the disk of a server shows. They have no moments before a sync or before sending.
-pub(super) const DISK_EVENTS: [&str; 3] = [SYNC_BEGUN, REPLY_DURING_SYNC, RENAMED];
+pub(super) const DISK_EVENTS: [&str; 4] = [SYNC_BEGUN, REPLY_DURING_SYNC, SYNC_AFTER_STALL, RENAMED];
 
 /// The kind of the system under test, which decides the faults that can happen to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -4,6 +4,7 @@
 //! at 1.2s: isolate leader for 300ms
 //! on leader-elected nth 2: crash it losing unsynced for 300ms     # the second election from the start
 //! [7] on accepted-sent before send of follower 1 from 500ms: pause it for 1s
+//! on log /became leader/: crash it for 300ms
 //! ```
 //!
 //! `[7]` is the id of a fault, on which its random decisions depend. A fault without one gets the number of its place
@@ -21,9 +22,10 @@ use super::faults::Fault;
 use super::line::{PlanLine, WHERE_EVENTS, suggestion};
 use super::model::DISK_EVENTS;
 use super::model::Topology;
+use super::operator::Action;
 use super::planned::{FaultId, PlannedFault};
 use super::target::Target;
-use super::trigger::{Moment, NTH_MAX, Trigger};
+use super::trigger::{LOG_EVENT, Moment, NTH_MAX, Trigger};
 use super::validate::{FAULTS_MAX, PlanError, contradictions, validate};
 
 /// An error in the text of a plan.
@@ -125,6 +127,9 @@ fn planned_fault(id: FaultId, line: &mut PlanLine<'_>) -> Result<PlannedFault, R
 /// Reads a fault: its name, then its values, as in `crash n1 losing unsynced`.
 fn fault(line: &mut PlanLine<'_>) -> Result<Fault, ReadError> {
     let name = line.word("a fault, as in crash n1")?;
+    if let Some(action) = Action::from_name(name) {
+        return Ok(action.on(line.target()?));
+    }
     let known = Fault::from_name(name).or_else(|| Fault::from_name(without_alias(name)));
     let mut fault = known.ok_or_else(|| line.complain(unknown_fault(name)))?;
     fault.fields().into_iter().try_for_each(|field| field.read(line))?;
@@ -135,12 +140,15 @@ fn fault(line: &mut PlanLine<'_>) -> Result<Fault, ReadError> {
 fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<Trigger>), ReadError> {
     let event = line.word("an event, as in leader-elected")?;
     let known = [Event::KINDS, &DISK_EVENTS].concat();
-    if !known.contains(&event) {
-        return Err(
-            line.complain(format!("unknown event {event:?}{}", suggestion(event, &known, WHERE_EVENTS)))
-        );
-    }
-    let mut trigger = Trigger::first(event);
+    let mut trigger = match event {
+        "log" => Trigger::first(&format!("{LOG_EVENT}{}", line.typed("a pattern, as in /became leader/")?)),
+        _ if known.contains(&event) => Trigger::first(event),
+        _ => {
+            let advice = suggestion(event, &known, WHERE_EVENTS);
+            return Err(line.complain(format!("unknown event {event:?}{advice}")));
+        }
+    };
+    trigger.log_pattern().transpose().map_err(|words| line.complain(words))?;
     if line.takes("before") {
         trigger.moment = match line.word("sync or send")? {
             "sync" => Moment::BeforeSync,

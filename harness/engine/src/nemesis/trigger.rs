@@ -6,6 +6,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 
 use super::planned::FaultId;
@@ -13,6 +14,9 @@ use super::target::Target;
 
 /// The greatest number of events for which a trigger can wait.
 pub const NTH_MAX: u32 = 1_000_000;
+
+/// The beginning of the name of an event that is a line of a log: `log /became leader/`.
+pub(super) const LOG_EVENT: &str = "log ";
 
 /// The moment at which a fault begins, relative to the event that triggers it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -58,6 +62,19 @@ impl Trigger {
     /// Creates a trigger for the first event with this name, of any server.
     pub fn first(event: &str) -> Self {
         Self { event: event.to_owned(), moment: Moment::After, of: None, nth: 1 }
+    }
+
+    /// Returns the regular expression that a line of a server's output must match, if that is the event. The error says what is
+    /// wrong with it.
+    pub(crate) fn log_pattern(&self) -> Option<Result<Regex, String>> {
+        let pattern = self.event.strip_prefix(LOG_EVENT)?;
+        let inner = pattern.strip_prefix('/').and_then(|rest| rest.strip_suffix('/'));
+        Some(match inner.filter(|inner| !inner.is_empty() && !inner.contains(['\n', '\r'])) {
+            Some(inner) => Regex::new(inner).map_err(|error| {
+                format!("{pattern:?} is no regular expression: {error}; write \\ before a sign that stands for itself")
+            }),
+            None => Err(format!("{pattern:?} is no pattern: write it between slashes, as in log /became leader/")),
+        })
     }
 }
 

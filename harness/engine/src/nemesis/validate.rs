@@ -13,6 +13,7 @@ use thiserror::Error;
 use super::faults::Downtime;
 use super::line::{WHERE_EVENTS, WHERE_MESSAGES, suggestion};
 use super::model::{DISK_EVENTS, SystemKind, Topology};
+use super::operator::Action;
 use super::planned::{FaultId, PlannedFault};
 use super::target::{Links, Target};
 use super::trigger::{Moment, NTH_MAX, Trigger};
@@ -188,7 +189,8 @@ impl FaultCheck<'_> {
     fn trigger(&self, trigger: &Trigger) -> Result<(), PlanError> {
         let is_known = Event::KINDS.contains(&trigger.event.as_str());
         let (event, system) = (&trigger.event, self.topology.system);
-        if DISK_EVENTS.contains(&event.as_str()) && system != SystemKind::Driven {
+        let pattern = trigger.log_pattern().transpose().map_err(|words| self.problem(words))?;
+        if pattern.is_some() || DISK_EVENTS.contains(&event.as_str()) && system != SystemKind::Driven {
             if system != SystemKind::Server {
                 return Err(self.problem(format!(
                     "the trigger {event} exists only for your own servers, which --programs names"
@@ -224,6 +226,14 @@ impl FaultCheck<'_> {
         }
         if kinds.len() > MESSAGE_KINDS_MAX {
             return Err(self.problem(format!("the fault names more than {MESSAGE_KINDS_MAX} kinds of messages; split it into several faults")));
+        }
+        if let (Some(action), Links::From(_)) = (Action::of_kinds(kinds), links) {
+            let words = format!("{} exists only for your own servers, which --programs names", action.name());
+            return if self.topology.system == SystemKind::Server {
+                Ok(())
+            } else {
+                Err(self.problem(words))
+            };
         }
         let possible = Message::kinds(self.topology.mode);
         let is_possible = |kind: &str| possible.contains(&kind) || self.topology.system == SystemKind::Driven;

@@ -3,11 +3,11 @@
 //! It finds a planted bug and tells its story. Without the bug, the same cluster survives a soak under all faults.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use crate::experiment::{ExperimentConfig, TestedSystem, parse_bug};
 use crate::pipeline::FinishedRun;
 use crate::report::soak::duration;
+use crate::shrink::ShrinkLimit;
 use crate::soak::{KnownCauses, Seeds, SoakSummary, processors};
 use crate::store::Store;
 
@@ -26,8 +26,6 @@ const BUG_SEEDS: u64 = 200;
 const BUG: &str = "local-reads";
 /// The tolerated share of vacuous seeds in the demonstration, in percent.
 const VACUOUS_PERCENT_MAX: f64 = 5.0;
-/// The time limit for shrinking the failure that the planted bug causes.
-const SHRINK_BUDGET: Duration = Duration::from_secs(20);
 
 const NEXT_STEPS: &str = "  \
   squall open              see this failure as a picture, with every message
@@ -76,7 +74,7 @@ fn soak(store: &Store) -> anyhow::Result<SoakSummary> {
         vacuous_max: VACUOUS_PERCENT_MAX,
         requires_assertions: false,
         json: false,
-        shrink: Duration::ZERO,
+        shrink: Some(ShrinkLimit::Runs(0)),
     };
     Ok(job.run(store)?.0)
 }
@@ -96,8 +94,7 @@ fn find_bug(console: &Console, store: &Store) -> anyhow::Result<bool> {
         if run.outcome.violations.first().is_none_or(|first| first.operations.is_empty()) {
             continue;
         }
-        let kept =
-            with_shrink_budget(console, processors(), SHRINK_BUDGET, |budget| run.keep(store, budget))?;
+        let kept = with_shrink_budget(console, processors(), None, |budget| run.keep(store, budget))?;
         print_kept_run(console, &run, &kept);
         return Ok(print_not_deterministic(&run).is_none());
     }

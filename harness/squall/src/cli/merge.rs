@@ -6,14 +6,14 @@ use clap::Args;
 
 use crate::clocks::Timestamp;
 use crate::experiment::TestedSystem;
-use crate::soak::{KnownCauses, merge_for, merged_config};
+use crate::soak::{KnownCauses, common_config, merge_for};
 use crate::store::{DownloadedSoaks, MergedFolder, SoakSource};
 use crate::trial::run_summary::pluralize;
 
 use super::exit::Exit;
 use super::flags::{OutputFlags, ResultsFlag};
 use super::soak::output::{pages, print_summary, publish};
-use super::soak::{exit_code, known_causes};
+use super::soak::{exit_code, guided, known_causes};
 
 /// Merge results of `squall soak`, such as those of several CI machines
 #[derive(Args, Debug)]
@@ -57,12 +57,19 @@ impl MergeCommand {
                 }
             }
         }
-        let config = merged_config(&sources)?;
+        let config = common_config(&sources)?;
         let into = match self.into {
             Some(path) => path,
             None => self.results.store()?.merged_folder(&Timestamp::now().stamp)?,
         };
         let mut folder = MergedFolder::begin(&into, &config.text())?;
+        if config.guided {
+            anyhow::ensure!(
+                self.known.is_none() && !self.require_assertions,
+                "guided soaks know neither --known nor --require-assertions; remove the flag"
+            );
+            return guided::merge((&console, self.output.json), system, &sources, &config, (folder, &into));
+        }
         let merged = merge_for(system, &sources, &config, &mut folder)?;
         for path in &merged.torn {
             console.say(format!("{}: the last line is incomplete and was left out", path.display()));

@@ -10,6 +10,7 @@ mod bench_check;
 mod check;
 mod completions;
 mod console;
+mod debug_flags;
 mod demo;
 mod diff;
 mod doctor;

@@ -16,6 +16,7 @@ use crate::trial::Outcome;
 use crate::trial::record::RunLine;
 
 use super::console::{Console, print_error};
+use super::debug_flags::DebugFlags;
 use super::exit::Exit;
 use super::flags::{OutputFlags, ResultsFlag, SimulatorFlag};
 use super::maelstrom::GradedLine;
@@ -44,6 +45,8 @@ pub(super) struct ReplayCommand {
     output: OutputFlags,
     #[command(flatten)]
     program: ProgramFlag,
+    #[command(flatten)]
+    debug: DebugFlags,
 }
 
 impl ReplayCommand {
@@ -55,6 +58,9 @@ impl ReplayCommand {
         let system = self.program.system_of(system, &self.path)?;
         let simulator = self.simulator.simulator()?;
         let stored = replay::read_for(&system, &self.path)?;
+        if let Some(exit) = self.debug.execute(&stored)? {
+            return Ok(exit);
+        }
         let simulator = simulator.unwrap_or(stored.experiment.options().simulator);
         let experiment = stored.experiment.clone().with_simulator(simulator);
         let run = FinishedRun::execute(&experiment, stored.plan.clone(), false);

@@ -1,7 +1,6 @@
 //! `squall shrink`: finds the smallest plan that fails in the same way as a stored one.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Args;
 use squall_checker::Verdict;
@@ -9,11 +8,12 @@ use squall_checker::Verdict;
 use crate::experiment::TestedSystem;
 use crate::pipeline::{FinishedRun, ShrinkBudget, ShrunkRun};
 use crate::replay;
+use crate::shrink::ShrinkLimit;
 use crate::store::RunPlace;
 
 use super::console::print_error;
 use super::exit::Exit;
-use super::flags::{self, JobsFlag, OutputFlags, ResultsFlag};
+use super::flags::{JobsFlag, OutputFlags, ResultsFlag};
 use super::program_flag::ProgramFlag;
 use super::replay::print_difference;
 use super::run::print_not_deterministic;
@@ -26,9 +26,10 @@ pub(super) struct ShrinkCommand {
     /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
-    /// The time limit; the smallest failing run found until then is stored
-    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = flags::duration)]
-    budget: Duration,
+    /// The limit: a time such as 5m, CPU time such as 5m-cpu, or runs such as 500runs; the smallest failing run found until then
+    /// is stored
+    #[arg(long, value_name = "LIMIT", default_value = "5m")]
+    budget: ShrinkLimit,
     #[command(flatten)]
     jobs: JobsFlag,
     #[command(flatten)]
@@ -64,7 +65,7 @@ impl ShrinkCommand {
         let line = run.line(String::new());
         let shrink =
             |budget: ShrinkBudget<'_>| ShrunkRun::new(&run.system, &run.plan, &line, &folder, budget);
-        let shrunk = with_shrink_budget(&console, self.jobs.threads(), self.budget, shrink)?;
+        let shrunk = with_shrink_budget(&console, self.jobs.threads(), Some(self.budget), shrink)?;
         let shown = shrunk.as_ref().map_or(&folder, |shrunk| &shrunk.folder).display().to_string();
         print_run(&console, &run, Some(&shown), shrunk.as_ref());
         if let Some(shrunk) = shrunk.filter(|_| self.output.json) {

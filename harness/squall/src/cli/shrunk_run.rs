@@ -1,40 +1,41 @@
-//! Shrinks failures with a progress bar, until a time limit or a signal, and prints the shrunk run.
+//! Shrinks failures with a progress bar, until a limit or a signal, and prints the shrunk run.
 
 use std::cell::RefCell;
-use std::time::Duration;
 
 use crate::pipeline::{ShrinkBudget, ShrunkRun};
+use crate::shrink::ShrinkLimit;
 use crate::store::StoreError;
 
 use super::console::{Console, print_error};
 use super::progress::ProgressMeter;
 use super::signals;
 
-/// The flag that limits the time for automatic shrinking.
+/// The flag that limits automatic shrinking.
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub(super) struct ShrinkFlag {
-    /// The time limit for shrinking (minimizing) failures; 0s switches it off
-    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = super::flags::duration)]
-    pub(super) shrink: Duration,
+    /// The limit for shrinking (minimizing) failures: a time such as 20s, CPU time such as 40s-cpu, or runs such as 100runs; 0s
+    /// switches it off [default: 20s; for programs, 40s-cpu]
+    #[arg(long, value_name = "LIMIT")]
+    pub(super) shrink: Option<ShrinkLimit>,
 }
 
 /// Calls `work` with a budget for shrinking, and shows the progress.
 pub(super) fn with_shrink_budget<T>(
     console: &Console,
     jobs: usize,
-    time: Duration,
+    limit: Option<ShrinkLimit>,
     work: impl FnOnce(ShrinkBudget<'_>) -> T,
 ) -> T {
     let progress = RefCell::new(None);
     let result = work(ShrinkBudget {
         jobs,
-        time,
+        limit,
         is_interrupted: &|| signals::caught().is_some(),
-        on_progress: &|size, runs| {
+        on_progress: &|size, runs, percent| {
             let mut progress = progress.borrow_mut();
-            let progress =
-                progress.get_or_insert_with(|| ProgressMeter::new(console, "smaller plans found", 0));
-            progress.step(|| format!("{size} after {runs} runs"));
+            let progress = progress
+                .get_or_insert_with(|| ProgressMeter::new(console, "% of the limit for shrinking", 100));
+            progress.advance_to(percent, || format!("{size} after {runs} runs"));
         },
     });
     progress.into_inner().into_iter().for_each(ProgressMeter::finish);

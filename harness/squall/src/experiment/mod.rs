@@ -18,6 +18,7 @@ use std::collections::BTreeSet;
 use squall_cluster::bugs::Mode;
 
 use crate::built_in::InvalidStep;
+use crate::clocks::thread_cpu_time;
 use crate::determinism::{ConfirmedRun, NotDeterministic, confirm, rerun_with};
 use crate::nemesis::PlannedFault;
 use crate::trial::{Minima, Outcome, PlanSettings, RunConfig, RunOptions, Simulator, limits};
@@ -130,7 +131,11 @@ impl Experiment {
     }
 
     fn run_with(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
+        let began = thread_cpu_time();
         let mut outcome = self.system.subject.runner().run(plan, options);
+        let mut usage = self.system.usage.lock().expect("no panic while it is held");
+        *usage = (usage.0 + 1, usage.1 + thread_cpu_time().saturating_sub(began));
+        drop(usage);
         // A plan without minima was shrunk or written by hand, so its faults no longer follow from the selection.
         let left_out = plan.minima.and_then(|_| LeftOut::find(&plan.config, self.system.is_in_real_time));
         outcome.remarks.extend(left_out.map(|left_out| left_out.remark));

@@ -5,12 +5,13 @@
 
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use crate::invocation::Invocation;
 use crate::nemesis::Selection;
 use crate::store::{build_id, files_id};
-use crate::trial::{InvalidPlan, Outcome, PlanSettings, RunOptions, Simulator};
+use crate::trial::{InvalidPlan, MAELSTROM_MODE, Outcome, PlanSettings, RunOptions, SERVERS_MODE, Simulator};
 
 use super::built_in::BuiltIn;
 use super::left_out::LeftOut;
@@ -77,6 +78,8 @@ pub(crate) struct TestedSystem {
     files_id: String,
     /// True for programs that run in real time.
     pub(super) is_in_real_time: bool,
+    /// The number of runs of this value and its clones, and their processor time.
+    pub(super) usage: Arc<Mutex<(u64, Duration)>>,
 }
 
 impl TestedSystem {
@@ -86,6 +89,7 @@ impl TestedSystem {
             invocation: Invocation::default(),
             files_id: String::new(),
             is_in_real_time: false,
+            usage: Arc::default(),
         }
     }
 
@@ -102,6 +106,16 @@ impl TestedSystem {
     /// Returns this system as one whose programs run in real time, or not.
     pub(crate) fn in_real_time(self, is_in_real_time: bool) -> Self {
         Self { is_in_real_time, ..self }
+    }
+
+    /// Returns the number of runs so far, and their processor time.
+    pub(crate) fn usage(&self) -> (u64, Duration) {
+        *self.usage.lock().expect("no panic while it is held")
+    }
+
+    /// Returns true if the nodes are programs.
+    pub(crate) fn has_programs(&self) -> bool {
+        [SERVERS_MODE, MAELSTROM_MODE].into_iter().any(|mode| self.subject.has_mode(mode))
     }
 
     pub(crate) fn invocation(&self) -> &Invocation {
@@ -141,7 +155,11 @@ impl TestedSystem {
 
     /// Returns the experiment that can run a plan. A plan names its mode, so one of the built-in cluster always runs there.
     pub(crate) fn experiment_of(&self, plan: &ClusterPlan) -> Result<Experiment, ExperimentError> {
-        let system = if self.subject.has_mode(&plan.config.mode) { self.clone() } else { Self::built_in() };
+        let system = if self.subject.has_mode(&plan.config.mode) {
+            self.clone()
+        } else {
+            Self { usage: Arc::clone(&self.usage), ..Self::built_in() }
+        };
         system.subject.runner().check(plan)?;
         let config = plan.config.clone();
         let settings =

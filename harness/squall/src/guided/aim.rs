@@ -11,7 +11,7 @@ use squall_workloads::decide::Draw;
 
 use crate::nemesis::{
     ClientSide, DiskLoss, Fault, LinkFault, Links, Mode, Moment, PARTIES, PartitionFault, PlannedFault,
-    ProcessFault, Target, Topology, Trigger,
+    ProcessFault, SystemKind, Target, Topology, Trigger,
 };
 
 /// The greatest duration of an aimed fault, in milliseconds.
@@ -30,6 +30,10 @@ const NTH_RARE_MAX: u64 = 3;
 /// A fault at a frequent event strikes at most at its sixtieth occurrence.
 const NTH_FREQUENT_MAX: u64 = 60;
 
+/// The events that every server shows, each with true if it is rare.
+const SERVER_EVENTS: [(&str, bool); 3] =
+    [("sync-begun", false), ("reply-during-sync", true), ("renamed", true)];
+
 /// A step of the protocol: the name of an event, true if the event is rare, and a moment of it.
 type ProtocolStep = (&'static str, bool, Moment);
 
@@ -43,13 +47,15 @@ pub(super) struct Aims {
 
 impl Aims {
     /// Lists the steps of the protocol of a cluster. They include the start of a server, where recovery begins. Software
-    /// that reports no events has no steps.
+    /// that reports no events has no steps, but a server has those of its disk.
     pub(super) fn new(topology: &Topology) -> Self {
         let moments = [Moment::After, Moment::BeforeSync, Moment::BeforeSend];
         let start = (!topology.events().is_empty()).then_some(("booted", true));
         let events = topology.events().iter().copied().chain(start);
         let steps_of = |(event, is_rare)| moments.map(|moment| (event, is_rare, moment));
-        Self { steps: events.flat_map(steps_of).collect(), left: Vec::new() }
+        let of_disks = SERVER_EVENTS.into_iter().filter(|_| topology.system == SystemKind::Server);
+        let of_disks = of_disks.map(|(event, is_rare)| (event, is_rare, Moment::After));
+        Self { steps: events.flat_map(steps_of).chain(of_disks).collect(), left: Vec::new() }
     }
 
     /// Draws one or two faults at one of the steps with the fewest faults so far.

@@ -250,7 +250,8 @@ fn patched_tokio(
     tokio.insert(RULES_FILE.into(), String::new());
     // The tokio of a build script lacks the feature.
     let platforms = if has_threads(host) { SYSTEM_IS_SIMULATED } else { "any()" };
-    let exports = EXPORTS.replace("KEEPS_MODULES", &format!(r#"any(not(feature = "test-util"), {platforms})"#));
+    let exports =
+        EXPORTS.replace("KEEPS_MODULES", &format!(r#"any(not(feature = "test-util"), {platforms})"#));
     let root = tokio.entry("src/lib.rs".into()).or_default();
     *root = format!("#![allow(warnings)] {root}{exports}");
     Ok(tokio)

@@ -1,14 +1,16 @@
 //! The workloads of a cluster of servers by their names, each as an experiment.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use squall_checker::transactions::ConsistencyLevel;
 use squall_workloads::{KeyValue, Workload, append, bank, counter, log, register, set, transactions};
 
-use super::{ClusterFile, ProgramError, ServerSystem, config, experiment};
-use crate::experiment::{Experiment, UnknownName};
+use super::server_plans::{ServerPlans, WRITE_ONCE_KEYS};
+use super::{ClusterFile, ProgramError, ServerSystem, config};
+use crate::experiment::{Experiment, OwnSystem, TrialSubject, UnknownName};
 use crate::model_program::ModelCommand;
-use crate::trial::{RunConfig, SERVERS_MODE, SystemUnderTest};
+use crate::nemesis::Selection;
+use crate::trial::{PlanSettings, RunConfig, RunOptions, SERVERS_MODE, Simulator, SystemUnderTest};
 
 /// The number of keys that clients use at a time.
 const KEYS: u32 = 3;
@@ -49,7 +51,9 @@ pub(super) fn experiment_of(
     let system = ServerSystem::new(cluster);
     let system = if is_in_real_time { system.in_real_time() } else { system };
     system.prepare()?;
-    Ok(match name {
+    let system = &system;
+    let mut steps_per_client = None;
+    let (config, runner) = match name {
         "register" => usual(system, judged(register(KEYS))),
         "append" => usual(system, judged(append(KEYS))),
         "transactions" => {
@@ -60,17 +64,24 @@ pub(super) fn experiment_of(
         "counter" => usual(system, counter(KEYS)),
         "log" => usual(system, log(KEYS)),
         _ => {
-            let commands = commands.expect("only the workload of test commands is left");
-            let config = RunConfig {
-                clients: COMMAND_CLIENTS,
-                timeout_ms: COMMAND_MS,
-                recovery_ms: system.recovery_ms().unwrap_or(COMMAND_MS),
-                survives: system.survives(),
-                ..config(SERVERS_MODE, system.nodes(), &commands)
-            };
-            experiment(config, Some(COMMANDS_PER_CLIENT), system, commands)
+            let (config, runner) =
+                usual(system, commands.expect("only the workload of test commands is left"));
+            let recovery_ms = system.recovery_ms().unwrap_or(COMMAND_MS);
+            steps_per_client = Some(COMMANDS_PER_CLIENT);
+            (RunConfig { clients: COMMAND_CLIENTS, timeout_ms: COMMAND_MS, recovery_ms, ..config }, runner)
         }
-    })
+    };
+    let plans = ServerPlans {
+        usual: runner,
+        write_once: (name == "register").then(|| usual(system, judged(register(WRITE_ONCE_KEYS))).1),
+        keys: config.keys,
+        actions: system.actions(),
+        // Neither real time nor test commands give a measure.
+        failover_ms: if is_in_real_time || steps_per_client.is_some() { 0.into() } else { OnceLock::new() },
+    };
+    let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client, swarm: true };
+    let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
+    Ok(Experiment::own(Arc::new(plans), settings, options))
 }
 
 /// Returns the workload that a text such as `transactions:serializable` names, with its level.
@@ -105,12 +116,14 @@ fn choose(
     Ok((name, level.map(|level| level.parse().map_err(|_| unknown(level))).transpose()?))
 }
 
-/// Returns the experiment of a workload with the usual configuration.
-fn usual<W: Workload + Send>(system: ServerSystem, workload: W) -> Experiment
+/// Returns the usual configuration of a workload, and the servers under it.
+fn usual<W: Workload + Send>(system: &ServerSystem, workload: W) -> (RunConfig, Arc<dyn OwnSystem>)
 where
     ServerSystem: SystemUnderTest<W>,
 {
-    let config = config(SERVERS_MODE, ServerSystem::nodes(&system), &workload);
+    let config = config(SERVERS_MODE, ServerSystem::nodes(system), &workload);
     let recovery_ms = system.recovery_ms().unwrap_or(config.recovery_ms);
-    experiment(RunConfig { recovery_ms, survives: system.survives(), ..config }, None, system, workload)
+    let (config, system) =
+        (RunConfig { recovery_ms, survives: system.survives(), ..config }, Arc::new(system.clone()));
+    (config, Arc::new(TrialSubject { system, workload, bugs: Vec::new(), rules: Default::default() }))
 }

@@ -8,10 +8,10 @@ use serde_json::Value;
 use squall_checker::{OpId, ProcessId, Violation};
 use squall_cluster::invariants::breach_name;
 
-use crate::nemesis::PlannedFault;
+use crate::nemesis::{Action, PlannedFault};
 use crate::programs::figures;
 use crate::shrink::PlanSize;
-use crate::story::{attempts, fault_in_words, with_clients};
+use crate::story::{attempts, fault_in_words, shown_detail, with_clients};
 use crate::trial::run_summary::pluralize;
 use crate::trial::{Actor, HistoryLine, Outcome, Plan, Story};
 
@@ -117,7 +117,10 @@ fn phases(outcome: &Outcome) -> Vec<PhaseSpan> {
 }
 
 fn faults(planned: &[PlannedFault], outcome: &Outcome) -> Vec<FaultSpan> {
-    let kind = |id| planned.iter().find(|fault| fault.id == id).map_or("fault", |fault| fault.fault.name());
+    let name = |fault: &PlannedFault| {
+        Action::of(&fault.fault).map_or(fault.fault.name(), |(action, _)| action.name())
+    };
+    let kind = |id| planned.iter().find(|fault| fault.id == id).map_or("fault", name);
     let span = |fault: &crate::trial::FaultRecord| FaultSpan {
         id: fault.id,
         family: fault.family.name().into(),
@@ -139,7 +142,7 @@ fn node_events(outcome: &Outcome) -> Vec<NodeMark> {
         node: outcome.nodes.get(event.server).cloned().unwrap_or_default(),
         kind: event.kind.into(),
         ballot: None,
-        detail: event.detail.clone(),
+        detail: shown_detail(event),
     };
     outcome.node_events.iter().enumerate().map(event).collect()
 }

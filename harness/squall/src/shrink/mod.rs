@@ -15,6 +15,7 @@
 mod candidates;
 mod coincidences;
 mod edits;
+mod limit;
 pub mod regression;
 mod sizes;
 mod timetable;
@@ -35,6 +36,7 @@ use candidates::CandidateRunner;
 use timetable::Timetable;
 use variations::Variator;
 
+pub(crate) use limit::{Effort, ShrinkLimit};
 pub use variations::ChangedPlan;
 
 #[doc(hidden)]
@@ -47,6 +49,11 @@ pub const RUNS_MAX: u64 = 20_000;
 const COINCIDENCES: u64 = 2_000;
 /// The same number for a system whose runs are slow.
 const SLOW_COINCIDENCES: u64 = 100;
+
+/// The precision to which the first halvings find the end of a slow run, as the number of its parts.
+const COARSE_PARTS: u64 = 8;
+/// A number of halvings that takes every piece down to one item.
+const ALL_SIZES: usize = usize::MAX;
 
 /// The largest number of failing plans without replication that are shrunk.
 const UNREPLICATED_STARTS: usize = 3;
@@ -293,7 +300,13 @@ impl<'a> Shrinker<'a> {
             self.take_first(vec![edits::ended_at(&used, end_ms)]);
             self.take_first(edits::around_the_proof(&self.plan, &self.timetable));
             self.take_first(vec![edits::without_faults(&self.plan, 0..self.plan.faults.len())]);
-            self.end_earlier();
+            self.end_earlier(COARSE_PARTS);
+            self.thin_out(
+                |plan| plan.faults.len(),
+                |plan, _, range| vec![edits::without_faults(plan, range)],
+                2,
+            );
+            self.thin_out(|plan| edits::steps(plan).len(), edits::without_steps, 3);
         }
         let coincidences = if self.is_slow { SLOW_COINCIDENCES } else { COINCIDENCES };
         loop {
@@ -301,18 +314,20 @@ impl<'a> Shrinker<'a> {
             // The smallest cluster comes first, while the plan still holds much that can go wrong in it.
             self.try_each(|plan, _| sizes::with_the_first_clients(plan));
             self.try_each(|plan, _| sizes::with_fewer_nodes(plan));
-            self.end_earlier();
+            self.end_earlier(u64::MAX);
             self.try_each(|plan, timetable| vec![edits::without_idle_steps(plan, timetable)]);
             self.thin_out(
                 |plan| plan.faults.len(),
                 |plan, _, range| vec![edits::without_faults(plan, range)],
+                ALL_SIZES,
             );
             self.try_each(weaker::with_a_time_for_a_count);
             self.thin_out(
                 |plan| plan.script.len(),
                 |plan, _, range| vec![edits::with_idle_clients(plan, range)],
+                ALL_SIZES,
             );
-            self.thin_out(|plan| edits::steps(plan).len(), edits::without_steps);
+            self.thin_out(|plan| edits::steps(plan).len(), edits::without_steps, ALL_SIZES);
             self.try_each(sizes::with_more_snapshots);
             self.try_each(|plan, _| sizes::with_smaller_batches(plan));
             self.try_each(|plan, _| sizes::with_fewer_clients(plan));
@@ -361,14 +376,16 @@ impl<'a> Shrinker<'a> {
         }
     }
 
-    /// Removes items in pieces that halve in size down to one item. `edit` returns the variants of removing a piece.
+    /// Removes items in pieces that halve in size down to one item, or until so many `sizes` were tried. `edit` returns the
+    /// variants of removing a piece.
     fn thin_out(
         &mut self,
         count: impl Fn(&ClusterPlan) -> usize,
         edit: impl Fn(&ClusterPlan, &Timetable, std::ops::Range<usize>) -> Vec<ClusterPlan>,
+        sizes: usize,
     ) {
         let mut piece = count(&self.plan).max(1);
-        loop {
+        for _ in 0..sizes {
             let mut from = 0;
             while from < count(&self.plan) && !self.candidates.is_exhausted() {
                 let all = count(&self.plan);
@@ -396,13 +413,13 @@ impl<'a> Shrinker<'a> {
         }
     }
 
-    /// Finds the earliest end of the chaos phase by bisection.
-    fn end_earlier(&mut self) {
+    /// Finds the earliest end of the chaos phase by bisection, to the millisecond or to one of so many parts of its length.
+    fn end_earlier(&mut self, parts: u64) {
         let mut too_short = 0;
         loop {
             let now = self.plan.config.duration_ms;
             let middle = too_short + (now - too_short) / 2;
-            if middle <= too_short || self.candidates.is_exhausted() {
+            if middle <= too_short || now - too_short < now / parts || self.candidates.is_exhausted() {
                 return;
             }
             if self.take_first(vec![edits::ended_at(&self.plan, middle)]).is_none() {

@@ -168,7 +168,7 @@ pub(super) fn with_fewer_keys(plan: &ClusterPlan) -> Vec<ClusterPlan> {
             steps.for_each(|step| wrap(&mut step.step, &["slot", "other"], keys));
         })
     };
-    (1..plan.config.keys).map(smaller).collect()
+    (1..plan.config.keys).filter(|keys| *keys <= 8 || keys.is_power_of_two()).map(smaller).collect()
 }
 
 /// Takes snapshots more often, so that fewer operations fill a log.

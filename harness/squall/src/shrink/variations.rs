@@ -9,7 +9,9 @@ use squall_checker::Verdict;
 
 use crate::experiment::{ClusterPlan, Experiment};
 use crate::sim::LostMessage;
-use crate::story::{calls_of_clients, difference, events, fault_in_words, with_clients_named};
+use crate::story::{
+    add_telling_lines, calls_of_clients, difference, events, fault_in_words, with_clients_named,
+};
 use crate::trial::{
     MAELSTROM_MODE, NearestRun, Need, Outcome, RunPhase, SERVERS_MODE, Story, Variations, Window,
 };
@@ -114,7 +116,9 @@ impl<'a> Variator<'a> {
         let windows = times.into_iter().filter_map(|time| self.window(time, moved_ms_max)).collect();
         let failed_us = story.steps.last().map_or(u64::MAX, |step| step.at_us);
         let of_messages = self.needed_messages(failed_us);
-        let variations = Variations { runs: self.runs, windows, nearest: self.nearest(), ..of_messages };
+        let (nearest, passing) = self.nearest().unzip();
+        passing.iter().for_each(|passing| add_telling_lines(story, &self.shrunk.outcome, Some(passing)));
+        let variations = Variations { runs: self.runs, windows, nearest, ..of_messages };
         story.variations = Some(variations).filter(|variations| variations.runs > 0);
         self.kept
     }
@@ -254,21 +258,26 @@ impl<'a> Variator<'a> {
         (self.runs > runs_before).then_some(Window { event, at_ms, from_ms, to_ms, earlier, later })
     }
 
-    /// Returns the passing run with the fewest different events.
-    fn nearest(&self) -> Option<NearestRun> {
+    /// Returns the passing run with the fewest different events, and its record. The first one is run even after the limit.
+    fn nearest(&self) -> Option<(NearestRun, Outcome)> {
         let failing = events(&self.shrunk.plan.config, &self.shrunk.outcome);
-        let compared = |(change, position): &(String, usize)| {
+        let compared = |(nth, (change, position)): (usize, &(String, usize))| {
             let (name, plan) = &self.kept[*position];
-            let outcome =
-                self.experiment.for_plan(plan).ok().filter(|_| !(self.should_stop)())?.run_traced(plan);
+            let outcome = self
+                .experiment
+                .for_plan(plan)
+                .ok()
+                .filter(|_| nth == 0 || !(self.should_stop)())?
+                .run_traced(plan);
             let difference = difference(&failing, &events(&plan.config, &outcome), DIFFERENT_EVENTS_MAX);
-            Some(NearestRun { change: change.clone(), plan: name.clone(), difference })
+            Some((NearestRun { change: change.clone(), plan: name.clone(), difference }, outcome))
         };
         self.passing
             .iter()
             .take(self.runs_max / 2)
+            .enumerate()
             .filter_map(compared)
-            .min_by_key(|run| run.difference.different)
+            .min_by_key(|(run, _)| run.difference.different)
     }
 }
 

@@ -11,6 +11,9 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+use crate::story::name_of_violation;
+use crate::trial::{MAELSTROM_MODE, SERVERS_MODE};
+
 use super::failure_groups::FailureGroup;
 
 /// The largest number of wrong letters in a line for which the cause of a failure is suggested.
@@ -35,14 +38,14 @@ impl KnownCauses {
     /// Marks the groups whose causes are known.
     pub fn mark(&self, groups: &mut [FailureGroup]) {
         for group in groups {
-            group.is_known = self.lines.contains_key(&fold(&group.title()));
+            group.is_known = titles(group).iter().any(|title| self.lines.contains_key(title));
         }
     }
 
     /// Returns a warning for each line that matches none of the groups, in the order of the file.
     #[doc(hidden)]
     pub fn warnings(&self, groups: &[FailureGroup]) -> Vec<String> {
-        let found: Vec<String> = groups.iter().map(|group| fold(&group.title())).collect();
+        let found: Vec<String> = groups.iter().flat_map(titles).collect();
         let mut unused: Vec<_> = self.lines.iter().filter(|(title, _)| !found.contains(title)).collect();
         unused.sort_by_key(|(_, number)| **number);
         let warning = |(title, number): (&String, &usize)| {
@@ -57,6 +60,17 @@ impl KnownCauses {
         };
         unused.into_iter().map(warning).collect()
     }
+}
+
+/// Returns the folded titles of a group. A cause in programs is also known by its violation, such as `missed-write`.
+fn titles(group: &FailureGroup) -> Vec<String> {
+    let has_programs = [SERVERS_MODE, MAELSTROM_MODE].contains(&group.mode.as_str());
+    let of_violation = format!("{} {}", group.mode, name_of_violation(&group.check, &group.kind));
+    [group.title()]
+        .into_iter()
+        .chain(has_programs.then_some(of_violation))
+        .map(|title| fold(&title))
+        .collect()
 }
 
 /// Returns a title in lower case, with `-` for `_` and one space between its words.

@@ -53,7 +53,7 @@ pub enum MergeError {
         difference: &'static str,
     },
     /// A source is a guided soak, in which every run depends on the runs before it.
-    #[error("cannot merge {}: it holds results of `squall soak --guided`, which cannot be merged; give only results made without --guided", path.display())]
+    #[error("cannot merge {}: it holds results of `squall soak --guided`, which only `squall merge` combines", path.display())]
     Guided {
         /// The folder of the guided soak.
         path: PathBuf,
@@ -89,19 +89,25 @@ struct LinePosition {
 ///
 /// Returns an error if the sources are not results of the same soak.
 pub fn merged_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeError> {
-    let read = |source: &SoakSource| -> Result<SoakConfig, MergeError> {
-        serde_json::from_slice(source.config().as_bytes()).map_err(|error| MergeError::SoakConfig {
-            path: source.path().to_owned(),
-            message: error.to_string(),
-        })
+    let config = common_config(sources)?;
+    if config.guided { Err(MergeError::Guided { path: sources[0].path().to_owned() }) } else { Ok(config) }
+}
+
+/// Returns the configuration of a soak.
+pub(crate) fn config_of(source: &SoakSource) -> Result<SoakConfig, MergeError> {
+    let unreadable = |error: serde_json::Error| MergeError::SoakConfig {
+        path: source.path().to_owned(),
+        message: error.to_string(),
     };
+    serde_json::from_slice(source.config().as_bytes()).map_err(unreadable)
+}
+
+/// Does the same as [`merged_config`], also for guided soaks.
+pub(crate) fn common_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeError> {
     let (first, others) = sources.split_first().expect("there is at least one source");
-    let mut config = read(first)?;
-    if config.guided {
-        return Err(MergeError::Guided { path: first.path().to_owned() });
-    }
+    let mut config = config_of(first)?;
     for other in others {
-        let next = read(other)?;
+        let next = config_of(other)?;
         if let Some(difference) = config.difference(&next) {
             let (one, other) = (first.path().to_owned(), other.path().to_owned());
             return Err(MergeError::Differ { one, other, difference });

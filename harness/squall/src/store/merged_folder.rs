@@ -131,14 +131,24 @@ impl MergedFolder {
         from: &Path,
         record: &RunRecord,
     ) -> Result<PathBuf, StoreError> {
-        let name = format!("{}-{:#x}", record.run.mode, record.run.seed);
-        let copy = below(&self.unfinished.path().join(FAILURES), &name)?;
+        self.copy_failure_as(&format!("{}-{:#x}", record.run.mode, record.run.seed), invocation, from, record)
+    }
+
+    /// Copies a stored failure under this name.
+    pub(crate) fn copy_failure_as(
+        &self,
+        name: &str,
+        invocation: &Invocation,
+        from: &Path,
+        record: &RunRecord,
+    ) -> Result<PathBuf, StoreError> {
+        let copy = below(&self.unfinished.path().join(FAILURES), name)?;
         for path in files_below(from, DEPTH_MAX)? {
             let target = copy.join(path.strip_prefix(from).expect("the file is below the folder"));
             create_folder(target.parent().expect("a file is in a folder"))?;
             fs::copy(&path, &target).map_err(StoreError::refused("write", &target))?;
         }
-        let folder = self.path.join(FAILURES).join(&name);
+        let folder = self.path.join(FAILURES).join(name);
         write_file(
             &copy.join("run.json"),
             record_text(&stored_record(record, &folder, invocation)).as_bytes(),

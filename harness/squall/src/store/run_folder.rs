@@ -122,10 +122,11 @@ fn fill_run_folder(
 
 /// Returns what the nodes of a run have logged, each line with its simulated time and its node.
 fn log_text(outcome: &Outcome) -> String {
-    let lines = outcome.node_events.iter().filter(|event| event.kind == "log");
+    let lines = outcome.node_events.iter().filter(|event| ["log", "stall", "sync"].contains(&event.kind));
     lines
         .map(|event| {
-            format!("{:>7} ms {} {}\n", event.time.0 / 1_000, outcome.nodes[event.server], event.detail)
+            let kind = if event.kind == "log" { String::new() } else { format!("INFO {}: ", event.kind) };
+            format!("{:>7} ms {} {kind}{}\n", event.time.0 / 1_000, outcome.nodes[event.server], event.detail)
         })
         .collect()
 }

@@ -32,12 +32,12 @@ pub(super) struct Cause {
 }
 
 impl Cause {
-    fn new(party: String, text: String, at_us: u64) -> Self {
+    pub(super) fn new(party: String, text: String, at_us: u64) -> Self {
         Self { name: "", party, text, at_us, evidence: Vec::new() }
     }
 
     /// Adds an event that shows the act.
-    fn shown_by(mut self, at_us: u64, text: String) -> Self {
+    pub(super) fn shown_by(mut self, at_us: u64, text: String) -> Self {
         self.evidence.push(StoryStep { at_us, text });
         self
     }

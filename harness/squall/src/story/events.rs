@@ -69,16 +69,21 @@ pub struct RunEvent {
 }
 
 /// The kinds of node events that the trace does not have, with their words.
-const OUTSIDE_THE_TRACE: [(&str, &str); 8] = [
+const OUTSIDE_THE_TRACE: [(&str, &str); 10] = [
     ("crash", "crashes"),
     ("boot", "is started"),
     ("pause", "stands still"),
     ("resume", "continues"),
     ("disk-failed", "stops, because its disk failed"),
     ("lost", "loses"),
+    ("stall", "waits"),
+    ("sync", "waits"),
     ("log", "logs"),
     ("show", "shows"),
 ];
+
+/// The most characters that are shown of a loss.
+const LOSS_CHARS_MAX: usize = 180;
 
 /// The part of a server's state that holds the last write which it executed.
 pub(crate) const LAST_WRITE: &str = "last write";
@@ -141,12 +146,20 @@ fn number_and_link(events: &mut [RunEvent]) {
     }
 }
 
+/// Returns the words of an event. Those of a loss end with all text in the lost bytes, of which this leaves the beginning.
+pub(crate) fn shown_detail(event: &NodeEvent) -> String {
+    match event.detail.char_indices().nth(LOSS_CHARS_MAX).filter(|_| event.kind == "lost") {
+        Some((end, _)) => format!("{} ...", &event.detail[..end]),
+        None => event.detail.clone(),
+    }
+}
+
 fn of_node(outcome: &Outcome, event: &NodeEvent) -> Option<RunEvent> {
     let (kind, verb) = OUTSIDE_THE_TRACE.into_iter().find(|(kind, _)| *kind == event.kind)?;
     let node = outcome.nodes.get(event.server)?.clone();
     let object = match kind {
-        "log" | "show" => format!(": {}", event.detail),
-        "lost" => format!(" {}", event.detail),
+        "log" | "show" | "stall" | "sync" => format!(": {}", event.detail),
+        "lost" => format!(" {}", shown_detail(event)),
         _ => String::new(),
     };
     let shown = event.detail.split_once(" = ").filter(|_| kind == "show");

@@ -7,6 +7,8 @@
 mod cause;
 mod difference;
 mod events;
+mod logs;
+mod machines;
 mod record;
 mod steps;
 mod words;
@@ -16,15 +18,16 @@ use std::collections::BTreeSet;
 use squall_checker::{Edge, EdgeKind, Violation};
 use squall_cluster::invariants::breach_name;
 
-use crate::trial::{Outcome, RunConfig, Story};
+use crate::trial::{MAELSTROM_MODE, Outcome, RunConfig, SERVERS_MODE, Story};
 
 use cause::{Cause, find_cause};
 use record::{Ending, RecordedOperation, RecordedRun};
 use steps::find_steps;
 
 pub use difference::difference;
-pub(crate) use events::LAST_WRITE;
 pub use events::{EventType, RunEvent, events, log_text};
+pub(crate) use events::{LAST_WRITE, shown_detail};
+pub(crate) use logs::add_telling_lines;
 pub(crate) use words::{
     capitalized, duration, fault as fault_in_words, own_operation, with_clients, with_clients_named,
 };
@@ -95,7 +98,9 @@ pub fn tell(config: &RunConfig, outcome: &Outcome) -> Option<Story> {
     }
     let run = RecordedRun::new(outcome, u64::from(config.clients));
     let missed = MissedWrite::from_violation(violation);
-    let cause = find_cause(&run, violation, missed);
+    let has_programs = [SERVERS_MODE, MAELSTROM_MODE].contains(&config.mode.as_str());
+    let cause = has_programs.then(|| machines::find_cause(&run, violation, missed)).flatten();
+    let cause = cause.or_else(|| find_cause(&run, violation, missed));
     let steps = find_steps(&run, violation, missed, cause.as_ref());
     let headline = headline(&run, violation, missed);
     let Cause { name, party, text, .. } = cause.unwrap_or_default();
@@ -105,7 +110,9 @@ pub fn tell(config: &RunConfig, outcome: &Outcome) -> Option<Story> {
     // A broken invariant is its own explanation.
     let text = Some(text).filter(|text| !text.is_empty() && *text != headline);
     let party = Some(party).filter(|party| !party.is_empty());
-    Some(Story { name, headline, cause: text, party, steps, ..Story::default() })
+    let mut story = Story { name, headline, cause: text, party, steps, ..Story::default() };
+    add_telling_lines(&mut story, outcome, None);
+    Some(story)
 }
 
 /// Returns the name of a cause of which only the violation is known. Anomalies that the same mistake causes by chance have one name.

@@ -8,6 +8,8 @@ use crate::sim::TraceEntry;
 use crate::trial::{FaultRecord, StoryStep};
 
 use super::cause::Cause;
+use super::events::shown_detail;
+use super::machines::HELD;
 use super::record::{Answer, Ending, RecordedOperation, RecordedRun, is_execution};
 use super::words;
 use super::{MissedWrite, shown_operations};
@@ -18,6 +20,8 @@ const STEPS_MAX: usize = 6;
 const RELATED_MAX: usize = 2;
 /// The maximum number of faults that the steps show.
 const FAULTS_MAX: usize = 2;
+/// The maximum number of files whose losses the steps show.
+const LOSSES_MAX: usize = 4;
 
 /// An event that a story may show, with its position in the trace. Events of the same millisecond keep their order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,8 +40,17 @@ pub(super) fn find_steps(
 ) -> Vec<StoryStep> {
     // The most important events come first, because later ones are left out if there are too many.
     let evidence = cause.iter().flat_map(|cause| &cause.evidence);
-    let evidence = evidence.map(|step| Event { at_us: step.at_us, position: 1, text: step.text.clone() });
+    // A loss follows the last answer of its millisecond.
+    let position = |text: &str| if text.contains(HELD) { usize::MAX } else { 1 };
+    let evidence = evidence.map(|step| Event {
+        at_us: step.at_us,
+        position: position(&step.text),
+        text: step.text.clone(),
+    });
     let mut events: Vec<Event> = evidence.collect();
+    // The syncs, stalls and losses of programs must leave room for the operations and a fault.
+    let has_spans = run.outcome.node_events.iter().any(|event| ["sync", "stall"].contains(&event.kind));
+    let steps_max = if has_spans { STEPS_MAX.max(events.len() + 3) } else { STEPS_MAX };
     // The headline of a cycle of transactions calls them by their numbers.
     let has_numbers = violation.check == transactions::NAME && missed.is_none();
     for id in shown_operations(run, violation).into_iter().rev() {
@@ -77,11 +90,13 @@ pub(super) fn find_steps(
                 known.text.starts_with(&event.text) || rest.is_some_and(|rest| rest.starts_with(','));
             known.at_us == event.at_us && is_same
         };
-        if !chosen.iter().any(is_known) && chosen.len() < STEPS_MAX {
+        if !chosen.iter().any(is_known) && chosen.len() < steps_max {
             chosen.push(event);
         }
     }
-    chosen.extend(lost_changes(run, from_us, to_us, missed.is_some()));
+    if !chosen.iter().any(|event| event.text.contains(HELD)) {
+        chosen.extend(lost_changes(run, violation, (from_us, to_us), missed.is_some()));
+    }
     chosen.sort();
     chosen.into_iter().map(|Event { at_us, text, .. }| StoryStep { at_us, text }).collect()
 }
@@ -174,18 +189,35 @@ fn faults(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Vec<Event> {
 }
 
 /// Returns the changes of files that one power loss between these times has undone: the first such loss, or the last.
-fn lost_changes(run: &RecordedRun<'_>, from_us: u64, to_us: u64, is_first: bool) -> Vec<Event> {
+fn lost_changes(
+    run: &RecordedRun<'_>,
+    violation: &Violation,
+    (from_us, to_us): (u64, u64),
+    is_first: bool,
+) -> Vec<Event> {
     let all = run.outcome.node_events.iter().filter(|event| event.kind == "lost");
     let mut lost = all.clone().filter(|event| (from_us..=to_us).contains(&event.time.0));
     let Some(chosen) = (if is_first { lost.next() } else { lost.next_back() }) else { return Vec::new() };
     let node = &run.outcome.nodes[chosen.server];
-    let own = (1..).zip(all.filter(|event| (event.time, event.server) == (chosen.time, chosen.server)));
-    own.map(|(position, event)| Event {
-        at_us: event.time.0,
-        position,
-        text: format!("{node} loses {}", event.detail),
-    })
-    .collect()
+    let mut own: Vec<_> =
+        (1..).zip(all.filter(|event| (event.time, event.server) == (chosen.time, chosen.server))).collect();
+    // The last words of a server may name the file that it misses.
+    let is_named = |word: &str| {
+        word.len() > 4
+            && word.contains(['.', '/', '-'])
+            && violation.message.contains(word.rsplit('/').next().unwrap_or(word))
+    };
+    own.sort_by_key(|(_, event)| {
+        !event.detail.split(": ").next().unwrap_or_default().split(' ').any(is_named)
+    });
+    own.into_iter()
+        .take(LOSSES_MAX)
+        .map(|(position, event)| Event {
+            at_us: event.time.0,
+            position,
+            text: format!("{node} loses {}", shown_detail(event)),
+        })
+        .collect()
 }
 
 /// Returns the last change of the leader between these times.

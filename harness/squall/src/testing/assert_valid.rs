@@ -16,6 +16,7 @@ use crate::determinism::{ConfirmedRun, confirm};
 use crate::experiment::{ExperimentError, TestedSystem, with_json_steps};
 use crate::pipeline::{FinishedRun, ShrinkBudget};
 use crate::replay::{self, Comparison};
+use crate::shrink::ShrinkLimit;
 use crate::soak::{in_parallel, processors};
 use crate::store::Store;
 use crate::story::log_text;
@@ -204,8 +205,12 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
 fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
     let difference = run.difference.as_ref().map(ToString::to_string);
     run.outcome.remarks.extend(difference.clone());
-    let budget =
-        ShrinkBudget { jobs: processors(), time, is_interrupted: &|| false, on_progress: &|_, _| {} };
+    let budget = ShrinkBudget {
+        jobs: processors(),
+        limit: Some(ShrinkLimit::Wall(time)),
+        is_interrupted: &|| false,
+        on_progress: &|_, _, _| {},
+    };
     let text = match Store::open(results).and_then(|store| run.keep(&store, budget)) {
         Ok(kept) => {
             let links = run.system.invocation().links(kept.shown_folder());

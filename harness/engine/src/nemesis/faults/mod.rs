@@ -22,6 +22,7 @@ use strum::{IntoEnumIterator, IntoStaticStr};
 use super::budget::ServiceImpact;
 use super::catalogue::{FaultKind, unknown_fault};
 use super::model::{Limits, Mode, Promises, SystemKind, Tolerance, Topology};
+use super::operator::Action;
 use super::steps::{Endpoints, FaultStep};
 use super::target::Target;
 use super::validate::{FaultCheck, PlanError};
@@ -286,6 +287,9 @@ impl Fault {
 impl Display for Fault {
     /// Writes the fault as in a plan: `isolate leader, clients reach all`.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        if let Some((action, target)) = Action::of(self) {
+            return write!(f, "{} {target}", action.name());
+        }
         write!(f, "{}", self.name())?;
         self.clone().fields().into_iter().try_for_each(|field| write!(f, "{field}"))
     }

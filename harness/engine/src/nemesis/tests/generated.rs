@@ -131,7 +131,7 @@ fn servers_get_faults_of_disks_and_crashes_at_their_events() {
     for servers in [1, 3] {
         let topology = Topology { system: SystemKind::Server, ..topology(Mode::Paxos, servers, 10, 10_000) };
         let faults: Vec<PlannedFault> = (0..200).flat_map(|seed| plan("all", seed, &topology)).collect();
-        for event in ["reply-during-sync", "sync-begun", "renamed"] {
+        for event in ["reply-during-sync", "sync-begun", "renamed", "sync-after-stall"] {
             let aimed =
                 faults.iter().filter(|planned| planned.on.as_ref().is_some_and(|on| on.event == event));
             assert!(aimed.count() > 30, "{event}");

@@ -5,6 +5,8 @@
 //! The server then halts until the nemesis has acted, so that every fault can occur exactly between the sync and
 //! the send.
 
+use regex_lite::Regex;
+
 use crate::nemesis::{FaultId, FiredTrigger, Moment, Target, Trigger};
 
 use super::server::ReportedEvent;
@@ -14,6 +16,8 @@ use super::server::ReportedEvent;
 struct ArmedTrigger {
     fault: FaultId,
     trigger: Trigger,
+    /// The pattern of the lines that count, if the event is a line of a log.
+    pattern: Option<Regex>,
     /// The servers whose events count in this millisecond.
     watched: WatchedServers,
     /// The number of events that the trigger has counted so far.
@@ -40,7 +44,8 @@ impl ArmedTriggers {
     pub(crate) fn arm(&mut self, fault: FaultId, trigger: &Trigger, server: Option<usize>) {
         self.disarm(fault);
         let watched = WatchedServers::new(trigger, server);
-        self.armed.push(ArmedTrigger { fault, trigger: trigger.clone(), watched, events: 0 });
+        let pattern = trigger.log_pattern().and_then(Result::ok);
+        self.armed.push(ArmedTrigger { fault, trigger: trigger.clone(), pattern, watched, events: 0 });
     }
 
     /// Stops waiting for the event that triggers a fault.
@@ -82,13 +87,19 @@ impl ArmedTriggers {
         moment: Moment,
         event: &impl ReportedEvent,
     ) -> Option<FaultId> {
+        self.count(server, |armed| armed.trigger.moment == moment && event.is(&armed.trigger.event))
+    }
+
+    /// Counts a line of a server's output.
+    pub(crate) fn on_line(&mut self, server: usize, line: &str) {
+        self.count(server, |armed| armed.pattern.as_ref().is_some_and(|pattern| pattern.is_match(line)));
+    }
+
+    fn count(&mut self, server: usize, is_awaited: impl Fn(&ArmedTrigger) -> bool) -> Option<FaultId> {
         let mut first = None;
         let fired = &mut self.fired;
         self.armed.retain_mut(|armed| {
-            if !armed.watched.contains(server)
-                || armed.trigger.moment != moment
-                || !event.is(&armed.trigger.event)
-            {
+            if !armed.watched.contains(server) || !is_awaited(armed) {
                 return true;
             }
             armed.events += 1;

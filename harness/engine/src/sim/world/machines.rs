@@ -10,7 +10,8 @@ use std::sync::Arc;
 use squall_cluster::node::Output;
 
 use crate::nemesis::{
-    DiskEffect, DiskLoss, Fault, FaultId, Moment, RENAMED, REPLY_DURING_SYNC, SYNC_BEGUN, Surface,
+    Action, DiskEffect, DiskLoss, Fault, FaultId, Moment, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL,
+    SYNC_BEGUN, Surface,
 };
 use crate::sim::trace::TraceEntry;
 
@@ -35,11 +36,20 @@ pub trait Machines: Debug + Send + Sync {
     fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>);
 
     /// Lets a disk suffer the crash of its node, which has been started so many times and whose programs have ended. Returns a phrase
-    /// for each lost change, such as "bytes 3 to 6 of log".
+    /// for each lost change, with the text in its bytes: "bytes 3 to 6 of log: k1 7".
     fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<String>;
 
     /// Damages the disk of a node that is down. Returns the damage in words; `None` if there was nothing to damage.
     fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String>;
+
+    /// Lets the operator of a server take an action. Returns false if that of this fault has begun already.
+    fn begin_action(&self, server: usize, fault: FaultId, action: Action) -> bool;
+
+    /// Ends the time for which the action of a fault keeps a server stopped, if the fault is one.
+    fn end_action(&self, server: usize, fault: FaultId);
+
+    /// Returns the server that seems to lead, for servers that do not say so.
+    fn likely_leader(&self) -> Option<usize>;
 
     /// Returns the events on a machine since the last call.
     fn take_report(&self, server: usize) -> MachineReport;
@@ -53,10 +63,16 @@ pub struct MachineReport {
     pub is_disk_disturbed: bool,
     /// The first error that such an effect has caused, in words.
     pub disk_error: Option<String>,
-    /// The stalls of threads that have begun, in words.
-    pub stalls: Vec<String>,
+    /// The waits of threads that have begun, each as `stall` or `sync`, and in words.
+    pub spans: Vec<(&'static str, String)>,
+    /// True if a fault has caused one of the stalls.
+    pub has_stalled: bool,
+    /// The new lines of output, if a trigger may wait for one.
+    pub lines: Vec<String>,
     /// True if a sync has begun.
     pub has_begun_sync: bool,
+    /// True if it is the first that follows a stall which a fault has caused.
+    pub has_synced_after_stall: bool,
     /// True if a sync is in flight at the end of the step.
     pub is_syncing: bool,
     /// True if a file was renamed.
@@ -140,6 +156,7 @@ impl<N: Server> World<N> {
         own.stalls.retain(|(by, _)| *by != fault);
         let has_failed = own.failed_by == Some(fault);
         all.apply(server);
+        all.machines.end_action(server, fault);
         if has_failed {
             self.crash(fault, server, DiskLoss::Unsynced);
         }
@@ -151,7 +168,7 @@ impl<N: Server> World<N> {
         let all = self.machines.as_mut()?;
         let (report, own) = (all.machines.take_report(server), &mut all.servers[server]);
         let acting = own.disk.iter().filter(|_| report.is_disk_disturbed).map(|(fault, _)| *fault);
-        let stalling = own.stalls.iter().filter(|_| !report.stalls.is_empty()).map(|(fault, _)| *fault);
+        let stalling = own.stalls.iter().filter(|_| report.has_stalled).map(|(fault, _)| *fault);
         self.fault_effects.extend(acting.chain(stalling));
         let error = report.disk_error.filter(|_| own.failed_by.is_none());
         if error.is_some() {
@@ -160,12 +177,14 @@ impl<N: Server> World<N> {
         }
         let (failed_by, may_exit) = (own.failed_by, own.failed_by.is_some() || own.is_damaged);
         error.iter().for_each(|words| self.log_machine(server, "disk", words));
-        report.stalls.iter().for_each(|words| self.log_machine(server, "stall", words));
+        report.spans.into_iter().for_each(|(kind, words)| self.add_node_event(server, kind, words));
+        report.lines.iter().for_each(|line| self.triggers.on_line(server, line));
         let is = |output: &Output<N>, kind| matches!(output, Output::Event(event) if event.kind() == kind);
         let has_replied = outputs.iter().any(|output| is(output, "reply-sent"));
         let events = [
             (report.has_renamed, RENAMED, "renames a file"),
             (report.has_begun_sync, SYNC_BEGUN, "begins an fsync"),
+            (report.has_synced_after_stall, SYNC_AFTER_STALL, "begins an fsync after a stall"),
             (report.is_syncing && has_replied, REPLY_DURING_SYNC, "answers while an fsync is in flight"),
         ];
         for (_, kind, words) in events.into_iter().filter(|(has_happened, ..)| *has_happened) {

@@ -5,8 +5,8 @@ use squall_cluster::role::Role;
 
 use super::server::{EventMonitors, Server};
 use crate::nemesis::{
-    ClockChange, ClusterChange, DiskEffect, DiskLoss, Endpoint, Fault, FaultId, FiredTrigger, LinkEffect,
-    Surface, Trigger,
+    Action, ClockChange, ClusterChange, DiskEffect, DiskLoss, Endpoint, Fault, FaultId, FiredTrigger,
+    LinkEffect, Surface, Trigger,
 };
 
 use super::recording::DigestEvent;
@@ -22,7 +22,7 @@ impl<N: Server> Surface for World<N> {
     }
 
     fn leader(&self) -> Option<usize> {
-        self.holder(Role::Leader, None)
+        self.holder(Role::Leader, None).or_else(|| self.machines.as_ref()?.machines.likely_leader())
     }
 
     fn holder(&self, role: Role, group: Option<u32>) -> Option<usize> {
@@ -86,7 +86,12 @@ impl<N: Server> Surface for World<N> {
     }
 
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect) {
-        self.network.degrade(fault, from, to, effect);
+        match (&self.machines, Action::of_kinds(&effect.kinds), from) {
+            (Some(all), Some(action), Endpoint::Server(server)) => {
+                self.fault_effects.extend(all.machines.begin_action(server, fault, action).then_some(fault));
+            }
+            _ => self.network.degrade(fault, from, to, effect),
+        }
     }
 
     fn crash(&mut self, fault: FaultId, index: usize, loss: DiskLoss) {

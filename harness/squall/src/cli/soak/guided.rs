@@ -1,27 +1,32 @@
 //! `squall soak --guided`: a search that changes plans which reached new coverage.
 //!
 //! The search is reproduced by its first seed and the number of its runs. One line stores what the search learned from a
-//! run. A resumed search reads these lines instead of running the plans again.
+//! run. A resumed search reads these lines instead of running the plans again. Each shard is a search of its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::time::Duration;
 
 use serde::Serialize;
 use squall_checker::Verdict;
 
 use crate::clocks::{Stopwatch, Timestamp};
-use crate::experiment::{ClusterPlan, Experiment};
+use crate::experiment::{ClusterPlan, Experiment, TestedSystem};
 use crate::guided::{GuidedRun, GuidedSearch};
 use crate::pipeline::FinishedRun;
-use crate::soak::{CoverageTable, FAILURES_MAX, SoakConfig};
-use crate::store::{RunPlace, SoakFolder, SoakPages, Store};
+use crate::soak::{CoverageTable, FAILURES_MAX, Seeds, SoakConfig, config_of};
+use crate::store::{MergedFolder, RunPlace, SoakFolder, SoakPages, SoakSource, Store, read_failures};
 use crate::trial::record::SCHEMA;
 
 use super::SoakJob;
 use super::upload::PeriodicUpload;
+use crate::cli::console::Console;
 use crate::cli::exit::Exit;
 use crate::cli::run_output::print_run;
 use crate::cli::signals;
+
+/// The distance between the first seeds of two shards, which no search covers.
+const SEEDS_PER_SHARD: u64 = 1 << 40;
 
 /// The summary of a guided search. The order of the fields is the order of the JSON keys.
 #[derive(Serialize)]
@@ -37,11 +42,27 @@ struct GuidedSummary<'a> {
     failures: &'a [String],
 }
 
-/// A guided search, with the verdicts and failures of its runs.
+impl GuidedSummary<'_> {
+    /// Prints the summary, and returns it as the text of `summary.json`.
+    fn print(&self, console: &Console, folder: &Path) -> String {
+        let Self { verdict, runs, corpus, states, .. } = *self;
+        let text = format!(
+            "{verdict}: {runs} runs reached {states} states of the cluster; {corpus} plans were kept for mutation"
+        );
+        console.verdict(verdict, &text);
+        if let Some(table) = self.covered {
+            console.say(table.text().trim_end());
+        }
+        console.say(format!("  results:   {}", folder.display()));
+        serde_json::to_string_pretty(self).expect("a summary is plain data") + "\n"
+    }
+}
+
+/// The verdicts and failures of the runs of a guided search.
+#[derive(Default)]
 struct GuidedTally {
-    search: GuidedSearch,
     runs: u64,
-    worst: Verdict,
+    worst: Option<Verdict>,
     vacuous: u64,
     failures: Vec<String>,
 }
@@ -51,15 +72,21 @@ impl GuidedTally {
         self.runs += 1;
         match verdict {
             Verdict::Vacuous => self.vacuous += 1,
-            other => self.worst = self.worst.max(other),
+            other => self.worst = self.worst.max(Some(other)),
         }
     }
 
     /// Returns the worst verdict. Changed plans are often vacuous, so up to a quarter of all runs may be.
     fn verdict(&self) -> Verdict {
-        let is_vacuous = self.worst == Verdict::Valid && self.vacuous * 4 > self.runs;
-        if is_vacuous { Verdict::Vacuous } else { self.worst }
+        let is_vacuous = self.runs == 0 || self.vacuous * 4 > self.runs;
+        self.worst.unwrap_or(Verdict::Valid).max(if is_vacuous { Verdict::Vacuous } else { Verdict::Valid })
     }
+}
+
+/// Returns the number that a run of a shard has among the runs of all shards.
+fn number_among_all(seeds: &Seeds, number: u64) -> u64 {
+    let first = seeds.nth(0).map_or(0, |first| first - seeds.range.start);
+    number.saturating_mul(seeds.shard.count).saturating_add(first)
 }
 
 /// Runs the search until it has made as many runs as there are seeds, or its time is over.
@@ -78,16 +105,16 @@ pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
     let earlier = Duration::from_millis(elapsed_ms) / u32::try_from(job.jobs).expect("bounded");
     let is_over = || job.budget.is_some_and(|budget| earlier + stopwatch.wall() >= budget);
     let is_interrupted = || signals::caught().is_some();
-    let search = GuidedSearch::new(experiment.clone(), job.seeds.range.start);
-    let mut tally = GuidedTally { search, runs: 0, worst: Verdict::Valid, vacuous: 0, failures: Vec::new() };
-    let runs_max = job.seeds.range.end - job.seeds.range.start;
+    let seed_first = job.seeds.range.start.wrapping_add(job.seeds.shard.index.wrapping_mul(SEEDS_PER_SHARD));
+    let mut search = GuidedSearch::new(experiment.clone(), seed_first);
+    let (mut tally, runs_max) = (GuidedTally::default(), job.seeds.count());
     while tally.runs < runs_max && (known.contains_key(&tally.runs) || !is_over()) {
         let mut take = |run: &GuidedRun| -> anyhow::Result<()> {
             folder.add_line(&serde_json::to_string(run).expect("a line is plain data"))?;
             upload.update(stopwatch.wall());
             Ok(())
         };
-        let batch = tally.search.step(job.jobs, &mut known, &is_interrupted, &mut take)?;
+        let batch = search.step(job.jobs, &mut known, &is_interrupted, &mut take)?;
         if batch.is_empty() {
             break;
         }
@@ -100,7 +127,7 @@ pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
             }
         }
     }
-    finish(&job, folder, upload, &tally)
+    finish(&job, folder, upload, &search, &tally)
 }
 
 /// Runs a failing plan again with full recording, stores and prints it, and returns its folder. An earlier process may have
@@ -112,7 +139,7 @@ fn store_failure(
     number: u64,
     plan: ClusterPlan,
 ) -> anyhow::Result<String> {
-    let name = format!("run-{number}");
+    let name = format!("run-{}", number_among_all(&job.seeds, number));
     if let Some(stored) = folder.failure(&name)? {
         return Ok(stored.display().to_string());
     }
@@ -128,34 +155,88 @@ fn finish(
     job: &SoakJob<'_>,
     folder: SoakFolder,
     upload: PeriodicUpload<'_>,
+    search: &GuidedSearch,
     tally: &GuidedTally,
 ) -> anyhow::Result<Exit> {
-    let (search, verdict) = (&tally.search, tally.verdict());
-    let (runs, corpus, states) = (tally.runs, search.corpus(), search.states());
-    let text = format!(
-        "{verdict}: {runs} runs reached {states} states of the cluster; {corpus} plans were kept for mutation"
-    );
-    job.console.verdict(verdict, &text);
-    // The table has the events of the built-in protocols.
-    let covered = job.system.traits().is_in_squall.then(|| search.covered());
-    if let Some(table) = covered {
-        job.console.say(table.text().trim_end());
-    }
-    job.console.say(format!("  results:   {}", folder.path().display()));
+    let verdict = tally.verdict();
     let summary = GuidedSummary {
         schema: SCHEMA,
         verdict,
         seed_first: job.seeds.range.start,
-        runs,
-        corpus,
-        states,
-        covered,
+        runs: tally.runs,
+        corpus: search.corpus(),
+        states: search.states(),
+        // The table has the events of the built-in protocols.
+        covered: job.system.traits().is_in_squall.then(|| search.covered()),
         failures: &tally.failures,
     };
-    let text = serde_json::to_string_pretty(&summary).expect("a summary is plain data") + "\n";
+    let text = summary.print(job.console, folder.path());
     let caught = job.finish(folder, upload, SoakPages { summary: Some(text), others: Vec::new() })?;
     if job.json {
         job.console.json(&summary)?;
     }
     Ok(caught.unwrap_or(verdict.into()))
+}
+
+/// Combines the shards of a guided search in a folder, which gets this path. `output` has true if the summary is also wanted as JSON.
+pub(in crate::cli) fn merge(
+    (console, is_json): (&Console, bool),
+    system: &TestedSystem,
+    sources: &[SoakSource],
+    config: &SoakConfig,
+    (mut folder, path): (MergedFolder, &Path),
+) -> anyhow::Result<Exit> {
+    let (mut runs, mut failures) = (BTreeMap::new(), BTreeMap::new());
+    let (mut divisions, mut differing) = (BTreeSet::new(), None);
+    for source in sources {
+        let seeds = config_of(source)?.seeds;
+        divisions.insert((seeds.range.start, seeds.shard.count));
+        source.lines(&mut |_, text| {
+            let run: GuidedRun =
+                serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
+            let number = number_among_all(&seeds, run.number);
+            let known = runs.entry(number).or_insert_with(|| GuidedRun { number, ..run.clone() });
+            differing = differing.or((known.digest != run.digest).then_some(number));
+            Ok(())
+        })?;
+        let named = |(from, record): (std::path::PathBuf, _)| {
+            Some((from.file_name()?.to_str()?.to_owned(), (from, record)))
+        };
+        failures.extend(read_failures(source.path())?.into_iter().filter_map(named));
+    }
+    anyhow::ensure!(
+        divisions.len() == 1,
+        "these guided soaks differ in their first seed or their number of shards; merge the shards of one soak"
+    );
+    let (mut tally, mut states, mut corpus) = (GuidedTally::default(), BTreeSet::new(), 0);
+    for run in runs.values() {
+        tally.add(run.verdict);
+        corpus += usize::from(!run.coverage.states.is_empty());
+        states.extend(&run.coverage.states);
+        folder.add_line(&serde_json::to_string(run).expect("a line is plain data"))?;
+    }
+    for (name, (from, record)) in failures.iter().take(FAILURES_MAX) {
+        let copy = folder.copy_failure_as(name, system.invocation(), from, record)?.display().to_string();
+        console.say(format!("  failure:   {copy}"));
+        tally.failures.push(copy);
+    }
+    let (verdict, states): (_, BTreeSet<&u64>) = (tally.verdict(), states);
+    let (seed_first, failures) = (config.seeds.range.start, &tally.failures[..]);
+    let summary = GuidedSummary {
+        schema: SCHEMA,
+        verdict,
+        seed_first,
+        runs: tally.runs,
+        corpus,
+        states: states.len(),
+        covered: None,
+        failures,
+    };
+    folder.finish(&SoakPages { summary: Some(summary.print(console, path)), others: Vec::new() })?;
+    if is_json {
+        console.json(&summary)?;
+    }
+    let Some(number) = differing.filter(|_| verdict != Verdict::Invalid) else { return Ok(verdict.into()) };
+    console.say(format!("  not deterministic: two directories differ in run {number}"));
+    Ok(Exit::NotDeterministic)
 }

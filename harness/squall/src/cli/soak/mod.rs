@@ -3,7 +3,7 @@
 //! A soak that was killed is resumed by the same command. Its seeds can be divided into shares, which `squall merge`
 //! combines.
 
-mod guided;
+pub(super) mod guided;
 pub(super) mod output;
 mod upload;
 
@@ -20,6 +20,7 @@ use crate::clocks::{Stopwatch, Timestamp};
 use crate::experiment::{ExperimentConfig, TestedSystem};
 use crate::pipeline::{FinishedRun, ShrinkBudget, ShrunkRun};
 use crate::report::soak::{duration, junit_with_error};
+use crate::shrink::{Effort, ShrinkLimit};
 use crate::soak::{
     Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedLine, SeedReport, Seeds, Shard, SoakConfig,
     SoakSettings, SoakSummary, SoakTally, StoredFailure, run_seeds, stored_failures,
@@ -71,7 +72,7 @@ pub(super) struct SoakCommand {
     #[arg(long)]
     check_determinism: bool,
     /// Coverage-guided search: mutate the runs that reached new states, instead of drawing each run at random
-    #[arg(long, conflicts_with_all = ["check_determinism", "shard"])]
+    #[arg(long, conflicts_with = "check_determinism")]
     guided: bool,
     /// A file of known failures, which then do not change the exit code; each line is a cause as the summary of the seeds
     /// prints it, such as `paxos missed-write`
@@ -244,8 +245,8 @@ pub(super) struct SoakJob<'a> {
     /// True if the soak fails for assertions that no seed has met.
     pub(super) requires_assertions: bool,
     pub(super) json: bool,
-    /// The time limit for shrinking all failures.
-    pub(super) shrink: Duration,
+    /// The limit for shrinking all failures; `None` for the usual one.
+    pub(super) shrink: Option<ShrinkLimit>,
 }
 
 impl SoakJob<'_> {
@@ -392,9 +393,10 @@ impl SoakJob<'_> {
         Ok(folder)
     }
 
-    /// Shrinks the stored failures until the time limit. Every cause gets its first turn before any gets a second one.
+    /// Shrinks the stored failures until the limit. Every cause gets its first turn before any gets a second one.
     fn shrink_failures(&self, folder: &SoakFolder) -> Result<(), StoreError> {
-        let stopwatch = Stopwatch::start();
+        let (stopwatch, before) = (Stopwatch::start(), self.system.usage());
+        let limit = self.shrink.unwrap_or_else(|| ShrinkLimit::usual(self.system));
         let mut turns = BTreeMap::new();
         let mut queue: Vec<_> = stored_failures(folder.path())?
             .into_iter()
@@ -407,7 +409,7 @@ impl SoakJob<'_> {
         queue.sort_by_key(|(turn, _)| *turn);
         let is_left = |failure: &StoredFailure| failure.shrunk.is_none() && signals::caught().is_none();
         for (_, failure) in queue.into_iter().filter(|(_, failure)| is_left(failure)) {
-            let left = self.shrink.saturating_sub(stopwatch.wall());
+            let left = Some(limit.after(Effort::since(self.system, before, stopwatch)));
             let folder = PathBuf::from(&failure.folder);
             let Ok(stored) = crate::replay::read_for(self.system, &folder) else { continue };
             let Some(record) = &stored.record else { continue };

@@ -43,10 +43,11 @@ function faultRows(faults) {
   return rows;
 }
 
-/** A node's life as stretches (leader, crashed, paused) and marks (everything else), from its events. */
+/** A node's life as stretches (leader, crashed, paused), waits of threads (syncs, stalls) and marks (everything else), from its events. */
 function nodeHistory(name) {
   const stretches = [];
   const marks = [];
+  const waits = [];
   const open = new Map();
   const close = (kind, end) => {
     const begun = open.get(kind);
@@ -59,6 +60,11 @@ function nodeHistory(name) {
   };
   for (const event of report.node_events.filter((candidate) => candidate.node === name)) {
     const at = event.at.time_us;
+    if (event.kind === "sync" || event.kind === "stall") {
+      const lengthMs = Number(/ for ([\d.]+) ms/.exec(event.detail)?.[1] ?? 0);
+      waits.push({ kind: event.kind, start: at, end: at + 1000 * lengthMs, event });
+      continue;
+    }
     if (event.kind === "leader-elected") begin("leader", event);
     else if (event.kind === "step-down") close("leader", at);
     else if (event.kind === "crash") { close("leader", at); close("paused", at); begin("crashed", event); }
@@ -68,7 +74,7 @@ function nodeHistory(name) {
     if (event.kind !== "leader-elected" && event.kind !== "crash" && event.kind !== "pause") marks.push(event);
   }
   for (const kind of [...open.keys()]) close(kind, endOfRun);
-  return { stretches, marks };
+  return { stretches, waits, marks };
 }
 
 function strikesOn(name) {

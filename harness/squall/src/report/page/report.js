@@ -61,6 +61,11 @@ function timelineLegend() {
   if (layout.nodes.some((lane) => lane.struck.length > 0)) {
     entries.push(legendEntry("node underlined: struck by a fault", rect({ x: 1, y: 8, width: 18, height: 3, fill: "var(--partition)" })));
   }
+  for (const [kind, words, fill] of [["sync", "fsync", "var(--disk)"], ["stall", "stalled thread", "var(--process)"]]) {
+    if (layout.nodes.some((lane) => lane.waits.some((wait) => wait.kind === kind))) {
+      entries.push(legendEntry(words, rect({ x: 1, y: 4, width: 18, height: 4, fill })));
+    }
+  }
   if (layout.nodes.some((lane) => lane.marks.length > 0)) {
     entries.push(legendEntry("other node event", (picture) => picture.append(svgElement("path", { d: "M10 1 l5 5 l-5 5 l-5 -5 z", fill: "var(--muted)" }))));
   }
@@ -98,7 +103,9 @@ function hitNode(time, y, slack) {
   if (!lane) return null;
   const mark = lane.marks.find((candidate) => Math.abs(candidate.at.time_us - time) <= 2 * slack);
   const stretch = lane.stretches.find((candidate) => candidate.start <= time && candidate.end >= time);
-  const event = mark ?? stretch?.event;
+  const kind = y < lane.y + lane.height / 2 ? "sync" : "stall";
+  const wait = lane.waits.find((candidate) => candidate.kind === kind && candidate.start - slack <= time && candidate.end + slack >= time);
+  const event = mark ?? wait?.event ?? stretch?.event;
   return event ? { event } : null;
 }
 

@@ -163,6 +163,7 @@ function drawNodeLane(scale, lane) {
   context.fillStyle = colour("line");
   context.fillRect(scale.left, middle - 0.5, scale.right - scale.left, 1);
   for (const stretch of lane.stretches) drawStretch(scale, lane, stretch);
+  for (const wait of lane.waits) drawWait(scale, lane, wait);
   for (const mark of lane.marks) drawMark(scale, mark, middle);
   // Struck by a fault: underlined, as far as the fault lasts.
   for (const fault of lane.struck) {
@@ -200,7 +201,16 @@ function drawStretch(scale, lane, stretch) {
   context.fillText(stretch.kind, x + 10, y + height / 2 + 0.5);
 }
 
-/** Boots, candidacies and the like: a small diamond. */
+/** A sync above the node's line, a stall below it. */
+function drawWait(scale, lane, wait) {
+  if (wait.start > scale.end || wait.end < scale.start) return;
+  const x = Math.max(scale.x(wait.start), scale.left);
+  const width = Math.max(1, Math.min(scale.x(wait.end), scale.right) - x);
+  scale.context.fillStyle = colour(wait.kind === "sync" ? "disk" : "process");
+  scale.context.fillRect(x, lane.y + lane.height / 2 + (wait.kind === "sync" ? -6 : 2), width, 4);
+}
+
+/** Boots, candidacies, lines of the log and the like: a small diamond. */
 function drawMark(scale, mark, middle) {
   const x = scale.x(mark.at.time_us);
   if (x < scale.left || x > scale.right) return;

@@ -1,0 +1,74 @@
+//! The kinds of things that the programs of a run have shown: lines of logs, messages and assertions. A guided search keeps the
+//! plans whose runs show new ones.
+
+use std::collections::BTreeSet;
+use std::hash::{Hash, Hasher};
+use std::sync::Mutex;
+
+use siphasher::sip::SipHasher13;
+use squall_engine::trial::Outcome;
+
+/// The most kinds that are kept of one run.
+const SIGHTS_MAX: usize = 4_096;
+/// The most words of a shape, and the bytes of a message that count.
+const WORDS_MAX: usize = 16;
+const MESSAGE_BYTES: usize = 24;
+
+/// Returns the words of a line that stay the same when its numbers, times and identifiers change.
+pub fn line_shape(line: &str) -> String {
+    let is_fixed = |word: &&str| {
+        word.len() > 1
+            && word.chars().all(char::is_alphabetic)
+            && !word.chars().all(|one| one.is_ascii_hexdigit())
+    };
+    let words = line.split(|letter: char| !letter.is_alphanumeric()).filter(is_fixed);
+    words.take(WORDS_MAX).collect::<Vec<_>>().join(" ")
+}
+
+/// The fingerprints of what a run has shown.
+#[derive(Debug, Default)]
+pub(crate) struct Sights(Mutex<BTreeSet<u64>>);
+
+impl Sights {
+    fn note(&self, sight: impl Hash) {
+        let mut hasher = SipHasher13::new();
+        sight.hash(&mut hasher);
+        let mut all = self.0.lock().expect("no panic while they are in use");
+        if all.len() < SIGHTS_MAX {
+            all.insert(hasher.finish());
+        }
+    }
+
+    pub(crate) fn note_line(&self, line: &str) {
+        self.note(("line", line_shape(line)));
+    }
+
+    /// Notes the bytes of a message between servers: its size in octaves, and its first words if it is text.
+    pub(crate) fn note_message(&self, bytes: &[u8]) {
+        let head = str::from_utf8(&bytes[..bytes.len().min(MESSAGE_BYTES)]).ok();
+        let head = head
+            .filter(|head| head.bytes().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace()));
+        self.note(("message", bytes.len().checked_ilog2(), head.map(line_shape)));
+    }
+
+    /// Adds everything to the coverage of the run, with its kinds of messages and the assertions that it has met.
+    pub(crate) fn complete(&self, outcome: &mut Outcome) {
+        outcome
+            .messages
+            .iter()
+            .for_each(|(kind, counts)| self.note(("kind", kind, counts.sent.checked_ilog2())));
+        outcome.checks.iter().for_each(|check| self.note(("check", &check.check, check.reason.is_some())));
+        outcome.coverage.states.extend(self.0.lock().expect("no panic while they are in use").iter());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::line_shape;
+
+    #[test]
+    fn numbers_and_identifiers_are_no_part_of_a_shape() {
+        let lines = ["12:01 8e9e05c5 became leader at term 2", "12:44 fade became leader at term 17"];
+        assert_eq!(lines.map(line_shape), ["became leader at term"; 2]);
+    }
+}
