@@ -4,7 +4,8 @@
 //! Files of the host keep their times.
 
 use std::collections::BTreeMap;
-use std::fs::Metadata;
+use std::fs::{File, Metadata};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 use std::sync::MutexGuard;
 
@@ -29,9 +30,9 @@ pub(super) struct FileTimes {
 
 impl FileTimes {
     pub(super) fn new() -> Self {
-        let mut began = [0; 2];
-        // SAFETY: the place has the size of a `timespec`. The call goes to the kernel, because the thread may have simulated time.
-        unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_REALTIME_COARSE, began.as_mut_ptr()) };
+        // The clocks of this thread may be simulated, but the stamp that the kernel gives a new pipe is real.
+        let stamped = std::io::pipe().and_then(|(end, _)| File::from(OwnedFd::from(end)).metadata());
+        let began = stamped.map_or([0; 2], |pipe| [pipe.mtime() as u64, pipe.mtime_nsec() as u64]);
         Self { began, changed_ns: BTreeMap::new(), devices: Vec::new() }
     }
 
