@@ -17,9 +17,10 @@ use super::planned::PlannedFault;
 use super::target::Target;
 use super::trigger::Trigger;
 
-/// The shares of the seeds with crashes during slow syncs, and of those with stalls, in per cent.
-const SLOW_SYNCS_PERCENT: u64 = 40;
-const STALLS_PERCENT: u64 = 30;
+/// The shares of the seeds with crashes during slow syncs, with stalls, and with a power loss of all servers, in per cent.
+const SLOW_SYNCS_PERCENT: u64 = 35;
+const STALLS_PERCENT: u64 = 25;
+const POWER_LOSS_PERCENT: u64 = 20;
 /// The number of crashes during slow syncs.
 const AIMED: RangeInclusive<u64> = 2..=5;
 /// The extra times of the syncs around such a crash, in milliseconds.
@@ -31,6 +32,8 @@ const STALLS_US: [u64; 3] = [30_000, 200_000, 200_000];
 /// The time between two crashes after stalls, in milliseconds, and the most such crashes.
 const BETWEEN_CRASHES_MS: [u64; 2] = [300, 600];
 const CRASHES_MAX: usize = 20;
+/// The factor for that time in a cluster that cannot spare a server, and so serves nobody until the crashed one has started again.
+const WITHOUT_SPARE: u64 = 5;
 
 /// Draws the faults inside steps that a seed has, of the kinds for which `is_selected` returns true.
 pub(super) fn draw_faults(
@@ -46,6 +49,16 @@ pub(super) fn draw_faults(
         }
         share if share < SLOW_SYNCS_PERCENT + STALLS_PERCENT && is_selected("slow") => {
             stalls(is_selected("crash"), &mut draw, topology)
+        }
+        share
+            if share < SLOW_SYNCS_PERCENT + STALLS_PERCENT + POWER_LOSS_PERCENT
+                && is_selected("crash-all") =>
+        {
+            // A server that never syncs shows no event to aim at.
+            let (at_ms, quarter_ms) =
+                (draw.range(0..=topology.horizon_ms / 2), (topology.horizon_ms / 4).max(1));
+            let for_ms = length_ms(&mut draw, SHORTEST_MS..=200).min(quarter_ms);
+            vec![planned(at_ms, for_ms, None, ProcessFault::CrashAll { loss: DiskLoss::Unsynced })]
         }
         _ => Vec::new(),
     }
@@ -94,7 +107,7 @@ fn stalls(has_crashes: bool, draw: &mut Draw, topology: &Topology) -> Vec<Planne
     let slow = |server| ProcessFault::Slow { target: Target::Server(server), cost_us };
     let mut faults: Vec<_> =
         (0..topology.servers).map(|server| planned(0, for_ms, None, slow(server))).collect();
-    let between_ms = *draw.pick(&BETWEEN_CRASHES_MS);
+    let between_ms = *draw.pick(&BETWEEN_CRASHES_MS) * if topology.servers < 3 { WITHOUT_SPARE } else { 1 };
     let times =
         (1..).map(|nth| nth * between_ms).take_while(|at_ms| has_crashes && at_ms + SHORTEST_MS < for_ms);
     for at_ms in times.take(CRASHES_MAX) {

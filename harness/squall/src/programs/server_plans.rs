@@ -87,16 +87,16 @@ impl ServerPlans {
     }
 
     /// Replaces the faults by fewer and longer ones, in the proportion of the servers' failover to the usual one.
-    fn stretch_faults(&self, plan: &mut ClusterPlan, selection: &Selection, decide: &Decide) {
+    fn stretch_faults(&self, plan: &mut ClusterPlan, settings: &PlanSettings, decide: &Decide) {
         let (mut topology, factor_max) = (plan.config.topology(), plan.config.duration_ms / HORIZON_MS_MIN);
         if factor_max < 2 || self.actions.1 < 2 || plan.faults.is_empty() {
             return;
         }
-        let failover_ms = *self.failover_ms.get_or_init(|| self.measure_failover_ms(&plan.config));
+        let failover_ms = *self.failover_ms.get_or_init(|| self.measure_failover_ms(&settings.config));
         let factor = (failover_ms / USUAL_FAILOVER_MS).clamp(1, factor_max);
         (topology.horizon_ms, topology.recovery_ms) =
             (topology.horizon_ms / factor, topology.recovery_ms / factor);
-        let mut faults = nemesis::generate(selection, decide, &topology);
+        let mut faults = nemesis::generate(&settings.nemesis, decide, &topology);
         for planned in &mut faults {
             // A crash at an event needs no election to do its harm.
             let for_ms = if planned.on.is_some() { planned.for_ms } else { planned.for_ms * factor };
@@ -163,7 +163,7 @@ impl OwnSystem for ServerPlans {
             gather_in_bursts(&mut plan, *draw.pick(&BURST_LENGTHS));
         }
         if has("servers.stretched", STRETCHED_PPM).is_some() {
-            self.stretch_faults(&mut plan, &settings.nemesis, &decide);
+            self.stretch_faults(&mut plan, settings, &decide);
         }
         // A crash inside a step takes a single write.
         let is_aimed = plan.faults.iter().any(|planned| planned.on.is_some());
@@ -191,5 +191,51 @@ impl OwnSystem for ServerPlans {
 
     fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
         self.system_of(plan).run(plan, options)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use super::*;
+    use crate::experiment::{Experiment, ExperimentConfig};
+
+    /// The built-in cluster in the place of servers. It keeps the settings of the runs that measure it.
+    #[derive(Debug)]
+    struct Measured(Experiment, Mutex<Vec<RunConfig>>);
+
+    impl OwnSystem for Measured {
+        fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan {
+            self.1.lock().unwrap().extend((!settings.swarm).then(|| settings.config.clone()));
+            self.0.plan(seed)
+        }
+
+        fn check(&self, _: &ClusterPlan) -> Result<(), ExperimentError> {
+            Ok(())
+        }
+
+        fn bugs(&self) -> &[String] {
+            &[]
+        }
+
+        fn run(&self, plan: &ClusterPlan, _: RunOptions) -> Outcome {
+            self.0.run(plan)
+        }
+    }
+
+    #[test]
+    fn the_measured_failover_does_not_depend_on_the_seed_that_comes_first() {
+        let experiment = ExperimentConfig::default().experiment().unwrap();
+        let config = experiment.config().clone();
+        let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client: None, swarm: true };
+        let system = Arc::new(Measured(experiment, Mutex::default()));
+        for seed in 0..12 {
+            let (usual, actions) = (system.clone(), (Vec::new(), 5));
+            ServerPlans { usual, write_once: None, keys: 5, actions, failover_ms: OnceLock::new() }
+                .plan(&settings, seed);
+        }
+        let measured = system.1.lock().unwrap();
+        assert!(measured.len() > 2 && measured.iter().all(|config| *config == measured[0]), "{measured:?}");
     }
 }

@@ -26,7 +26,7 @@ use crate::sim::{Panic, PanicRecorder, RecordedWorld, Simulation, TurmoilFaults}
 
 use super::client_executor::{ClientExecutor, ClientFuture, StepWaker};
 use super::client_task::{ClientTask, SharedState};
-use super::config::limits;
+use super::config::{SERVERS_MODE, limits};
 use super::hosted_system::{ConnectClient, HostedSystem};
 use super::operations::{Operations, WorkloadOperations};
 use super::options::{RunOptions, Simulator};
@@ -410,6 +410,11 @@ impl Run {
         while !is_done(self) {
             if (self.clients.is_in_progress)() {
                 began = self.now();
+            }
+            // A slow server may need long for all final reads. It hangs only if none succeeds.
+            if self.clients.shared.phase.current() == RunPhase::Quiet && self.plan.config.mode == SERVERS_MODE
+            {
+                began = began.max(self.clients.shared.progress.borrow().last_success);
             }
             if self.now().0 - began.0 > bound.0 {
                 return Err(vec![self.hang(check, complaint, bound)]);
