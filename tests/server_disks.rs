@@ -1,11 +1,13 @@
 //! Faults inside the steps of programs: every fault of disks reaches a server, crashes are aimed at its syncs, and threads stall.
 
 use std::fs;
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::Value;
 
 use crate::common::command::{self, stderr, stdout};
 use crate::common::needs::{can_simulate_programs, has_program};
+use crate::common::replicas::{Replicas, assert_in_order};
 
 const SAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines");
 
@@ -87,7 +89,9 @@ fn crashes_are_aimed_at_syncs() {
             .map(|from| format!("on {event} from {from}ms: crash it losing unsynced for 50ms\n"))
             .concat()
     };
-    expect("answer-first", "", &crashes("reply-during-sync"), 1, "not linearizable");
+    let (_, story) = run("answer-first", "", &crashes("reply-during-sync"));
+    let cause = "was acknowledged before n1 had finished the fsync that covers it";
+    assert_in_order(&story, &[cause, "syncs data for", ", in ", "of data, which held write"]);
     expect("rewrite", "", &crashes("sync-begun"), 1, "not linearizable");
     expect("correct", "", "on sync-begun nth 9: crash it losing unsynced for 50ms", 0, "valid");
     expect("correct", "", "on sync-begun before send: crash it for 1s", 2, "a fault begins after sync-begun");
@@ -136,5 +140,16 @@ fn stalls_of_threads_show_a_race_and_spare_a_lock() {
         let record: Value =
             serde_json::from_str(&record.unwrap_or_else(|_| panic!("{}", stderr(&output)))).expect("JSON");
         assert_eq!(record["run"]["verdict"], expected, "{mode}, {nemesis}");
+        assert_eq!(record["story"]["name"] == "race", mode == "racing", "{}", record["story"]);
     }
+}
+
+/// Python compiles each module again whose time differs from the one that its cache has recorded.
+#[test]
+fn files_of_the_host_keep_their_times() {
+    let Some(servers) = Replicas::new(1, "correct", "ready = 'stat -c %Y old'") else { return };
+    let file = fs::File::create(servers.0.path().join("old")).expect("a file");
+    file.set_modified(UNIX_EPOCH + Duration::from_secs(1_750_000_000)).expect("a time");
+    servers.run("at 1s: pause n1 for 1ms", "--ops 4");
+    assert!(servers.file("log.txt").contains("stdout: 1750000000"), "{}", servers.file("log.txt"));
 }

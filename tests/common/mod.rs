@@ -5,4 +5,5 @@ pub(crate) mod bucket;
 pub(crate) mod command;
 pub(crate) mod needs;
 pub(crate) mod page;
+pub(crate) mod replicas;
 pub(crate) mod written;

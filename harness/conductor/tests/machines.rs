@@ -156,9 +156,9 @@ fn a_power_loss_names_what_it_takes() {
         let machine = machine_for(&command);
         run(&machine, &command);
         machine.lose_power(seed, Tearing::None).expect("files in memory");
-        machine.take_losses()
+        machine.take_losses().into_iter().map(|(words, text)| format!("{words}: {text}")).collect::<Vec<_>>()
     };
-    let all = ["the directory d", "bytes 3 to 6 of log: k1 7", "the file new with its 2 bytes"];
+    let all = ["bytes 3 to 6 of log: k1 7", "the file new with its 2 bytes: x", "the directory d: "];
     let found: Vec<_> = (0..LOSSES).map(losses).collect();
     assert!(found.iter().any(|losses| *losses == all), "{found:?}");
     assert!(found.iter().flatten().all(|loss| !loss.contains("kept")), "{found:?}");

@@ -3,6 +3,7 @@
 //! Squall does not know these programs. It finds an operation in a file or a message by its key and its value, so a rule stays
 //! silent if they are encoded.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::Violation;
@@ -31,6 +32,8 @@ const SHOWN_MAX: usize = 3;
 const REPETITIONS_MIN: usize = 10;
 /// The most characters that are shown of a message.
 const MESSAGE_CHARS_MAX: usize = 100;
+/// The most errors of clients that are shown.
+const ERRORS_MAX: usize = 2;
 /// The number of other writes that are searched in the messages between servers.
 const SAMPLES_MAX: usize = 20;
 
@@ -41,7 +44,10 @@ pub(super) fn find_cause(
     missed: Option<MissedWrite>,
 ) -> Option<Cause> {
     if violation.kind == "hang" {
-        return repeated_message(run);
+        return repeated_message(run).or_else(|| lasting_errors(run));
+    }
+    if violation.kind == "exit" {
+        return exit_after_crash(run);
     }
     let named: Vec<_> = named_operations(run, violation).into_iter().map(|id| &run.operations[id]).collect();
     let (writes, reader) = match missed {
@@ -53,7 +59,7 @@ pub(super) fn find_cause(
     if violation.kind.contains("duplicate") || violation.kind.contains("twice") {
         return named.iter().find_map(|one| doubled_message(run, one)).or_else(|| race(run, &named));
     }
-    let rules: [Rule; 3] = [lost_write, crash_after_stall, unreplicated_write];
+    let rules: [Rule; 3] = [lost_write, unreplicated_write, crash_after_stall];
     let of_write = |rule: Rule| writes.iter().find_map(|write| rule(run, write, reader));
     rules.into_iter().find_map(of_write).or_else(|| race(run, &named))
 }
@@ -193,7 +199,7 @@ fn payload(entry: &TraceEntry) -> Option<(&str, &str)> {
     entry.detail.split_once(" bytes on ")?.1.split_once(": ")
 }
 
-/// A write was acknowledged when no server had received it from another, although other writes show in such messages.
+/// A write was acknowledged when no server had received it from another, although most writes show in such messages.
 fn unreplicated_write(
     run: &RecordedRun<'_>,
     write: &RecordedOperation,
@@ -211,9 +217,17 @@ fn unreplicated_write(
         later.iter().filter(|entry| entry.what == "receive" && payload(entry).is_some_and(carries)).collect()
     };
     let (answer, call) = (write.answer.as_ref()?, &write.call);
-    let mut others = run.operations.iter().filter(|one| is_acknowledged(one)).take(SAMPLES_MAX);
-    let is_alone = arrivals(write, false).iter().all(|arrival| arrival.time > answer.at_us);
-    if !is_alone || !others.any(|other| !arrivals(other, false).is_empty()) {
+    let others: Vec<_> = run.operations.iter().filter(|one| is_acknowledged(one)).take(SAMPLES_MAX).collect();
+    let shown = others.iter().filter(|other| !arrivals(other, false).is_empty()).count();
+    // The write may be anywhere in a message that names its key, and in the part of a message that is not recorded.
+    let (key, value) = (call.split(' ').nth(1)?, call.rsplit(' ').next()?);
+    let may_hold = |(id, text): (&str, &str)| {
+        !of_clients.contains(id) && (text.ends_with('…') || text.contains(key) && text.contains(value))
+    };
+    let mut during = trace.iter().filter(|entry| (write.invoked_us..=answer.at_us).contains(&entry.time));
+    if shown * 2 <= others.len()
+        || during.any(|entry| entry.what == "receive" && payload(entry).is_some_and(may_hold))
+    {
         return None;
     }
     let server = arrivals(write, true).first().map_or(&answer.server, |arrival| &arrival.node);
@@ -277,23 +291,28 @@ fn doubled_message(run: &RecordedRun<'_>, write: &RecordedOperation) -> Option<C
     )
 }
 
-/// After all faults had ended, a server sent one message again and again that it had never sent before the first fault.
+/// After all faults had ended, a server sent one message again and again that is much larger than most of those before the first
+/// fault. The others may be heartbeats.
 fn repeated_message(run: &RecordedRun<'_>) -> Option<Cause> {
     let healed_us = run.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness)?.1;
     let calm_us = run.outcome.faults.iter().map(|fault| fault.start_us).min()?;
-    let (mut usual, mut counts) = (BTreeSet::new(), BTreeMap::new());
+    let (mut usual, mut counts) = (Vec::new(), BTreeMap::new());
     let is_server = |node: &String| run.outcome.nodes.contains(node);
     for entry in run.outcome.trace.iter().filter(|entry| entry.what == "send" && is_server(&entry.node)) {
         let Some(((_, text), peer)) = payload(entry).zip(entry.peer.as_ref()) else { continue };
         let size = entry.detail.split(" bytes on ").next().and_then(|size| size.rsplit([' ', '(']).next());
         let size: usize = size.and_then(|size| size.parse().ok()).unwrap_or(0);
         if entry.time <= calm_us {
-            usual.insert(size);
-        } else if entry.time >= healed_us && !usual.contains(&size) {
+            usual.push(size);
+        } else if entry.time >= healed_us {
             counts.entry((&entry.node, peer, size, text)).or_insert((0, entry.time)).0 += 1;
         }
     }
-    let repeated = counts.into_iter().filter(|(_, (count, _))| *count >= REPETITIONS_MIN);
+    usual.sort_unstable();
+    let size_min = usual.get(usual.len() / 2).map_or(0, |median| 2 * median);
+    let repeated = counts
+        .into_iter()
+        .filter(|((.., size, _), (count, _))| *count >= REPETITIONS_MIN && *size > size_min);
     let ((server, peer, size, text), (count, first_us)) =
         repeated.max_by_key(|((.., size, _), (count, _))| size * count)?;
     let words =
@@ -303,4 +322,40 @@ fn repeated_message(run: &RecordedRun<'_>) -> Option<Cause> {
         first_us,
         format!("{server} sends {peer}, for the first of these times: {}", shortened(text)),
     ))
+}
+
+/// No operation has succeeded since a fault, and after all faults the clients still get errors.
+fn lasting_errors(run: &RecordedRun<'_>) -> Option<Cause> {
+    let healed_us = run.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness)?.1;
+    let answers = run.operations.iter().filter(|one| one.ending == Ending::Answered);
+    let last = answers.max_by_key(|one| one.ended_us)?;
+    let last_us = last.ended_us.filter(|last_us| *last_us < healed_us)?;
+    let mut counts = BTreeMap::<_, usize>::new();
+    for line in run.outcome.lines.iter().filter(|line| line.time / 1_000 >= healed_us) {
+        line.error.iter().for_each(|error| *counts.entry(shortened(error)).or_default() += 1);
+    }
+    let mut errors: Vec<_> = counts.into_iter().collect();
+    errors.sort_by_key(|(_, count)| Reverse(*count));
+    let shown: Vec<_> = errors.iter().take(ERRORS_MAX).map(|(error, _)| format!("\"{error}\"")).collect();
+    let (last_ms, shown) = (last_us / 1_000, Some(shown.join(" and ")).filter(|all| !all.is_empty())?);
+    let text = format!(
+        "no operation succeeded after {last_ms} ms; when all faults had ended, clients still got {shown}"
+    );
+    // The steps then show the fault with which the service ended.
+    let starts =
+        run.outcome.faults.iter().filter(|fault| fault.withheld.is_none()).map(|fault| fault.start_us);
+    let struck_us = starts.filter(|start_us| *start_us >= last_us).min().unwrap_or(last_us);
+    let step = format!("{} of client {} is the last operation that succeeds", last.call, last.client);
+    Some(Cause::new(String::new(), text, struck_us).shown_by(last_us, step))
+}
+
+/// A server has ended by itself after a crash. The steps then show what that crash took.
+fn exit_after_crash(run: &RecordedRun<'_>) -> Option<Cause> {
+    let (_, exit) = run.breach()?;
+    let server = &exit.node;
+    let crash = events(run, "crash", (0, exit.time)).rfind(|event| name(run, event) == server)?;
+    let text = format!("{server} ended {} after a crash", duration(exit.time - crash.time.0));
+    let cause =
+        Cause::new(server.clone(), text, crash.time.0).shown_by(crash.time.0, format!("{server} crashes"));
+    Some(cause.shown_by(exit.time, format!("{server} ends")))
 }

@@ -95,7 +95,7 @@ pub(super) fn find_steps(
         }
     }
     if !chosen.iter().any(|event| event.text.contains(HELD)) {
-        chosen.extend(lost_changes(run, violation, (from_us, to_us), missed.is_some()));
+        chosen.extend(lost_changes(run, violation, cause, (from_us, to_us), missed.is_some()));
     }
     chosen.sort();
     chosen.into_iter().map(|Event { at_us, text, .. }| StoryStep { at_us, text }).collect()
@@ -192,20 +192,26 @@ fn faults(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Vec<Event> {
 fn lost_changes(
     run: &RecordedRun<'_>,
     violation: &Violation,
+    cause: Option<&Cause>,
     (from_us, to_us): (u64, u64),
     is_first: bool,
 ) -> Vec<Event> {
     let all = run.outcome.node_events.iter().filter(|event| event.kind == "lost");
-    let mut lost = all.clone().filter(|event| (from_us..=to_us).contains(&event.time.0));
+    let ended = cause.map(|cause| &cause.party).filter(|_| violation.kind == "exit");
+    let mut lost = all.clone().filter(|event| {
+        (from_us..=to_us).contains(&event.time.0)
+            && ended.is_none_or(|node| *node == run.outcome.nodes[event.server])
+    });
     let Some(chosen) = (if is_first { lost.next() } else { lost.next_back() }) else { return Vec::new() };
     let node = &run.outcome.nodes[chosen.server];
     let mut own: Vec<_> =
         (1..).zip(all.filter(|event| (event.time, event.server) == (chosen.time, chosen.server))).collect();
     // The last words of a server may name the file that it misses.
+    let plain = |text: &str| text.to_lowercase().replace(['-', '_'], " ");
     let is_named = |word: &str| {
         word.len() > 4
             && word.contains(['.', '/', '-'])
-            && violation.message.contains(word.rsplit('/').next().unwrap_or(word))
+            && plain(&violation.message).contains(&plain(word.rsplit('/').next().unwrap_or(word)))
     };
     own.sort_by_key(|(_, event)| {
         !event.detail.split(": ").next().unwrap_or_default().split(' ').any(is_named)

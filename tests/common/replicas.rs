@@ -1,0 +1,52 @@
+//! A cluster of the sample servers in `machines/replicas.py`, and the commands that are run on it.
+
+use std::fs;
+
+use tempfile::TempDir;
+
+use super::command::{done, folder, stderr, stdout};
+use super::needs::{can_simulate_servers, has_program};
+
+pub(crate) const SERVER: &str =
+    concat!("python3 -uS ", env!("CARGO_MANIFEST_DIR"), "/tests/machines/replicas.py");
+
+/// A directory with a cluster file.
+pub(crate) struct Replicas(pub(crate) TempDir);
+
+impl Replicas {
+    /// Describes so many servers in a mode, with further keys. Returns `None` if the test must be skipped.
+    pub(crate) fn new(nodes: u32, mode: &str, keys: &str) -> Option<Self> {
+        let client = "kind = 'http'\nread_list = { get = '/{key}' }\nappend = { put = '/{key}/{value}' }";
+        let command = format!("{SERVER} {mode} {{name}} {{each:{{name}}| }}");
+        let text = format!("nodes = {nodes}\nport = 80\ncommand = '{command}'\n{keys}\n[client]\n{client}");
+        let folder = folder();
+        fs::write(folder.path().join("cluster.toml"), text).expect("a file");
+        (can_simulate_servers() && has_program("python3")).then_some(Self(folder))
+    }
+
+    /// Runs a command on the servers. Returns its exit code and its output.
+    pub(crate) fn squall(&self, command: &str) -> (i32, String) {
+        let output = done(self.0.path(), &format!("{command} --programs cluster.toml"));
+        (output.status.code().expect("a code"), stdout(&output) + &stderr(&output))
+    }
+
+    /// Runs two seconds under a plan of faults.
+    pub(crate) fn run(&self, plan: &str, options: &str) -> (i32, String) {
+        fs::write(self.0.path().join("faults"), plan).expect("a file");
+        let shrink = if options.contains("--shrink") { "" } else { "--shrink 0s" };
+        self.squall(&format!("run --plan faults --clients 4 --duration 2s {shrink} {options}"))
+    }
+
+    /// Returns a file of the last run.
+    pub(crate) fn file(&self, name: &str) -> String {
+        fs::read_to_string(self.0.path().join("results/latest").join(name)).unwrap_or_default()
+    }
+}
+
+/// Asserts that a text has these parts in this order.
+#[track_caller]
+pub(crate) fn assert_in_order(text: &str, parts: &[&str]) {
+    parts
+        .iter()
+        .fold(text, |rest, part| rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} in\n{text}")).1);
+}

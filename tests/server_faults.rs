@@ -1,0 +1,96 @@
+//! Aimed faults of servers: the leader, lines of the log, the actions of an operator, and the plans that seeds draw.
+
+use serde_json::Value;
+
+use crate::common::replicas::{Replicas, SERVER, assert_in_order};
+
+#[test]
+fn the_leader_is_inferred_from_traffic_unless_a_command_names_it() {
+    for (keys, leader) in [("", "n2"), ("leader = { command = 'test {name} = n3' }", "n3")] {
+        let Some(servers) = Replicas::new(3, "correct", keys) else { return };
+        let (_, text) = servers.run("at 1s: pause leader for 100ms", "");
+        assert!(
+            servers.file("history.jsonl").contains(&format!("pause {leader} ({leader} leads)")),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn a_line_of_the_log_triggers_a_fault() {
+    let Some(servers) = Replicas::new(3, "correct", "") else { return };
+    let plan =
+        "at 300ms: crash n3 for 50ms\non log /^cor+ect (starts|#: Ends)$/: pause it for 200ms # a comment";
+    let (_, text) = servers.run(plan, "");
+    assert!(servers.file("history.jsonl").contains("\"pause n3\""), "{text}");
+    let (code, text) = servers.run("on log /a(/: crash it for 1s", "");
+    assert!(code == 2 && text.contains("1:8: \"/a(/\" is no regular expression"), "{text}");
+}
+
+#[test]
+fn an_operator_stops_upgrades_and_replaces_servers() {
+    let keys = format!(
+        "[operator]\nstop = 'SIGTERM'\ntransfer = 'echo hands over'\nremove = 'echo removes {{name}}'\n\
+         add = \"sh -c 'test -e asked && echo adds {{name}} || ! touch asked'\"\nupgrade = '{SERVER} new {{name}} n1 n2 n3'"
+    );
+    let Some(servers) = Replicas::new(3, "old", &keys) else { return };
+    let plan = "at 100ms: stop n1 for 100ms\nat 400ms: transfer leader for 1ms\nat 600ms: rejoin n3 for 100ms\n\
+        at 1300ms: upgrade n2 for 100ms\nat 1600ms: crash n2 for 50ms";
+    let (code, text) = servers.run(plan, "--check-determinism");
+    assert!(matches!(code, 0 | 4), "{text}");
+    let lines = [
+        ("n1", "ends in order"),
+        ("n1", "old starts"),
+        ("n2", "hands over"),
+        ("n3", "removes n3"),
+        ("n3", "ends in order"),
+        ("n3", "adds n3"),
+        ("n3", "old starts"),
+        ("n2", "ends in order"),
+        ("n2", "new starts"),
+        ("n2", "new starts"),
+    ];
+    let log = servers.file("log.txt");
+    let output = log
+        .lines()
+        .filter_map(|line| Some((line.split_whitespace().nth(2)?, line.split_once("stdout: ")?.1)));
+    assert_eq!(output.skip(3).collect::<Vec<_>>(), lines, "{log}");
+}
+
+#[test]
+fn a_server_that_does_not_stop_is_killed_and_a_missing_command_is_named() {
+    let Some(servers) = Replicas::new(1, "stubborn", "operator.stop = 'SIGTERM'") else { return };
+    let (_, text) = servers.run("at 100ms: stop n1 for 100ms\nat 1s: upgrade n1 for 100ms", "");
+    assert_in_order(&text, &["the fault upgrade did not happen"]);
+    let (_, text) = servers.squall("run --plan faults --clients 2 --duration 6s --ops 10");
+    assert_in_order(&text, &["n1 did not end within 5s after `stop`, and was killed"]);
+}
+
+#[test]
+fn seeds_draw_actions_bursts_and_keys_that_are_written_once() {
+    let Some(servers) = Replicas::new(1, "correct", "operator.stop = 'SIGTERM'") else { return };
+    let file = servers.0.path().join("cluster.toml");
+    let text = std::fs::read_to_string(&file).expect("a file");
+    std::fs::write(&file, text + "\nread = { get = '/{key}' }\nwrite = { put = '/{key}/{value}' }")
+        .expect("a file");
+    let experiment =
+        squall::programs::experiment_with(&file.to_string_lossy(), "servers", "register").expect("servers");
+    let plans: Vec<Value> =
+        (0..100).map(|seed| serde_json::to_value(experiment.plan(seed)).expect("JSON")).collect();
+    let count = |has: &dyn Fn(&Value) -> bool| plans.iter().filter(|plan| has(plan)).count();
+    let steps = |plan: &Value| plan["script"][0].as_array().cloned().expect("steps");
+    let actions = count(&|plan| plan["faults"].to_string().contains("operator-stop"));
+    let bursts = count(&|plan| {
+        steps(plan).iter().filter(|step| step["pause_ms"] == 0).count() * 3 > steps(plan).len()
+    });
+    let write_once = count(&|plan| {
+        steps(plan)
+            .iter()
+            .all(|step| (step["step"]["f"] == "write") == (step["step"]["slot"].as_u64() >= Some(3)))
+    });
+    assert!(
+        [actions, bursts, write_once].iter().all(|count| (15..80).contains(count)),
+        "{actions} {bursts} {write_once}"
+    );
+    assert!((0..100).all(|seed| experiment.for_plan(&experiment.plan(seed)).is_ok()));
+}

@@ -1,0 +1,113 @@
+//! The story of a failure of servers names its cause, shrinking has a limit of runs, and a debugger gets a stopped server.
+
+use crate::common::needs::has_program;
+use crate::common::page;
+use crate::common::replicas::{Replicas, assert_in_order};
+
+#[test]
+fn a_checkpoint_during_a_stall_is_named() {
+    let Some(servers) = Replicas::new(1, "checkpoints", "") else { return };
+    let crashes = (1..8).map(|nth| format!("on sync-after-stall from {}ms: crash it for 50ms\n", nth * 200));
+    let plan = format!("at 0s: slow n1 by 200000us for 2s\n{}", crashes.collect::<String>());
+    let failing =
+        (0..8).map(|seed| servers.run(&plan, &format!("--seed {seed}"))).find(|(code, _)| *code == 1);
+    let (_, text) = failing.expect("a failing seed");
+    assert_in_order(
+        &text,
+        &[
+            "a thread of n1 stalled",
+            "before the output of \"applying\", in ",
+            "syncs checkpoint",
+            "n1 crashes",
+        ],
+    );
+    let marks = page::embedded(&servers.file("report.html")).to_string();
+    assert!(marks.contains("\"kind\":\"stall\"") && marks.contains("\"kind\":\"sync\""));
+}
+
+#[test]
+fn an_answer_before_the_replication_is_named() {
+    let Some(servers) = Replicas::new(2, "replicates-late", "") else { return };
+    let (_, text) = servers.run("at 1900ms: pause n1 for 1ms", "");
+    assert_in_order(&text, &["acknowledged append", "before any other server had received it"]);
+}
+
+#[test]
+fn a_doubled_message_is_named_and_shrinking_counts_its_runs() {
+    let Some(servers) = Replicas::new(2, "forwards-twice", "") else { return };
+    let (_, text) = servers.run("at 1900ms: pause n1 for 1ms", "--shrink 6runs");
+    assert_in_order(&text, &["n2 received the message with append", "n2 receives from n1: GET /k"]);
+    assert_in_order(&text, &["shrinking reached its limit after 6 runs"]);
+    assert_in_order(
+        &servers.run("at 1s: pause n1 for 1ms", "--shrink 6laps").1,
+        &["or runs such as 100runs"],
+    );
+}
+
+#[test]
+fn a_repeated_message_and_a_new_line_of_the_log_are_named() {
+    let Some(servers) = Replicas::new(2, "loops", "recovery_timeout_s = 7") else { return };
+    let (_, text) = servers.run("at 0s: crash-all for 2s", "--ops 4");
+    assert_in_order(&text, &["the same 226 bytes", "logs: ERROR the snapshot was refused"]);
+    assert_in_order(&text, &["for the first of these times: GET /snapshot!"]);
+}
+
+#[test]
+fn the_fault_that_ends_the_service_and_the_lasting_error_are_named() {
+    let Some(servers) = Replicas::new(1, "forgets", "recovery_timeout_s = 1\ndisk = 'strict'") else {
+        return;
+    };
+    let (_, text) = servers.run("at 300ms: crash n1 losing unsynced for 100ms\nat 1s: pause n1 for 1ms", "");
+    let error = "clients still got \"the server closed the connection\"";
+    assert_in_order(&text, &[error, "is the last operation that succeeds", "n1 loses the directory table"]);
+}
+
+#[test]
+fn the_loss_before_an_exit_is_named() {
+    let Some(servers) = Replicas::new(2, "exits", "disk = 'strict'") else { return };
+    let (_, text) = servers.run("at 300ms: crash-all losing unsynced for 100ms", "");
+    assert_in_order(&text, &["no table", "after a crash", " loses the directory table", " ends"]);
+}
+
+#[test]
+fn a_debugger_gets_the_stopped_process() {
+    let Some(servers) = Replicas::new(2, "correct", "") else { return };
+    servers.run("at 1s: pause n1 for 1ms", "--ops 40");
+    let debugger = servers.0.path().join("debugger");
+    std::fs::write(
+        &debugger,
+        "tr '\\0' ' ' </proc/$2/cmdline; sleep 0.2; grep -h State /proc/$2/task/*/status",
+    )
+    .expect("a file");
+    let replay = |options: &[&str]| {
+        let mut command =
+            crate::common::command::squall(servers.0.path(), "replay results/latest --programs cluster.toml");
+        let output = command.args(options).output().expect("it runs");
+        String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned()
+    };
+    let text = replay(&["--debug", "n2", "--at", "300ms", "--debugger", "sh debugger"]);
+    assert_in_order(&text, &["n2 is stopped at 3", "correct n2 n1 n2", "T (stopped)"]);
+    assert_in_order(&replay(&["--debug", "n3", "--at", "1s"]), &["the run has 2 nodes"]);
+    assert_in_order(&replay(&["--debug", "n1", "--at", "1h"]), &["n1 does not run at 3600000 ms or later"]);
+    assert_in_order(
+        &replay(&["--debug", "n1", "--at", "1s", "--debugger", "no-such"]),
+        &["cannot start no-such"],
+    );
+}
+
+#[test]
+#[ignore = "slow: .ci/long servers"]
+fn gdb_shows_the_stack_of_a_server() {
+    let Some(servers) = Replicas::new(1, "correct", "").filter(|_| has_program("gdb")) else { return };
+    servers.run("at 1s: pause n1 for 1ms", "--ops 40");
+    let mut command = crate::common::command::squall(
+        servers.0.path(),
+        "replay results/latest --programs cluster.toml --debug n1 --at 1500ms",
+    );
+    let output =
+        command.args(["--debugger", "gdb -batch -iex 'set sysroot /' -ex bt"]).output().expect("it runs");
+    assert_in_order(
+        &String::from_utf8_lossy(&output.stdout),
+        &["#0 ", "accept4", "_PyEval_EvalFrameDefault"],
+    );
+}
