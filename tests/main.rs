@@ -27,6 +27,7 @@ mod golden;
 mod guide;
 #[cfg(feature = "io-faults")]
 mod io_faults;
+mod known_bugs;
 mod layers;
 mod life_cycle;
 mod machines;
@@ -50,6 +51,8 @@ mod report_sample;
 mod requirements;
 mod server_clients;
 mod server_disks;
+mod server_faults;
+mod server_stories;
 #[cfg(unix)]
 mod servers;
 mod sharded;

@@ -156,7 +156,9 @@ fn the_module_joins_the_path_of_the_user() {
         let keys = format!("{SERVER}\nenvironment = {{ PYTHONPATH = '/own' }}");
         let cluster = Cluster::new(&keys, &program("assert '/own' in sys.path"));
         cluster.expect(&format!("{RUN} --check-determinism"), 0, "valid: register");
-        cluster.expect(&format!("{RUN} --real-time"), 0, "valid: register");
+        // The number of operations, unlike their time, does not depend on the speed of the machine.
+        let real = "run --nemesis none --ops 80 --clients 4 --shrink 0s --real-time";
+        cluster.expect(real, 0, "valid: register");
     }
 }
 

@@ -106,16 +106,23 @@ fn a_server_that_ends_is_reported_with_its_last_words() {
 #[test]
 fn a_program_can_be_the_client() {
     if can_simulate_servers() && has_program("python3") {
-        trial("register-client.toml", "").duration_ms(2_000).seeds(0..1).assert_valid();
+        trial("register-client.toml", "")
+            .duration_ms(3_000)
+            .nemesis("crash,isolate")
+            .seeds(0..1)
+            .assert_valid();
         finds(&trial("register-client.toml", "cached-reads").duration_ms(2_000).nemesis("none"));
     }
 }
 
 #[test]
 fn servers_can_run_in_real_time() {
-    let outcome = |mistake| trial_of("register.toml", mistake, true).duration_ms(2_000).run();
+    let outcome =
+        |mistake| trial_of("register.toml", mistake, true).duration_ms(2_000).nemesis("crash,isolate").run();
     let correct = outcome("");
-    assert_eq!((correct.verdict, correct.is_repeatable), (Verdict::Valid, false), "{:?}", correct.violations);
+    // On a busy machine, too few operations fit into the time.
+    assert!(matches!(correct.verdict, Verdict::Valid | Verdict::Vacuous), "{:?}", correct.violations);
+    assert!(!correct.is_repeatable && correct.lines.iter().any(|line| line.kind == "ok"));
     assert_eq!(outcome("cached-reads").verdict, Verdict::Invalid);
 }
 

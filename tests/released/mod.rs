@@ -178,13 +178,11 @@ fn stored_soaks_merge_to_their_sum() {
             let number = |summary: &Value| summary.pointer(field).and_then(Value::as_u64).expect("a number");
             assert_eq!(number(&merged), parts.iter().map(number).sum::<u64>(), "{release}: {field}");
         }
-        // A guided soak is recognized. Only the build that began it can resume it.
-        let output = squall(&folder, &format!("merge {}", soak("guided").display()));
-        assert!(
-            stderr(&output).contains("it holds results of `squall soak --guided`"),
-            "{release}: {}",
-            stderr(&output)
-        );
+        let output = squall(&folder, &format!("merge {} --json", soak("guided").display()));
+        let (merged, stored) = (json(&stdout(&output)), json(&text(&soak("guided").join("summary.json"))));
+        for field in ["verdict", "runs", "states"] {
+            assert_eq!(merged[field], stored[field], "{release}: {field}");
+        }
     }
     let lines =
         files(&released("3ce1c2e/results/guided")).into_iter().find(|path| path.ends_with("seeds.jsonl"));

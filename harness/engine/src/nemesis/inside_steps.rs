@@ -32,7 +32,7 @@ const STALLS_US: [u64; 3] = [30_000, 200_000, 200_000];
 /// The time between two crashes after stalls, in milliseconds, and the most such crashes.
 const BETWEEN_CRASHES_MS: [u64; 2] = [300, 600];
 const CRASHES_MAX: usize = 20;
-/// The factor for that time in a cluster that cannot spare a server, and so serves nobody until the crashed one has started again.
+/// The factor for that time in a cluster that cannot spare a server, and so serves no client until the crashed one has started again.
 const WITHOUT_SPARE: u64 = 5;
 
 /// Draws the faults inside steps that a seed has, of the kinds for which `is_selected` returns true.

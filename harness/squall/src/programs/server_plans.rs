@@ -151,7 +151,8 @@ fn write_once(plan: &mut ClusterPlan) {
         }
     }
     plan.config.keys = WRITE_ONCE_KEYS;
-    plan.minima.iter_mut().for_each(|minima| minima.concurrent_percent /= 2);
+    // Such a plan tests durability, and keeps its writes apart on purpose.
+    plan.minima.iter_mut().for_each(|minima| minima.concurrent_percent = 0);
 }
 
 impl OwnSystem for ServerPlans {

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use squall_checker::Verdict;
 
 use crate::clocks::{Stopwatch, Timestamp};
@@ -178,6 +179,23 @@ fn finish(
     Ok(caught.unwrap_or(verdict.into()))
 }
 
+/// Reads a line of a guided soak. Release 9e9413f wrote a whole batch into one.
+fn runs_in_line(line: &[u8]) -> serde_json::Result<Vec<GuidedRun>> {
+    #[derive(Deserialize)]
+    struct Batch {
+        runs_before: u64,
+        runs: Vec<Map<String, Value>>,
+    }
+    let Ok(Batch { runs_before, runs }) = serde_json::from_slice(line) else {
+        return Ok(vec![serde_json::from_slice(line)?]);
+    };
+    let numbered = |(number, mut run): (u64, Map<String, Value>)| {
+        run.extend([("number".into(), number.into()), ("elapsed_ms".into(), 0.into())]);
+        serde_json::from_value(run.into())
+    };
+    (runs_before..=u64::MAX).zip(runs).map(numbered).collect()
+}
+
 /// Combines the shards of a guided search in a folder, which gets this path. `output` has true if the summary is also wanted as JSON.
 pub(in crate::cli) fn merge(
     (console, is_json): (&Console, bool),
@@ -192,11 +210,11 @@ pub(in crate::cli) fn merge(
         let seeds = config_of(source)?.seeds;
         divisions.insert((seeds.range.start, seeds.shard.count));
         source.lines(&mut |_, text| {
-            let run: GuidedRun =
-                serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
-            let number = number_among_all(&seeds, run.number);
-            let known = runs.entry(number).or_insert_with(|| GuidedRun { number, ..run.clone() });
-            differing = differing.or((known.digest != run.digest).then_some(number));
+            for run in runs_in_line(text.as_bytes()).map_err(|error| error.to_string())? {
+                let number = number_among_all(&seeds, run.number);
+                let known = runs.entry(number).or_insert_with(|| GuidedRun { number, ..run.clone() });
+                differing = differing.or((known.digest != run.digest).then_some(number));
+            }
             Ok(())
         })?;
         let named = |(from, record): (std::path::PathBuf, _)| {

@@ -1,0 +1,43 @@
+"""Registers on PySyncObj, behind HTTP. Every operation goes through the log, reads too."""
+
+import socket
+import sys
+from contextlib import suppress
+from functools import partial
+
+from pysyncobj import SyncObj, SyncObjConf, replicated
+
+
+class Registers(SyncObj):
+    def __init__(self, name: str, names: list[str]) -> None:
+        others = [f"{other}:4321" for other in names if other != name]
+        super().__init__(f"{name}:4321", others, SyncObjConf(journalFile="journal", connectionRetryTime=0.5, useFork=False))
+        self.values: dict[str, str] = {}
+
+    @replicated
+    def execute(self, method: str, path: str, value: str) -> tuple[int, str]:
+        key, is_conditional, expected = path.partition("?")
+        old = self.values.get(key, "")
+        if method == "GET":
+            return (200 if old else 404), old
+        if is_conditional and old != expected:
+            return 412, ""
+        self.values[key] = value
+        return 200, ""
+
+
+def answer(connection: socket.socket, result: tuple[int, str], error: int) -> None:
+    status, body = (503, f"error {error}") if error else result
+    with connection, suppress(OSError):
+        connection.sendall(f"HTTP/1.0 {status} -\r\n\r\n{body}".encode())
+
+
+registers = Registers(sys.argv[1], sys.argv[2:])
+listener = socket.create_server(("", 8080))
+while True:
+    connection, _ = listener.accept()
+    with suppress(OSError):
+        head, _, body = connection.recv(4096).decode().partition("\r\n\r\n")
+        if head:
+            method, path = head.split()[:2]
+            registers.execute(method, path, body, callback=partial(answer, connection))

@@ -1,0 +1,101 @@
+//! The default faults find the bugs of `docs/known-bugs.md`. Each test prints the figures of its row.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::{env, fs};
+
+use serde_json::Value;
+
+use crate::common::command::{examples, folder, squall, stderr};
+use crate::common::needs::{can_simulate_servers, skip};
+
+/// A version of a server, and the file that runs it.
+struct Server {
+    path: OsString,
+    file: PathBuf,
+}
+
+impl Server {
+    /// Finds a version among the folders that `.ci/long known-bugs` has made. Returns `None` if the test must be skipped.
+    fn new(version: &str, file: &str) -> Option<Self> {
+        let Some(folder) = env::var_os("SQUALL_OLD_SERVERS") else {
+            skip("SQUALL_OLD_SERVERS is not set");
+            return None;
+        };
+        let own = PathBuf::from(folder).join(version).join("bin");
+        assert!(own.is_dir(), "{} is missing", own.display());
+        let others = env::var_os("PATH").expect("a PATH");
+        let path = env::join_paths([own].into_iter().chain(env::split_paths(&others))).expect("paths");
+        can_simulate_servers().then(|| Self { path, file: examples().join(file) })
+    }
+
+    /// Runs one seed. Returns its line of `seeds.jsonl` and the output.
+    fn soak(&self, seed: u64, options: &str) -> (Value, String) {
+        let folder = folder();
+        let line = format!("soak --programs {} --seed {seed} {options}", self.file.display());
+        let output = squall(folder.path(), &line).env("PATH", &self.path).output().expect("it runs");
+        let line = fs::read_to_string(folder.path().join("results/latest/seeds.jsonl"));
+        let line = line.unwrap_or_else(|_| panic!("{}", stderr(&output)));
+        (serde_json::from_str(&line).expect("one line"), stderr(&output))
+    }
+}
+
+/// Asserts that one of so many seeds has a story with these words, and shrinks it. The fixed version must pass that seed.
+fn assert_found(file: &str, version: &str, seeds: u64, words: &str, fixed: Option<(&str, &str)>) {
+    let Some(server) = Server::new(version, file) else { return };
+    let mut cpu_us = 0;
+    let seed = (0..seeds).find(|seed| {
+        let (line, text) = server.soak(*seed, "--shrink 0s");
+        cpu_us += line["cpu_us"].as_u64().expect("a time");
+        line["verdict"] == "invalid" && text.contains(words)
+    });
+    let seed = seed.unwrap_or_else(|| panic!("none of {seeds} seeds shows {words:?}"));
+    println!(
+        "{file}, {version}: seed {seed}, after {} CPU seconds\n{}",
+        cpu_us / 1_000_000,
+        server.soak(seed, "").1
+    );
+    if let Some(server) = fixed.and_then(|(version, file)| Server::new(version, file)) {
+        let (line, text) = server.soak(seed, "--shrink 0s");
+        assert_eq!(line["verdict"], "valid", "{text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_etcd_answers_before_its_sync() {
+    let file = "known-bugs/etcd-1.toml";
+    assert_found(file, "etcd-3.5.1", 20, "before n1 had finished the fsync", Some(("etcd-3.5.16", file)));
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_etcd_stores_its_index_before_the_write() {
+    let file = "servers/etcd.toml";
+    assert_found(file, "etcd-3.5.1", 120, "stalled in etcdserver.", Some(("etcd-3.5.16", file)));
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_nats_answers_without_a_sync() {
+    let fixed = Some(("nats-2.12.1", "known-bugs/nats-synced.toml"));
+    assert_found("servers/nats.toml", "nats-2.12.1", 20, "had not synced it", fixed);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_nats_accepts_two_updates_of_one_revision() {
+    assert_found("known-bugs/nats-updates.toml", "nats-2.9.10", 10, "not exactly-once", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_a_failover_of_sentinels_loses_writes() {
+    assert_found("servers/valkey.toml", "gallery", 20, "before any other server had received it", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_consul_does_not_sync_its_identity() {
+    assert_found("known-bugs/consul.toml", "gallery", 10, "of data/node-id", None);
+}
