@@ -142,8 +142,9 @@ fn stalls_of_threads_show_a_race_and_spare_a_lock() {
             let record = fs::read_to_string(directory.path().join("results/latest/run.json"));
             serde_json::from_str(&record.unwrap_or_else(|_| panic!("{}", stderr(&output)))).expect("JSON")
         };
-        let record =
-            (1..4).map(run).find(|record| record["run"]["verdict"] != "valid").unwrap_or_else(|| run(4));
+        // A long stall may set the counter back, so that a later pair of operations fails, which does not show the race.
+        let decides = |record: &Value| mode == "locked" || record["story"]["name"] == "race";
+        let record = (1..9).map(run).find(decides).unwrap_or_else(|| panic!("no race under {nemesis}"));
         assert_eq!(record["run"]["verdict"], expected, "{mode}, {nemesis}");
         assert_eq!(record["story"]["name"] == "race", mode == "racing", "{}", record["story"]);
     }

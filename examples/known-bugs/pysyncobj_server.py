@@ -8,13 +8,13 @@ from functools import partial
 from pysyncobj import SyncObj, SyncObjConf, replicated
 
 
-class Registers(SyncObj):
+class Registers(SyncObj):  # type: ignore[misc]  # the library has no types
     def __init__(self, name: str, names: list[str]) -> None:
         others = [f"{other}:4321" for other in names if other != name]
         super().__init__(f"{name}:4321", others, SyncObjConf(journalFile="journal", connectionRetryTime=0.5, useFork=False))
         self.values: dict[str, str] = {}
 
-    @replicated
+    @replicated  # type: ignore[untyped-decorator]
     def execute(self, method: str, path: str, value: str) -> tuple[int, str]:
         key, is_conditional, expected = path.partition("?")
         old = self.values.get(key, "")

@@ -49,7 +49,9 @@ def execute(path):
     if mode == "forgets" and has_restarted and not os.path.exists("table"):
         raise KeyError(key)
     if name != HUB and mode not in ("replicates-late", "loops"):
-        return [ask(HUB, path) for _ in range(2 if mode == "forwards-twice" else 1)][0]
+        if mode == "forwards-twice":
+            ask(HUB, path)
+        return ask(HUB, path)
     with lock:
         if value:
             os.write(log, f"{key} {value}\n".encode())
