@@ -6,8 +6,9 @@ use std::{env, fs};
 
 use serde_json::Value;
 
-use crate::common::command::{examples, folder, squall, stderr};
+use crate::common::command::{folder, squall, stderr};
 use crate::common::needs::{can_simulate_servers, skip};
+use crate::tidy::root;
 
 /// A version of a server, and the file that runs it.
 struct Server {
@@ -26,7 +27,7 @@ impl Server {
         assert!(own.is_dir(), "{} is missing", own.display());
         let others = env::var_os("PATH").expect("a PATH");
         let path = env::join_paths([own].into_iter().chain(env::split_paths(&others))).expect("paths");
-        can_simulate_servers().then(|| Self { path, file: examples().join(file) })
+        can_simulate_servers().then(|| Self { path, file: root().join("examples").join(file) })
     }
 
     /// Runs one seed. Returns its line of `seeds.jsonl` and the output.
