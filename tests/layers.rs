@@ -73,7 +73,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
     (
         "harness/programs",
         &[
-            "assertion_file assertions call_record debugger disk_keys figures gaps last_words messages packets payloads ports real_program sealed_machines services sights stream_log",
+            "assertion_file assertions call_record debugger disk_keys figures gaps last_words messages packets payloads ports real_program sealed_machines search_path services sights stream_log",
             "calls http_conditions",
             "line_client redis_client served_workloads",
             "http_client",
@@ -87,6 +87,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "server_run",
             "own_network shared_network",
             "machine node",
+            "client_connections",
             "clients errand maelstrom_tests peers",
             "processes",
             "command_clients server_node",

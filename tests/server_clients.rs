@@ -36,7 +36,7 @@ struct Cluster(TempDir);
 impl Cluster {
     fn new(keys: &str, client: &str) -> Self {
         let folder = command::folder();
-        for name in ["server.py", "client.py"] {
+        for name in ["server.py", "client.py", "one_worker.py"] {
             fs::copy(root().join("tests/server_clients").join(name), folder.path().join(name))
                 .expect("a file");
         }
@@ -75,6 +75,31 @@ fn requests_of_http_run_other_workloads() {
     if can_run() {
         Cluster::new(SERVER, HTTP).expect_all(&["append", "bank", "transactions"], 0);
         Cluster::new(FORGETFUL, HTTP).expect_all(&["append", "bank", "transactions"], 1);
+    }
+}
+
+#[test]
+fn connections_of_http_are_kept_but_never_while_a_new_one_waits() {
+    if can_run() {
+        let cluster = Cluster::new("command = 'python3 one_worker.py {client-port}'", HTTP);
+        cluster.expect(&format!("{RUN} --workload append"), 0, "valid: append");
+        let file = |name| fs::read_to_string(cluster.0.path().join("results/latest").join(name)).unwrap();
+        assert!(file("log.txt").contains("a third request on one connection"));
+        assert!(!file("history.jsonl").contains("\"info\""), "no operation has waited in vain");
+    }
+}
+
+#[test]
+fn a_stored_run_repeats_with_a_longer_path() {
+    if can_run() {
+        // The server starts the later, the longer its PATH is.
+        let server = r#"command = "sh -c 'sleep 0.$(printenv PATH | wc -c); exec python3 $0 $1' server.py {client-port}""#;
+        let cluster = Cluster::new(server, HTTP);
+        cluster.expect(&format!("{RUN} --workload append"), 0, "valid: append");
+        let path = format!("/usr/lib/another/directory:{}", std::env::var("PATH").unwrap());
+        let mut replay = command::squall(cluster.0.path(), "replay results/latest --programs cluster.toml");
+        let text = stderr(&replay.env("PATH", path).output().unwrap());
+        assert!(text.contains("same run as stored"), "{text}");
     }
 }
 

@@ -11,11 +11,10 @@ use squall_engine::driven::RequestId;
 use squall_workloads::OpError;
 
 use crate::calls::{Call, Reply, shortened};
+use crate::client_connections::{ClientConnection, KeptConnections, closed};
 use crate::client_protocol::ClientProtocol;
-use crate::connection::Connection;
-use crate::http_client::HttpStep;
+use crate::http_client::{HttpStep, keeps_connection};
 use crate::machine::{Machine, MachineProgram};
-use crate::ports::PortKind;
 use crate::program_run::CLIENT_OUTPUT;
 use crate::served_workloads::{OpOf, ServedWorkload};
 use crate::{line_client, redis_client};
@@ -66,7 +65,13 @@ pub(crate) struct WorkloadClients<W: ServedWorkload> {
 impl<W: ServedWorkload> WorkloadClients<W> {
     /// Creates the clients of a server. The history counts an operation as indeterminate after `timeout`.
     pub(crate) fn new(workload: W, protocol: ClientProtocol, timeout: Duration) -> Self {
-        let callers = Callers { protocol, timeout, requests: BTreeMap::new(), idle: Vec::new() };
+        let callers = Callers {
+            protocol,
+            timeout,
+            requests: BTreeMap::new(),
+            idle: Vec::new(),
+            kept: KeptConnections::default(),
+        };
         Self { workload, operations: BTreeMap::new(), callers }
     }
 
@@ -131,6 +136,7 @@ struct Callers {
     requests: BTreeMap<RequestId, Request>,
     /// The programs that wait for the next call.
     idle: Vec<MachineProgram>,
+    kept: KeptConnections,
 }
 
 /// A call without a reply.
@@ -145,28 +151,17 @@ struct Request {
 /// The way of a request to the server.
 #[derive(Debug)]
 enum Way {
-    Connection(Connection),
+    Connection(ClientConnection),
     /// The connection of a compare-and-set that has read the version.
-    SecondConnection(Connection),
+    SecondConnection(ClientConnection),
     Program(Box<MachineProgram>),
-}
-
-/// Opens a connection to the server and sends a request.
-fn send(bytes: &[u8], machine: &mut Machine) -> Result<Connection, Reply> {
-    let connected = machine.connect(PortKind::Client);
-    let mut connection = connected.map_err(|_| Reply::Fail("the server does not listen".into()))?;
-    if connection.write(bytes) { Ok(connection) } else { Err(closed()) }
-}
-
-fn closed() -> Reply {
-    Reply::Info("the server closed the connection".into())
 }
 
 impl Callers {
     /// Begins a call. The error is its reply, if it has ended already.
     fn begin(&mut self, id: RequestId, call: Call, machine: &mut Machine) -> Result<(), Reply> {
         let way = match &self.protocol {
-            ClientProtocol::Redis => Way::Connection(send(&redis_client::request(&call), machine)?),
+            ClientProtocol::Redis => Way::Connection(self.kept.send(&redis_client::request(&call), machine)?),
             ClientProtocol::Http(http) => {
                 let bytes = http.request(&call).ok_or_else(|| match call {
                     Call::Cas { .. } | Call::Delete(_) => {
@@ -174,7 +169,7 @@ impl Callers {
                     }
                     _ => Reply::Unusable(format!("has no request {}; add it to [client]", call.function())),
                 })?;
-                Way::Connection(send(&bytes, machine)?)
+                Way::Connection(self.kept.send(&bytes, machine)?)
             }
             ClientProtocol::Command { command } => {
                 let mut running = match self.idle.pop() {
@@ -202,7 +197,7 @@ impl Callers {
     fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, Reply)>, bool) {
         let (mut replies, mut has_acted) = (Vec::new(), false);
         for (id, request) in &mut self.requests {
-            let (mut reply, acted) = request.advance(&self.protocol, machine);
+            let (mut reply, acted) = request.advance(&self.protocol, &mut self.kept, machine);
             let is_too_long = request.received.len() > ANSWER_BYTES_MAX;
             if reply.is_none() && (is_too_long || machine.now.steady >= request.abandoned_at) {
                 if let Way::Program(running) = &mut request.way {
@@ -218,11 +213,20 @@ impl Callers {
             replies.extend(reply.map(|reply| (*id, reply)));
             has_acted |= acted;
         }
-        for (id, _) in &replies {
-            if let Some(Request { way: Way::Program(running), .. }) = self.requests.remove(id)
-                && running.program.is_running()
-            {
-                self.idle.push(*running);
+        let ended: Vec<_> = replies.iter().filter_map(|(id, _)| self.requests.remove(id)).collect();
+        // A server with few workers may give each to one connection, and would never get to a new one.
+        let may_keep = !self.requests.values().any(Request::has_new_connection);
+        for Request { way, received, .. } in ended {
+            match way {
+                Way::Program(running) => self.idle.extend(running.program.is_running().then_some(*running)),
+                Way::Connection(connection) | Way::SecondConnection(connection) => {
+                    match keeps_connection(&received) {
+                        true if may_keep => self.kept.add(connection),
+                        // The server waits for its end.
+                        true => has_acted = true,
+                        false => {}
+                    }
+                }
             }
         }
         (replies, has_acted)
@@ -230,11 +234,20 @@ impl Callers {
 }
 
 impl Request {
+    fn has_new_connection(&self) -> bool {
+        matches!(&self.way, Way::Connection(way) | Way::SecondConnection(way) if way.is_new)
+    }
+
     /// Reads what has arrived. Returns the reply when it is complete, and whether the client has done anything.
-    fn advance(&mut self, protocol: &ClientProtocol, machine: &mut Machine) -> (Option<Reply>, bool) {
+    fn advance(
+        &mut self,
+        protocol: &ClientProtocol,
+        kept: &mut KeptConnections,
+        machine: &mut Machine,
+    ) -> (Option<Reply>, bool) {
         let is_second = matches!(self.way, Way::SecondConnection(_));
         let connection = match &mut self.way {
-            Way::Connection(connection) | Way::SecondConnection(connection) => connection,
+            Way::Connection(way) | Way::SecondConnection(way) => &mut way.connection,
             Way::Program(running) => {
                 let (output, has_acted) = machine.run(running);
                 self.received.extend(output);
@@ -260,7 +273,10 @@ impl Request {
             Some(HttpStep::Reply(reply)) => (Some(reply), false),
             Some(HttpStep::Request(bytes)) => {
                 self.received.clear();
-                (send(&bytes, machine).map(|second| self.way = Way::SecondConnection(second)).err(), true)
+                (
+                    kept.send(&bytes, machine).map(|second| self.way = Way::SecondConnection(second)).err(),
+                    true,
+                )
             }
         }
     }

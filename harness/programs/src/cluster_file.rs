@@ -20,6 +20,7 @@ use crate::life_cycle::LifeCycle;
 use crate::operator::Operator;
 use crate::placeholders::{Mistake, Placeholders};
 use crate::ports::{PortKind, Ports};
+use crate::search_path::search_path;
 
 /// The most nodes of a cluster.
 const NODES_MAX: u32 = 9;
@@ -428,8 +429,7 @@ impl ClusterFile {
         let mut words =
             words.map(|word| self.file(&word).map_or_else(|| word.into(), PathBuf::into_os_string));
         let command = Command::new(words.next().expect("a command has words")).folder(folder);
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let command = words.fold(command, Command::arg).env("PATH", path).env("HOME", "/tmp");
+        let command = words.fold(command, Command::arg).env("PATH", search_path()).env("HOME", "/tmp");
         let usual = [("LANG", "C.UTF-8"), ("PYTHONDONTWRITEBYTECODE", "1"), ("GOMAXPROCS", "1")];
         let usual = usual.into_iter().filter(|(name, _)| !self.environment.contains_key(*name));
         let command = usual.fold(command, |command, (name, value)| command.env(name, value));

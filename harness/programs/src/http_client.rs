@@ -170,14 +170,30 @@ fn parse_response(received: &[u8], has_ended: bool) -> Option<Result<Response, h
         Ok(httparse::Status::Partial) => return None,
         Err(error) => return Some(Err(error)),
     };
-    let length = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"));
-    let length = length.and_then(|length| std::str::from_utf8(length.value).ok()?.trim().parse().ok());
-    let body = match length {
+    let body = match body_length(&response) {
         Some(length) => received[head..].get(..length)?,
         None if has_ended => &received[head..],
         None => return None,
     };
     Some(Ok(Response::new(response.code.unwrap_or_default(), String::from_utf8_lossy(body).into())))
+}
+
+/// Returns true if these bytes are one whole response, whose server offers to keep the connection.
+pub(crate) fn keeps_connection(received: &[u8]) -> bool {
+    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+    let mut response = httparse::Response::new(&mut headers);
+    let Ok(httparse::Status::Complete(head)) = response.parse(received) else { return false };
+    header(&response, "connection").is_some_and(|offer| offer.eq_ignore_ascii_case("keep-alive"))
+        && body_length(&response) == Some(received.len() - head)
+}
+
+fn header<'a>(response: &httparse::Response<'_, 'a>, name: &str) -> Option<&'a str> {
+    let header = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+    std::str::from_utf8(header.value).ok().map(str::trim)
+}
+
+fn body_length(response: &httparse::Response<'_, '_>) -> Option<usize> {
+    header(response, "content-length")?.parse().ok()
 }
 
 /// Returns a text without its quotes, and other JSON as it is written.
@@ -229,10 +245,9 @@ impl HttpRequest {
             (None, Some(_)) => "Content-Type: application/json\r\n",
             (None, None) => "",
         };
-        // Responses to this version have no chunks, and end with the connection.
-        let length = body.len();
-        format!("{method} {path} HTTP/1.0\r\nHost: squall\r\n{kind}Content-Length: {length}\r\n\r\n{body}")
-            .into()
+        // Responses to this version have no chunks.
+        let head = format!("{method} {path} HTTP/1.0\r\nHost: squall\r\nConnection: keep-alive\r\n{kind}");
+        format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).into()
     }
 
     fn reply(&self, call: &Call, response: &Response) -> Reply {
@@ -347,8 +362,8 @@ mod tests {
         let request = http(ETCD).request(&cas(1.into())).expect("a request");
         assert_eq!(
             String::from_utf8(request).expect("a text"),
-            "PUT /v2/keys/x?prevValue=1 HTTP/1.0\r\nHost: squall\r\nContent-Type: application/x-www-form-urlencoded\r\n\
-             Content-Length: 7\r\n\r\nvalue=2"
+            "PUT /v2/keys/x?prevValue=1 HTTP/1.0\r\nHost: squall\r\nConnection: keep-alive\r\n\
+             Content-Type: application/x-www-form-urlencoded\r\nContent-Length: 7\r\n\r\nvalue=2"
         );
         assert_eq!(http(ETCD).request(&cas(Value::Nil)), None, "there is no `create`");
         assert!(http(IN_BODIES).request(&read()).expect("a request").ends_with(br#"{"key":"eA=="}"#));
@@ -364,6 +379,19 @@ mod tests {
             http(ETCD).step(&read(), false, whole, false),
             Some(HttpStep::Reply(Reply::Ok(json!("7"))))
         );
+    }
+
+    #[test]
+    fn a_connection_is_kept_only_if_the_server_offers_it_and_nothing_is_left_to_read() {
+        for (rest, is_kept) in [
+            ("Connection: Keep-Alive\r\nContent-Length: 1\r\n\r\n7", true),
+            ("Connection: keep-alive\r\nContent-Length: 1\r\n\r\n7\r\n", false),
+            ("Connection: keep-alive\r\n\r\n7", false),
+            ("Connection: close\r\nContent-Length: 1\r\n\r\n7", false),
+            ("Content-Length: 1\r\n\r\n7", false),
+        ] {
+            assert_eq!(keeps_connection(format!("HTTP/1.1 200 OK\r\n{rest}").as_bytes()), is_kept, "{rest}");
+        }
     }
 
     #[test]

@@ -26,9 +26,9 @@ use crate::trial::{MAELSTROM_MODE, Outcome, RunConfig, SERVERS_MODE};
 /// The time in which programs must serve again after all faults have ended. Elections in real time take a while.
 const RECOVERY_MS: u64 = 10_000;
 
-/// The variables of the environment that a program gets, and those that it also gets under Maelstrom's command line. Others differ
+/// The variables of the environment that a program gets beside `PATH`, and those that it also gets under Maelstrom's command line. Others differ
 /// from shell to shell, and a run could depend on them.
-const VARIABLES: [&str; 2] = ["PATH", "HOME"];
+const VARIABLES: [&str; 1] = ["HOME"];
 const VARIABLES_OF_RUNTIMES: [&str; 9] = [
     "CLASSPATH",
     "GEM_HOME",
@@ -139,6 +139,7 @@ impl TestedPrograms {
             return Err(ProgramError::Missing(name.clone()));
         }
         let mut command = Command::new(name).env("LANG", "C.UTF-8").env("PYTHONDONTWRITEBYTECODE", "1");
+        command = command.env("PATH", squall_programs::search_path());
         for argument in arguments {
             command = command.arg(argument);
         }

@@ -1,0 +1,39 @@
+//! The connections of Squall's own clients. One that the server has offered to keep carries the next request, as in a real client:
+//! a connection for each request would be a large part of the server's work.
+
+use crate::calls::Reply;
+use crate::connection::Connection;
+use crate::machine::Machine;
+use crate::ports::PortKind;
+
+/// A connection with a request.
+#[derive(Debug)]
+pub(crate) struct ClientConnection {
+    pub(crate) connection: Connection,
+    /// True if it has carried no earlier request.
+    pub(crate) is_new: bool,
+}
+
+/// The connections to one server that wait for a request.
+#[derive(Debug, Default)]
+pub(crate) struct KeptConnections(Vec<Connection>);
+
+impl KeptConnections {
+    pub(crate) fn add(&mut self, used: ClientConnection) {
+        self.0.push(used.connection);
+    }
+
+    /// Sends a request on a kept connection or on a new one. The error is its reply.
+    pub(crate) fn send(&mut self, bytes: &[u8], machine: &mut Machine) -> Result<ClientConnection, Reply> {
+        self.0.retain_mut(|kept| !kept.has_ended() && kept.read().is_none());
+        let is_new = self.0.is_empty();
+        let connected = self.0.pop().map_or_else(|| machine.connect(PortKind::Client), Ok);
+        let mut connection = connected.map_err(|_| Reply::Fail("the server does not listen".into()))?;
+        if connection.write(bytes) { Ok(ClientConnection { connection, is_new }) } else { Err(closed()) }
+    }
+}
+
+/// Returns the reply to a request whose connection has ended.
+pub(crate) fn closed() -> Reply {
+    Reply::Info("the server closed the connection".into())
+}

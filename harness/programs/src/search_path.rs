@@ -1,0 +1,21 @@
+//! The `PATH` that programs get.
+
+use std::ffi::OsString;
+
+/// The length of a program's `PATH` is a multiple of this.
+const LENGTH_BYTES: usize = 2_048;
+/// The beginning of the entry that fills it up.
+const FILLER: &str = "/nonexistent";
+
+/// Returns the `PATH` of Squall with a last entry that leads nowhere, so that its length is the same in every shell.
+///
+/// A runtime copies its environment. One more directory would move its garbage collections, and a stored run would not repeat.
+pub fn search_path() -> OsString {
+    let mut path = std::env::var_os("PATH").unwrap_or_default();
+    if !path.is_empty() {
+        path.push(":");
+    }
+    path.push(FILLER);
+    path.push("/".repeat(path.len().next_multiple_of(LENGTH_BYTES) - path.len()));
+    path
+}
