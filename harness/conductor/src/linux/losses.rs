@@ -13,6 +13,7 @@ use super::image::{Image, Inode};
 /// The most files that are named, and the most characters that are kept of the text in one.
 const FILES_MAX: usize = 20;
 const TEXT_BYTES_MAX: usize = 1 << 16;
+const ZEROS: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
 
 /// Compares the files below a directory with what is durable of them. Returns a phrase for each file that differs, and the text in
 /// its lost bytes.
@@ -57,7 +58,9 @@ fn lost_bytes(file: &File, durable: Option<&Inode>) -> io::Result<(Option<(u64, 
         let old = durable.and_then(|durable| durable.pages.get(&number)).map_or(&[][..], Vec::as_slice);
         let length = durable.map_or(0, |durable| durable.length);
         let is_lost = |at: &usize| start + *at as u64 >= length || page[*at] != *old.get(*at).unwrap_or(&0);
-        let first = (page != old).then(|| (0..page.len()).find(is_lost)).flatten();
+        // Most pages are durable, and many of them are zeros that a server has reserved.
+        let is_kept = page == old || old.is_empty() && start + PAGE_BYTES <= length && page == ZEROS;
+        let first = (!is_kept).then(|| (0..page.len()).find(is_lost)).flatten();
         let Some((first, last)) = first.zip(first.and_then(|_| (0..page.len()).rfind(is_lost))) else {
             continue;
         };
