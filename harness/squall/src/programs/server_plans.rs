@@ -1,5 +1,5 @@
 //! The plans of servers. Beyond what every system gets, a seed may have bursts of operations, keys that are written once, faults
-//! whose lengths fit the failover of these servers, and an action of their operator.
+//! whose lengths fit the failover of these servers, a server that returns late, and an action of their operator.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -9,7 +9,9 @@ use squall_workloads::Decide;
 use squall_workloads::decide::Draw;
 
 use crate::experiment::{ClusterPlan, ExperimentError, OwnSystem};
-use crate::nemesis::{self, Action, ClientSide, PartitionFault, PlannedFault, Selection, Target};
+use crate::nemesis::{
+    self, Action, ClientSide, DiskLoss, Fault, PartitionFault, PlannedFault, ProcessFault, Selection, Target,
+};
 use crate::trial::{Actor, Outcome, PlanSettings, RunConfig, RunOptions, RunPhase, Simulator};
 
 /// The number of keys of a plan whose writes each get a key of their own. A slot has a new key every second.
@@ -17,9 +19,10 @@ pub(super) const WRITE_ONCE_KEYS: u32 = 64;
 /// The shares of the seeds that have such keys, without and with aimed crashes, in parts per million.
 const WRITE_ONCE_PPM: u32 = 200_000;
 const AIMED_WRITE_ONCE_PPM: u32 = 800_000;
-/// The shares of the seeds that have bursts, stretched faults and an action.
+/// The shares of the seeds that have bursts, stretched faults, a late return and an action.
 const BURSTS_PPM: u32 = 250_000;
 const STRETCHED_PPM: u32 = 400_000;
+const LATE_RETURN_PPM: u32 = 120_000;
 const ACTION_PPM: u32 = 400_000;
 /// The numbers of operations of a client in a burst.
 const BURST_LENGTHS: [usize; 3] = [2, 4, 8];
@@ -54,6 +57,10 @@ impl ServerPlans {
         &**self.write_once.as_ref().filter(|_| plan.config.keys > self.keys).unwrap_or(&self.usual)
     }
 
+    fn failover_ms(&self, settings: &PlanSettings) -> u64 {
+        *self.failover_ms.get_or_init(|| self.measure_failover_ms(&settings.config))
+    }
+
     /// Cuts the leader off in one short run, and returns the longest time in which no operation succeeded. That run is the same
     /// for every seed, so a seed still gives one plan.
     fn measure_failover_ms(&self, config: &RunConfig) -> u64 {
@@ -66,7 +73,7 @@ impl ServerPlans {
             .iter_mut()
             .flat_map(|script| &mut script.steps)
             .for_each(|step| step.pause_ms = MEASURING_PAUSE_MS);
-        let fault = PartitionFault::Isolate { target: Target::Leader, clients: ClientSide::Follow }.into();
+        let fault = cut_leader();
         plan.faults =
             vec![PlannedFault { id: 1, at_ms: USUAL_FAILOVER_MS, for_ms: MEASURED_MS, on: None, fault }];
         let outcome =
@@ -92,8 +99,7 @@ impl ServerPlans {
         if factor_max < 2 || self.actions.1 < 2 || plan.faults.is_empty() {
             return;
         }
-        let failover_ms = *self.failover_ms.get_or_init(|| self.measure_failover_ms(&settings.config));
-        let factor = (failover_ms / USUAL_FAILOVER_MS).clamp(1, factor_max);
+        let factor = (self.failover_ms(settings) / USUAL_FAILOVER_MS).clamp(1, factor_max);
         (topology.horizon_ms, topology.recovery_ms) =
             (topology.horizon_ms / factor, topology.recovery_ms / factor);
         let mut faults = nemesis::generate(&settings.nemesis, decide, &topology);
@@ -105,6 +111,35 @@ impl ServerPlans {
         if nemesis::validate(&faults, &plan.config.topology()).is_ok() {
             plan.faults = faults;
         }
+    }
+
+    /// Begins the plan with an election and a restart of all servers. One of them returns only when the others have served for a
+    /// while, and their leader is then cut off. If a restart has taken a term or an epoch, the old log now looks like the newer one.
+    fn return_late(&self, plan: &mut ClusterPlan, settings: &PlanSettings, draw: &mut Draw) {
+        let (servers, step_ms_max) = (self.actions.1, plan.config.duration_ms / 8);
+        if servers < 3 || step_ms_max < USUAL_FAILOVER_MS {
+            return;
+        }
+        let tenth_ms = (self.failover_ms(settings) * 5 / 4).clamp(USUAL_FAILOVER_MS, step_ms_max) / 10;
+        let target = Target::Server(u32::try_from(draw.below(servers.into())).expect("few servers"));
+        let loss = *draw.pick(&[DiskLoss::Nothing, DiskLoss::Nothing, DiskLoss::Unsynced]);
+        // The beginnings and the lengths, in tenths of a failover.
+        let parts = [
+            (2, 15, cut_leader()),
+            (22, 31, ProcessFault::Crash { target, loss }.into()),
+            (23, 1, ProcessFault::CrashAll { loss }.into()),
+            (52, 20, cut_leader()),
+        ];
+        let last_id = plan.faults.iter().map(|fault| fault.id).max().unwrap_or(0);
+        plan.faults.retain(|planned| planned.at_ms >= 80 * tenth_ms);
+        let planned = |(id, (at, length, fault)): (u32, (u64, u64, Fault))| PlannedFault {
+            id,
+            at_ms: at * tenth_ms,
+            for_ms: length * tenth_ms,
+            on: None,
+            fault,
+        };
+        plan.faults.splice(..0, (last_id + 1..).zip(parts).map(planned));
     }
 
     /// Adds one action in the first half of the run. An upgrade goes from server to server.
@@ -129,6 +164,10 @@ impl ServerPlans {
         }
         plan.faults.sort_by_key(|planned| planned.at_ms);
     }
+}
+
+fn cut_leader() -> Fault {
+    PartitionFault::Isolate { target: Target::Leader, clients: ClientSide::Follow }.into()
 }
 
 /// Lets every client issue its operations in bursts, which begin at about the same times for all.
@@ -166,6 +205,10 @@ impl OwnSystem for ServerPlans {
         if has("servers.stretched", STRETCHED_PPM).is_some() {
             self.stretch_faults(&mut plan, settings, &decide);
         }
+        let under_all = |site, ppm| has(site, ppm).filter(|_| settings.nemesis == Selection::All);
+        if let Some(mut draw) = under_all("servers.late-return", LATE_RETURN_PPM) {
+            self.return_late(&mut plan, settings, &mut draw);
+        }
         // A crash inside a step takes a single write.
         let is_aimed = plan.faults.iter().any(|planned| planned.on.is_some());
         if self.write_once.is_some()
@@ -174,9 +217,7 @@ impl OwnSystem for ServerPlans {
         {
             write_once(&mut plan);
         }
-        if let Some(mut draw) =
-            has("servers.action", ACTION_PPM).filter(|_| settings.nemesis == Selection::All)
-        {
+        if let Some(mut draw) = under_all("servers.action", ACTION_PPM) {
             self.add_action(&mut plan, &mut draw);
         }
         plan
@@ -223,6 +264,31 @@ mod tests {
         fn run(&self, plan: &ClusterPlan, _: RunOptions) -> Outcome {
             self.0.run(plan)
         }
+    }
+
+    #[test]
+    fn some_seeds_keep_a_server_down_through_a_restart_of_all_until_the_leader_is_cut_off() {
+        let experiment = ExperimentConfig::default().experiment().unwrap();
+        let config = experiment.config().clone();
+        let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client: None, swarm: true };
+        let usual = Arc::new(Measured(experiment, Mutex::default()));
+        let plans = ServerPlans {
+            usual,
+            write_once: None,
+            keys: 5,
+            actions: (Vec::new(), 5),
+            failover_ms: 800.into(),
+        };
+        let has_late_return = |seed: &u64| {
+            let plan = plans.plan(&settings, *seed);
+            assert_eq!(nemesis::validate(&plan.faults, &plan.config.topology()), Ok(()));
+            let [first, one, all, second, ..] = &plan.faults[..] else { return false };
+            [first, second].iter().all(|cut| cut.fault == cut_leader())
+                && all.fault.to_string().starts_with("crash-all")
+                && one.at_ms < all.at_ms
+                && (all.end_ms() + 1_600..one.end_ms()).contains(&second.at_ms)
+        };
+        assert!((5..=20).contains(&(0..100).filter(has_late_return).count()));
     }
 
     #[test]
