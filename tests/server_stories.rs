@@ -27,9 +27,18 @@ fn a_checkpoint_during_a_stall_is_named() {
 
 #[test]
 fn an_answer_before_the_replication_is_named() {
-    let Some(servers) = Replicas::new(2, "replicates-late", "") else { return };
+    for mode in ["replicates-late", "encodes"] {
+        let Some(servers) = Replicas::new(2, mode, "") else { return };
+        let (_, text) = servers.run("at 1900ms: pause n1 for 1ms", "");
+        assert_in_order(&text, &["acknowledged append", "before any other server had received it"]);
+    }
+}
+
+#[test]
+fn a_write_at_the_end_of_a_long_message_counts_as_received() {
+    let Some(servers) = Replicas::new(2, "drops-long", "") else { return };
     let (_, text) = servers.run("at 1900ms: pause n1 for 1ms", "");
-    assert_in_order(&text, &["acknowledged append", "before any other server had received it"]);
+    assert!(text.contains("had been acknowledged") && !text.contains("before any other server"), "{text}");
 }
 
 #[test]
@@ -60,6 +69,8 @@ fn the_fault_that_ends_the_service_and_the_lasting_error_are_named() {
     let (_, text) = servers.run("at 300ms: crash n1 losing unsynced for 100ms\nat 1s: pause n1 for 1ms", "");
     let error = "clients still got \"the server closed the connection\"";
     assert_in_order(&text, &[error, "is the last operation that succeeds", "n1 loses the directory table"]);
+    let place = "in find_table: assert os.path.exists(\"table\")";
+    assert_in_order(&text, &["n1 logs: a traceback of AssertionError, at replicas.py, line ", place]);
 }
 
 #[test]

@@ -44,11 +44,21 @@ def ask(server, path):
         return connection.makefile(newline="").read().partition("\r\n\r\n")[2] or 1 / 0
 
 
+def find_table():
+    time.sleep(0.1)
+    assert os.path.exists("table")
+
+
 def execute(path):
+    if path.startswith("/long"):
+        return "[]"
+    if path.startswith("/hex"):
+        path = bytes.fromhex(path[4:]).decode()
     key, _, value = path.strip("/!").partition("/")
     if mode == "forgets" and has_restarted and not os.path.exists("table"):
+        threading.Thread(target=find_table).start()
         raise KeyError(key)
-    if name != HUB and mode not in ("replicates-late", "loops"):
+    if name != HUB and mode not in ("replicates-late", "encodes", "drops-long", "loops"):
         if mode == "forwards-twice":
             ask(HUB, path)
         return ask(HUB, path)
@@ -60,6 +70,10 @@ def execute(path):
         answer = json.dumps(state["lists"].get(key, []))
     for other in others if value and mode == "replicates-late" and "!" not in path else []:
         threading.Timer(0.2, ask, [other, path + "!"]).start()
+    for other in others if value and mode == "encodes" and "!" not in path else []:
+        threading.Timer(0.2, ask, [other, "/hex" + (path + "!").encode().hex()]).start()
+    for other in others if value and mode == "drops-long" and "!" not in path else []:
+        ask(other, ("/" + "long" * 200 if int(value) % 5 == 0 else "") + path + "!")
     return answer
 
 

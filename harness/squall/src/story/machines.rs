@@ -199,7 +199,8 @@ fn payload(entry: &TraceEntry) -> Option<(&str, &str)> {
     entry.detail.split_once(" bytes on ")?.1.split_once(": ")
 }
 
-/// A write was acknowledged when no server had received it from another, although most writes show in such messages.
+/// A write was acknowledged when no server had received it from another: most writes show in such messages and this one does not,
+/// or no such message was sent and has arrived meanwhile.
 fn unreplicated_write(
     run: &RecordedRun<'_>,
     write: &RecordedOperation,
@@ -224,10 +225,24 @@ fn unreplicated_write(
     let may_hold = |(id, text): (&str, &str)| {
         !of_clients.contains(id) && (text.ends_with('…') || text.contains(key) && text.contains(value))
     };
-    let mut during = trace.iter().filter(|entry| (write.invoked_us..=answer.at_us).contains(&entry.time));
-    if shown * 2 <= others.len()
-        || during.any(|entry| entry.what == "receive" && payload(entry).is_some_and(may_hold))
-    {
+    let is_request = |entry: &&TraceEntry| {
+        entry.what == "receive" && entry.requests.iter().any(|id| write.requests.contains(id))
+    };
+    let arrived_us = trace.iter().find(is_request).map_or(write.invoked_us, |entry| entry.time);
+    let during = trace.iter().filter(|entry| (arrived_us..=answer.at_us).contains(&entry.time));
+    let (sent, during): (Vec<_>, Vec<_>) = during
+        .filter(|entry| ["send", "receive"].contains(&&*entry.what))
+        .partition(|entry| entry.what == "send");
+    let is_missing =
+        shown * 2 > others.len() && !during.iter().any(|entry| payload(entry).is_some_and(may_hold));
+    let is_between_servers = |entry: &&TraceEntry| {
+        entry.detail.contains(" bytes of UDP ")
+            || payload(entry).is_some_and(|(id, _)| !of_clients.contains(id))
+    };
+    let is_silent = trace.iter().any(|entry| is_between_servers(&entry))
+        && reader.answer.as_ref().is_some_and(|own| own.server != answer.server)
+        && !(sent.iter().any(is_between_servers) && during.iter().any(is_between_servers));
+    if !is_missing && !is_silent {
         return None;
     }
     let server = arrivals(write, true).first().map_or(&answer.server, |arrival| &arrival.node);
