@@ -1,10 +1,12 @@
 //! A node that reaches the real machine makes its run unknown, unless the trial allows that. So does a mistake in the setup.
 
+use std::cell::Cell;
 use std::io::Write;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
+use squall::checker::Violation;
 use squall::prelude::*;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -50,6 +52,34 @@ fn a_data_file_from_a_real_run_is_an_escape() {
         servers(1, async |_| Ok(std::fs::OpenOptions::new().append(true).open("Cargo.toml").map(drop)?))
             .run();
     assert!(doubt(&outcome).contains("changes Cargo.toml, which also exists on the real disk"));
+}
+
+#[test]
+fn a_thread_local_variable_is_an_escape_if_the_system_has_checks_of_its_own() {
+    thread_local!(static LEADERS: Cell<u32> = const { Cell::new(0) });
+    struct Probed(bool);
+    impl System for Probed {
+        type Client = ();
+
+        fn nodes(&self) -> Vec<NodeName> {
+            NodeName::numbered(2)
+        }
+
+        async fn serve(self: Rc<Self>, _: NodeContext) -> Served {
+            Ok(LEADERS.set(LEADERS.get() + u32::from(self.0)))
+        }
+
+        fn probe(&self) -> Result<(), Violation> {
+            if LEADERS.get() < 2 { Ok(()) } else { Err(Violation::new("leaders", "two", "two leaders")) }
+        }
+    }
+    let probed = |leads| trial(move || Probed(leads), workloads::none()).nemesis("none").duration_ms(100);
+    let outcome = probed(true).run();
+    assert!(doubt(&outcome).starts_with("n1 leaves the simulation: it uses the thread-local variable all::"));
+    assert!(doubt(&outcome).contains("::LEADERS, of which `probe`"), "{:?}", outcome.remarks);
+    assert_valid(&probed(true).allow_escape("thread-local").run());
+    assert_valid(&probed(false).run());
+    assert_valid(&servers(1, async |_| Ok(LEADERS.set(1))).run());
 }
 
 #[test]

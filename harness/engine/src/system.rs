@@ -1,10 +1,12 @@
 //! The trait that connects a user's own system with the simulation.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::error::Error;
 use std::fmt;
 use std::future::Future;
 use std::rc::Rc;
+use std::sync::LazyLock;
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -71,6 +73,29 @@ impl NodeContext {
     }
 }
 
+thread_local! {
+    /// True if the last check of a system was one that it has left out.
+    static WAS_DEFAULT: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Calls `probe` or `settled` of a system. One that the system has written must not depend on the thread-local variables of nodes.
+pub(crate) fn check<S: System>(check: impl FnOnce() -> Result<(), Violation>) -> Result<(), Violation> {
+    /// The library that Cargo tests. Squall's own variables are made for several threads.
+    static PACKAGE: LazyLock<String> = LazyLock::new(|| {
+        std::env::var("CARGO_PKG_NAME")
+            .ok()
+            .filter(|name| name != "squall")
+            .unwrap_or_default()
+            .replace('-', "_")
+    });
+    let result = check();
+    if !WAS_DEFAULT.take() {
+        let own = std::any::type_name::<S>().split(':').next().unwrap_or_default();
+        squall_still::notice_thread_locals([own, &PACKAGE]);
+    }
+    result
+}
+
 /// A distributed system that Squall can test. The [crate documentation](crate) has an example.
 ///
 /// Every run creates a new instance, so that runs share no state. A crash of a node drops the future that
@@ -124,6 +149,7 @@ pub trait System: 'static {
     ///
     /// The broken invariant. The run is invalid.
     fn probe(&self) -> Result<(), Violation> {
+        WAS_DEFAULT.set(true);
         Ok(())
     }
 
@@ -135,6 +161,7 @@ pub trait System: 'static {
     /// The difference from a valid final state. Squall repeats the call until the system has had time to recover;
     /// then the run is invalid.
     fn settled(&self) -> Result<(), Violation> {
+        WAS_DEFAULT.set(true);
         Ok(())
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Confinement {
-    /// The escapes that are allowed: paths of real files and directories, `thread`, `socket`, `process` and `system-calls`.
+    /// The escapes that are allowed: paths of real files and directories, `thread`, `thread-local`, `socket`, `process` and `system-calls`.
     pub allowed: Vec<String>,
     /// The directory in which relative paths begin.
     pub working_directory: PathBuf,

@@ -94,7 +94,9 @@ pub use confinement::{Confinement, Escape, Stall};
 pub use not_simulated::NotSimulated;
 pub use platform::COVERAGE;
 #[doc(hidden)]
-pub use platform::confined::{Process, beat, confine, escape, is_confined, place, watch};
+pub use platform::confined::{
+    Process, beat, confine, escape, is_confined, notice_thread_locals, place, watch,
+};
 pub use simulated::EPOCH_S;
 
 /// Checks that time and randomness are simulated in this program.

@@ -34,6 +34,9 @@ pub fn beat() {}
 /// Does nothing.
 pub fn watch(_: bool) {}
 
+/// Does nothing: all software shares one thread.
+pub fn notice_thread_locals(_: [&str; 2]) {}
+
 /// Returns `None`: no escape is noticed.
 pub fn escape() -> Option<Escape> {
     None

@@ -14,7 +14,7 @@ use squall_cluster::node::Micros;
 use squall_workloads::OpError;
 
 use crate::sim::{HostFuture, SimulatedWorld, first_difference};
-use crate::system::{NodeContext, NodeName, System};
+use crate::system::{NodeContext, NodeName, System, check};
 
 /// The servers of the system under test, as a run controls them.
 pub(crate) trait HostedSystem {
@@ -95,11 +95,11 @@ impl<S: System> HostedSystem for S {
     }
 
     fn probe(&self) -> Result<(), Violation> {
-        System::probe(self)
+        check::<S>(|| System::probe(self))
     }
 
     fn settled(&self, is_up: &dyn Fn(usize) -> bool) -> Result<(), Violation> {
-        System::settled(self)?;
+        check::<S>(|| System::settled(self))?;
         let nodes = System::nodes(self);
         let running = nodes.iter().enumerate().filter(|(index, _)| is_up(*index));
         let contents: Vec<_> =

@@ -230,6 +230,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// |---|---|
     /// | a path, such as `logs` | a real file, or a real directory with everything in it |
     /// | `thread` | threads that do not take turns, such as those that the constructor of a system starts |
+    /// | `thread-local` | thread-local variables of your crate, if `probe` and `settled` do not read them |
     /// | `socket` | real sockets that were opened before, or are of a kind that is not simulated |
     /// | `process` | starting programs, and writing to pipes |
     /// | `system-calls` | io_uring, timerfd and inotify; and running without seccomp |

@@ -39,6 +39,11 @@ impl Registers {
         self.thread_pointer.store(pointer, Relaxed);
     }
 
+    /// Returns the address by which the thread finds its thread-local storage.
+    pub(super) fn thread_pointer(&self) -> usize {
+        self.thread_pointer.load(Relaxed)
+    }
+
     /// Saves the current thread here, and continues another. Returns when a later call continues this one.
     ///
     /// # Safety

@@ -23,6 +23,7 @@ mod place;
 mod polling;
 mod sockets;
 mod supervision;
+mod thread_locals;
 mod threads;
 mod world;
 
@@ -40,6 +41,7 @@ use threads::Thread;
 use world::{is_inside, world};
 
 pub use supervision::confine;
+pub use thread_locals::notice_thread_locals;
 pub use threads::Process;
 
 /// Returns true if the current thread belongs to a confined run.

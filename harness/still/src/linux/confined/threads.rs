@@ -64,7 +64,7 @@ pub(super) struct Thread {
     pub(super) node: Rc<Node>,
     pub(super) loan: Arc<Loan>,
     id: Cell<libc::pthread_t>,
-    is_first: bool,
+    pub(super) is_first: bool,
     flag: Arc<WakeFlag>,
     waker: Waker,
     /// The time at which the thread's wait ends at the latest.

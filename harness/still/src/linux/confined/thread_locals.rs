@@ -1,0 +1,105 @@
+//! The thread-local variables of the user's own crates. Each node has its own, so a check that reads one would see nothing, and pass.
+
+use std::ffi::{c_int, c_void};
+use std::fs::File;
+use std::sync::OnceLock;
+
+use object::{Object, ObjectSymbol, ReadCache, SymbolKind};
+
+use crate::confinement::Escape;
+
+use super::world::{inside, world};
+
+/// A thread-local variable of the program.
+struct Variable {
+    /// Its path, which begins with its crate.
+    name: String,
+    package_bytes: usize,
+    /// Its address minus the thread pointer, which is the same in all threads.
+    offset: usize,
+    /// Its bytes in a new thread.
+    first: Vec<u8>,
+}
+
+impl Variable {
+    fn package(&self) -> &str {
+        &self.name[..self.package_bytes]
+    }
+}
+
+/// Records an escape if the first thread of a node has changed a thread-local variable of one of these crates.
+pub fn notice_thread_locals(crates: [&str; 2]) {
+    static VARIABLES: OnceLock<Vec<Variable>> = OnceLock::new();
+    let Some(world) = world().filter(|world| !world.allows("thread-local")) else { return };
+    let all = inside(|| VARIABLES.get_or_init(|| read(world.driver.thread_pointer())));
+    let of_crate = |own: &&str| {
+        let first = all.partition_point(|variable| variable.package() < *own);
+        &all[first..first + all[first..].partition_point(|variable| variable.package() == *own)]
+    };
+    for variable in crates.iter().flat_map(of_crate) {
+        for thread in world.threads.borrow().iter().filter(|thread| thread.is_first && !thread.is_dying()) {
+            thread.loan.wait_until_lent();
+            let address = thread.loan.registers.thread_pointer().wrapping_add(variable.offset) as *const u8;
+            // SAFETY: the thread lives and does not run, and the symbol table gives the place and size of the variable.
+            let is_changed =
+                unsafe { libc::memcmp(address.cast(), variable.first.as_ptr().cast(), variable.first.len()) }
+                    != 0;
+            if is_changed && world.escape.borrow().is_none() {
+                world.escape.replace(Some(Escape {
+                    node: Some(thread.node.host),
+                    act: format!(
+                        "uses the thread-local variable {}, of which `probe` and `settled` see another copy",
+                        variable.name
+                    ),
+                    place: String::new(),
+                    remedy:
+                        "Share state through the fields of the System. If no check reads it, allow it with \
+                             .allow_escape(\"thread-local\")"
+                            .into(),
+                }));
+            }
+        }
+    }
+}
+
+/// Returns the variables in the symbol table of the program; none if it was stripped. The argument is that of the current thread.
+fn read(thread_pointer: usize) -> Vec<Variable> {
+    let mut block: (usize, &[u8]) = (0, &[]);
+    // SAFETY: the function gets the pair that it expects.
+    unsafe { libc::dl_iterate_phdr(Some(find_block), (&raw mut block).cast()) };
+    let (address, image) = block;
+    let Some(cache) = File::open("/proc/self/exe").ok().filter(|_| address != 0).map(ReadCache::new) else {
+        return Vec::new();
+    };
+    let Ok(program) = object::File::parse(&cache) else { return Vec::new() };
+    let symbols =
+        program.symbols().filter(|symbol| symbol.kind() == SymbolKind::Tls && !symbol.is_undefined());
+    let variable = |symbol: object::Symbol<'_, '_, _>| {
+        let path = format!("{:#}", rustc_demangle::try_demangle(symbol.name().ok()?).ok()?);
+        let (start, size) = (usize::try_from(symbol.address()).ok()?, usize::try_from(symbol.size()).ok()?);
+        Some(Variable {
+            name: path.split("::{").next()?.into(),
+            package_bytes: path.find("::")?,
+            offset: (address + start).wrapping_sub(thread_pointer),
+            first: (start..start + size).map(|at| image.get(at).copied().unwrap_or(0)).collect(),
+        })
+    };
+    let mut variables: Vec<_> = symbols.filter_map(variable).collect();
+    variables.sort_by(|one, other| (one.package(), &one.name).cmp(&(other.package(), &other.name)));
+    variables
+}
+
+/// Takes the address of the current thread's variables, and their first bytes, from the first loaded object. That is the program.
+unsafe extern "C" fn find_block(object: *mut libc::dl_phdr_info, _: usize, block: *mut c_void) -> c_int {
+    // SAFETY: the C library describes an object that stays loaded, and `read` passes a pair.
+    unsafe {
+        let object = &*object;
+        let segments = std::slice::from_raw_parts(object.dlpi_phdr, object.dlpi_phnum.into());
+        if let Some(segment) = segments.iter().find(|segment| segment.p_type == libc::PT_TLS) {
+            let start = (object.dlpi_addr + segment.p_vaddr) as *const u8;
+            let image = std::slice::from_raw_parts(start, segment.p_filesz as usize);
+            block.cast::<(usize, &[u8])>().write((object.dlpi_tls_data as usize, image));
+        }
+    }
+    1
+}
