@@ -45,7 +45,7 @@ pub(super) struct Disk {
 pub(super) struct PendingSync {
     ticket: SyncTicket,
     /// The file or directory; `None` if the call cannot report an error.
-    file: Option<u64>,
+    pub(super) file: Option<u64>,
 }
 
 impl PendingSync {

@@ -212,7 +212,8 @@ impl Program {
     fn await_sync(&mut self, thread: &Thread, ticket: io::Result<Option<PendingSync>>) -> Handled {
         match (ticket, self.sync_ns.clone().map(RangeInclusive::into_inner)) {
             (Ok(Some(ticket)), Some((least_ns, most_ns))) => {
-                let length_ns = least_ns + self.random.below(most_ns - least_ns + 1) + self.sync_delay_ns();
+                let length_ns =
+                    least_ns + self.random.below(most_ns - least_ns + 1) + self.sync_delay_ns(ticket);
                 if self.describes_spans {
                     let verb = format!("syncs {}", self.name_of_synced(thread));
                     self.note_span(thread, SpanKind::Sync, &verb, length_ns, "");
@@ -237,9 +238,9 @@ impl Program {
     }
 
     /// Notes that a sync begins, and returns the time by which faults delay it.
-    fn sync_delay_ns(&mut self) -> u64 {
+    fn sync_delay_ns(&mut self, sync: PendingSync) -> u64 {
         let follows_stall =
-            self.staller.as_mut().is_some_and(|staller| staller.note_sync(self.time.now_ns()));
+            self.staller.as_mut().is_some_and(|staller| staller.note_sync(self.time.now_ns(), sync.file));
         let mut disk = self.disk().expect("only a disk has syncs");
         disk.activity.has_begun_sync = true;
         disk.activity.has_synced_after_stall |= follows_stall;

@@ -14,6 +14,7 @@ mod addresses;
 mod blocking;
 mod call_log;
 mod calls;
+mod checkpoints;
 mod classes;
 mod debugger;
 mod descriptors;

@@ -5,11 +5,12 @@
 //! a program alone for two thirds of its time, and spares Go's scheduler and the receipt of messages, where a stall would only
 //! repeat a pause or a delay.
 
-use std::ops::Range;
+use std::os::unix::fs::FileTypeExt;
 
 use crate::{Span, SpanKind, StallChoice, Stalls};
 
 use super::Program;
+use super::checkpoints::Checkpoints;
 use super::classes::name_of;
 use super::ptrace;
 use super::random::{Random, mix};
@@ -25,8 +26,6 @@ const OCTAVES: u64 = 3;
 const CALLS_PER_LOOK: u64 = 4;
 /// The time without stalls that follows one, as a multiple of its length.
 const REST_PER_STALL: u64 = 2;
-/// The times after a stall in which a sync counts as following it. By then, the syncs that the stall has held up are done.
-const AFTERMATH_NS: Range<u64> = 10_000_000..80_000_000;
 /// The most bytes that the words for a stall show of what the thread is about to write.
 const SHOWN_BYTES_MAX: u64 = 40;
 
@@ -40,8 +39,7 @@ pub(super) struct Staller {
     awaits_reading: bool,
     /// The end and the length of the last stall that a fault has caused.
     last: (u64, u64),
-    /// True if a sync has followed that stall.
-    is_followed: bool,
+    checkpoints: Checkpoints,
 }
 
 impl Staller {
@@ -54,10 +52,9 @@ impl Staller {
         }
     }
 
-    /// Notes a sync. Returns true if it is the first that follows a stall which a fault has caused.
-    pub(super) fn note_sync(&mut self, now_ns: u64) -> bool {
-        now_ns.checked_sub(self.last.0).is_some_and(|after_ns| AFTERMATH_NS.contains(&after_ns))
-            && !std::mem::replace(&mut self.is_followed, true)
+    /// Notes the sync of a file. Returns true if it is the first behind a checkpoint that the stall of a fault has met.
+    pub(super) fn note_sync(&mut self, now_ns: u64, file: Option<u64>) -> bool {
+        self.checkpoints.note_sync(now_ns, file)
     }
 
     fn draw_length_ns(&mut self, longest_ns: u64) -> u64 {
@@ -72,8 +69,13 @@ impl Program {
     pub fn allow_stalls(&mut self) {
         assert!(self.machine.is_some(), "only a sealed machine has faults");
         let random = Random::new(mix(self.seed));
-        self.staller =
-            Some(Staller { fault: None, random, awaits_reading: false, last: (0, 0), is_followed: true });
+        self.staller = Some(Staller {
+            fault: None,
+            random,
+            awaits_reading: false,
+            last: (0, 0),
+            checkpoints: Checkpoints::default(),
+        });
     }
 
     /// Lets the [activity](crate::SealedMachine::take_activity) of the program's machine have every stall and sync, with its stack.
@@ -145,9 +147,20 @@ impl Program {
             return None;
         }
         let length_ns = staller.draw_length_ns(longest_ns);
-        (staller.last, staller.is_followed) = ((now_ns + length_ns, length_ns), false);
+        staller.last = (now_ns + length_ns, length_ns);
+        // A crash behind a stalled message would only repeat its loss.
+        if is_reading || !self.is_sending(thread) {
+            self.staller.as_mut()?.checkpoints.note_stall(now_ns + length_ns);
+        }
         self.note_stall(thread, SpanKind::Stall, length_ns);
         Some(Event::Stall.until(now_ns + length_ns))
+    }
+
+    /// Returns true if a thread that stalls at a call is about to write to a socket.
+    fn is_sending(&mut self, thread: &Thread) -> bool {
+        let written = self.copy_descriptor(thread.process, thread.registers.rdi);
+        let file = written.filter(|_| thread.call() != libc::SYS_futex).and_then(|file| file.metadata().ok());
+        file.is_some_and(|file| file.file_type().is_socket())
     }
 
     fn note_stall(&mut self, thread: &Thread, kind: SpanKind, length_ns: u64) {

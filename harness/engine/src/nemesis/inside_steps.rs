@@ -19,7 +19,7 @@ use super::trigger::Trigger;
 
 /// The shares of the seeds with crashes during slow syncs, with stalls, and with a power loss of all servers, in per cent.
 const SLOW_SYNCS_PERCENT: u64 = 35;
-const STALLS_PERCENT: u64 = 25;
+const STALLS_PERCENT: u64 = 30;
 const POWER_LOSS_PERCENT: u64 = 20;
 /// The number of crashes during slow syncs.
 const AIMED: RangeInclusive<u64> = 2..=5;
@@ -30,7 +30,7 @@ const SLOW_MS_MAX: u64 = 1_000;
 /// The longest stalls, in microseconds. Many servers make a checkpoint every 100 ms.
 const STALLS_US: [u64; 3] = [30_000, 200_000, 200_000];
 /// The time between two crashes after stalls, in milliseconds, and the most such crashes.
-const BETWEEN_CRASHES_MS: [u64; 2] = [300, 600];
+const BETWEEN_CRASHES_MS: [u64; 3] = [300, 300, 600];
 const CRASHES_MAX: usize = 20;
 /// The factor for that time in a cluster that cannot spare a server, and so serves no client until the crashed one has started again.
 const WITHOUT_SPARE: u64 = 5;

@@ -202,7 +202,10 @@ impl OwnSystem for ServerPlans {
         if let Some(mut draw) = has("servers.bursts", BURSTS_PPM) {
             gather_in_bursts(&mut plan, *draw.pick(&BURST_LENGTHS));
         }
-        if has("servers.stretched", STRETCHED_PPM).is_some() {
+        // Crashes after stalls need no election, and would only become fewer.
+        let has_stalls =
+            plan.faults.iter().flat_map(|planned| &planned.on).any(|on| on.event == "sync-after-stall");
+        if has("servers.stretched", STRETCHED_PPM).is_some() && !has_stalls {
             self.stretch_faults(&mut plan, settings, &decide);
         }
         let under_all = |site, ppm| has(site, ppm).filter(|_| settings.nemesis == Selection::All);
