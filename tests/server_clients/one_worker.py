@@ -1,15 +1,14 @@
-"""Lists behind HTTP, from one worker that stays with a connection for as long as the client keeps it."""
+"""Lists behind HTTP, from one worker that stays with a connection for as long as the client keeps it. A reset ends it."""
 
 import json
 import socket
 import sys
 import time
-from contextlib import suppress
 
 lists = {}
 listener = socket.create_server(("127.0.0.1", int(sys.argv[1])))
 while True:
-    with suppress(ConnectionError), listener.accept()[0] as connection:
+    with listener.accept()[0] as connection:
         count = 0
         while request := connection.recv(4096).decode():
             count += 1

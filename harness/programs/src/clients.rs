@@ -220,11 +220,10 @@ impl Callers {
             match way {
                 Way::Program(running) => self.idle.extend(running.program.is_running().then_some(*running)),
                 Way::Connection(connection) | Way::SecondConnection(connection) => {
-                    match keeps_connection(&received) {
-                        true if may_keep => self.kept.add(connection),
-                        // The server waits for its end.
-                        true => has_acted = true,
-                        false => {}
+                    if may_keep && keeps_connection(&received) {
+                        self.kept.add(connection);
+                    } else if matches!(self.protocol, ClientProtocol::Http(_)) {
+                        has_acted |= self.kept.end(connection);
                     }
                 }
             }

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 /// The times after a stall in which a sync counts as following it. By then, the syncs that the stall has held up are done.
 const AFTERMATH_NS: Range<u64> = 10_000_000..80_000_000;
-/// The number of recent syncs from which the log is told.
+/// The number of recent syncs that show which file is the log.
 const RECENT_MAX: usize = 64;
 
 /// The syncs of a program around its last stall.
