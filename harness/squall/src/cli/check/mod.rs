@@ -64,8 +64,8 @@ pub(super) struct CheckCommand {
     /// nil, unless the first reads show another value]
     #[arg(long, value_name = "VALUE", value_parser = initial::parse)]
     initial: Option<InitialValues>,
-    /// Whether a failed compare-and-set counts as a read which saw another value than the expected one: only if its error says
-    /// so (evidence), always, or never (ignore)
+    /// When a failed compare-and-set proves that the key had another value: only if its error says so (evidence), always, or
+    /// never (ignore)
     #[arg(long, default_value = "evidence", value_parser = failed_cas())]
     failed_cas: FailedCas,
     /// The consistency or isolation level to check, such as causal or serializable; `squall list levels` shows all levels
