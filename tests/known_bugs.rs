@@ -6,7 +6,7 @@ use std::{env, fs};
 
 use serde_json::Value;
 
-use crate::common::command::{folder, squall, stderr};
+use crate::common::command::{build_of_squall, folder, stderr};
 use crate::common::needs::{can_simulate_servers, skip};
 use crate::tidy::root;
 
@@ -14,6 +14,8 @@ use crate::tidy::root;
 struct Server {
     path: OsString,
     file: PathBuf,
+    /// An optimised build of Squall.
+    squall: PathBuf,
 }
 
 impl Server {
@@ -23,18 +25,22 @@ impl Server {
             skip("SQUALL_OLD_SERVERS is not set");
             return None;
         };
-        let own = PathBuf::from(folder).join(version).join("bin");
+        let folder = PathBuf::from(folder);
+        let (own, squall) = (folder.join(version).join("bin"), folder.join("squall"));
         assert!(own.is_dir(), "{} is missing", own.display());
         let others = env::var_os("PATH").expect("a PATH");
         let path = env::join_paths([own].into_iter().chain(env::split_paths(&others))).expect("paths");
-        can_simulate_servers().then(|| Self { path, file: root().join("examples").join(file) })
+        can_simulate_servers().then(|| Self { path, squall, file: root().join("examples").join(file) })
     }
 
     /// Runs one seed. Returns its line of `seeds.jsonl` and the output.
     fn soak(&self, seed: u64, options: &str) -> (Value, String) {
         let folder = folder();
         let line = format!("soak --programs {} --seed {seed} {options}", self.file.display());
-        let output = squall(folder.path(), &line).env("PATH", &self.path).output().expect("it runs");
+        let output = build_of_squall(&self.squall, folder.path(), &line)
+            .env("PATH", &self.path)
+            .output()
+            .expect("it runs");
         let line = fs::read_to_string(folder.path().join("results/latest/seeds.jsonl"));
         let line = line.unwrap_or_else(|_| panic!("{}", stderr(&output)));
         (serde_json::from_str(&line).expect("one line"), stderr(&output))
@@ -93,6 +99,20 @@ fn known_bug_nats_accepts_two_updates_of_one_revision() {
 #[ignore = "slow: .ci/long known-bugs"]
 fn known_bug_a_failover_of_sentinels_loses_writes() {
     assert_found("servers/valkey.toml", "gallery", 20, "before any other server had received it", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_pysyncobj_forgets_its_term() {
+    let (file, words) = ("known-bugs/pysyncobj.toml", "assert idx > self.__raftLastApplied");
+    assert_found(file, "pysyncobj-0.3.11", 200, words, Some(("pysyncobj-0.3.17", file)));
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_mariadb_shows_other_transactions_through_its_snapshot() {
+    let fixed = Some(("gallery", "known-bugs/mariadb-conflicts.toml"));
+    assert_found("known-bugs/mariadb-1.toml", "gallery", 5, "are not snapshot-isolation", fixed);
 }
 
 #[test]

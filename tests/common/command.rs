@@ -7,7 +7,12 @@ use tempfile::TempDir;
 
 /// Returns the command with these arguments, separated by spaces.
 pub(crate) fn squall(folder: &Path, arguments: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
+    build_of_squall(Path::new(env!("CARGO_BIN_EXE_squall")), folder, arguments)
+}
+
+/// Does the same as [`squall`], with another build.
+pub(crate) fn build_of_squall(program: &Path, folder: &Path, arguments: &str) -> Command {
+    let mut command = Command::new(program);
     for name in ["SQUALL_SEED", "SQUALL_SEEDS", "SQUALL_JOBS", "SQUALL_RESULTS", "GITHUB_ACTIONS"] {
         command.env_remove(name);
     }
