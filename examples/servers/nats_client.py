@@ -18,8 +18,12 @@ class Stream(Client):
         wait(self.connection.publish(f"sets.{key}.{element}"))
 
     def read_set(self, key: str) -> list[str]:
-        subjects = wait(self.connection.stream_info("sets", f"sets.{key}.*")).state.subjects or []
-        return [subject.split(".")[2] for subject in subjects]
+        # A replica that lags may answer, so the answer must have a message that was published just now.
+        newest = wait(self.connection.publish("sets.read")).seq
+        state = wait(self.connection.stream_info("sets", f"sets.{key}.*")).state
+        if state.last_seq < newest:
+            raise TimeoutError("the replica lags")
+        return [subject.split(".")[2] for subject in state.subjects or []]
 
 
 if sys.argv[2:] == ["create"]:
