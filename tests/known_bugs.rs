@@ -1,7 +1,7 @@
 //! The default faults find the bugs of `docs/known-bugs.md`. Each test prints the figures of its row.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use serde_json::Value;
@@ -33,38 +33,42 @@ impl Server {
         can_simulate_servers().then(|| Self { path, squall, file: root().join("examples").join(file) })
     }
 
+    /// Runs a command of Squall on this version, and returns its output.
+    fn run(&self, folder: &Path, command: &str) -> String {
+        let line = format!("{command} --programs {}", self.file.display());
+        stderr(
+            &build_of_squall(&self.squall, folder, &line).env("PATH", &self.path).output().expect("it runs"),
+        )
+    }
+
     /// Runs one seed. Returns its line of `seeds.jsonl` and the output.
-    fn soak(&self, seed: u64, options: &str) -> (Value, String) {
-        let folder = folder();
-        let line = format!("soak --programs {} --seed {seed} {options}", self.file.display());
-        let output = build_of_squall(&self.squall, folder.path(), &line)
-            .env("PATH", &self.path)
-            .output()
-            .expect("it runs");
-        let line = fs::read_to_string(folder.path().join("results/latest/seeds.jsonl"));
-        let line = line.unwrap_or_else(|_| panic!("{}", stderr(&output)));
-        (serde_json::from_str(&line).expect("one line"), stderr(&output))
+    fn soak(&self, folder: &Path, seed: u64, options: &str) -> (Value, String) {
+        let text = self.run(folder, &format!("soak --seed {seed} {options}"));
+        let line = fs::read_to_string(folder.join("results/latest/seeds.jsonl"));
+        (serde_json::from_str(&line.unwrap_or_else(|_| panic!("{text}"))).expect("one line"), text)
     }
 }
 
-/// Asserts that one of so many seeds has a story with these words, and shrinks it. The fixed version must pass that seed.
+/// Asserts that one of so many seeds has a story with these words, and shrinks it. The fixed version must have no violation in that
+/// seed, which may leave a slow server too few operations, and must be valid under the shrunk plan.
 fn assert_found(file: &str, version: &str, seeds: u64, words: &str, fixed: Option<(&str, &str)>) {
     let Some(server) = Server::new(version, file) else { return };
     let mut cpu_us = 0;
     let seed = (0..seeds).find(|seed| {
-        let (line, text) = server.soak(*seed, "--shrink 0s");
+        let (line, text) = server.soak(folder().path(), *seed, "--shrink 0s");
         cpu_us += line["cpu_us"].as_u64().expect("a time");
         line["verdict"] == "invalid" && text.contains(words)
     });
     let seed = seed.unwrap_or_else(|| panic!("none of {seeds} seeds shows {words:?}"));
-    println!(
-        "{file}, {version}: seed {seed}, after {} CPU seconds\n{}",
-        cpu_us / 1_000_000,
-        server.soak(seed, "").1
-    );
+    let kept = folder();
+    let (line, text) = server.soak(kept.path(), seed, "");
+    println!("{file}, {version}: seed {seed}, after {} CPU seconds\n{text}", cpu_us / 1_000_000);
     if let Some(server) = fixed.and_then(|(version, file)| Server::new(version, file)) {
-        let (line, text) = server.soak(seed, "--shrink 0s");
-        assert_eq!(line["verdict"], "valid", "{text}");
+        let plan = format!("{}/shrunk/plan.json", line["results"].as_str().expect("a folder"));
+        let text = server.run(kept.path(), &format!("run --shrink 0s --plan {plan}"));
+        assert!(text.starts_with("valid: "), "{text}");
+        let (line, text) = server.soak(folder().path(), seed, "--shrink 0s");
+        assert!(line["verdict"] == "valid" || line["verdict"] == "vacuous", "{text}");
     }
 }
 
