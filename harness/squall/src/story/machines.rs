@@ -231,7 +231,7 @@ fn unreplicated_write(
     let arrived_us = trace.iter().find(is_request).map_or(write.invoked_us, |entry| entry.time);
     let during = trace.iter().filter(|entry| (arrived_us..=answer.at_us).contains(&entry.time));
     let (sent, during): (Vec<_>, Vec<_>) = during
-        .filter(|entry| ["send", "receive"].contains(&&*entry.what))
+        .filter(|entry| ["send", "receive"].contains(&entry.what))
         .partition(|entry| entry.what == "send");
     let is_missing =
         shown * 2 > others.len() && !during.iter().any(|entry| payload(entry).is_some_and(may_hold));
