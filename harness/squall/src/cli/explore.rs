@@ -70,7 +70,7 @@ pub(super) struct ExploreCommand {
     #[arg(long, value_name = "RUN", conflicts_with_all = ["mode", "nodes", "bugs", "reads", "compaction", "unreplicated"])]
     from: Option<PathBuf>,
     /// With --from, the moment of that run at which the search starts: a time such as 1.2s, or an event such as 'leader-elected
-    /// of n2' [default: Squall tries the moments around the run's faults, and takes the first that leads to a failure]
+    /// of n2' [default: the first moment near a fault that leads to a failure]
     #[arg(long, value_name = "MOMENT", requires = "from", value_parser = moment)]
     at: Option<RunMoment>,
     /// The largest number of faults (crashes, timeouts, duplicated messages) in one interleaving. Each further fault takes

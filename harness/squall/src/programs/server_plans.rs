@@ -269,12 +269,16 @@ mod tests {
         }
     }
 
-    #[test]
-    fn some_seeds_keep_a_server_down_through_a_restart_of_all_until_the_leader_is_cut_off() {
+    fn measured() -> (Arc<Measured>, PlanSettings) {
         let experiment = ExperimentConfig::default().experiment().unwrap();
         let config = experiment.config().clone();
         let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client: None, swarm: true };
-        let usual = Arc::new(Measured(experiment, Mutex::default()));
+        (Arc::new(Measured(experiment, Mutex::default())), settings)
+    }
+
+    #[test]
+    fn some_seeds_keep_a_server_down_through_a_restart_of_all_until_the_leader_is_cut_off() {
+        let (usual, settings) = measured();
         let plans = ServerPlans {
             usual,
             write_once: None,
@@ -296,10 +300,7 @@ mod tests {
 
     #[test]
     fn the_measured_failover_does_not_depend_on_the_seed_that_comes_first() {
-        let experiment = ExperimentConfig::default().experiment().unwrap();
-        let config = experiment.config().clone();
-        let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client: None, swarm: true };
-        let system = Arc::new(Measured(experiment, Mutex::default()));
+        let (system, settings) = measured();
         for seed in 0..12 {
             let (usual, actions) = (system.clone(), (Vec::new(), 5));
             ServerPlans { usual, write_once: None, keys: 5, actions, failover_ms: OnceLock::new() }
