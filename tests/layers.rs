@@ -9,7 +9,7 @@ use std::fs;
 use crate::tidy::{code, complain, root, sources};
 
 /// The layers of each crate from the bottom to the top. Modules of one layer do not import each other.
-const LAYERS: [(&str, &[&str]); 10] = [
+const LAYERS: &[(&str, &[&str])] = &[
     (
         "checker",
         &[
@@ -34,9 +34,9 @@ const LAYERS: [(&str, &[&str]); 10] = [
     (
         "cluster",
         &[
-            "bugs bytes digest encoding names node sorted_map vec_map",
-            "explored ids role view",
-            "configuration event server_view",
+            "bugs bytes kinds sorted_map",
+            "view",
+            "configuration event",
             "invariants key_value",
             "session",
             "message",
@@ -53,6 +53,15 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "simulated_history workload",
             "script simulated_transactions",
             "bank config counter custom key_value log maelstrom mutex none queue registers set test_commands transactions",
+        ],
+    ),
+    (
+        "harness/model",
+        &[
+            "breach digest encoding names node vec_map",
+            "explored ids protocols running",
+            "role sharding",
+            "server_view",
         ],
     ),
     ("harness/still", &["confinement not_simulated simulated", "unconfined", "linux other_platforms"]),

@@ -239,7 +239,7 @@ fn checker_and_cluster_do_not_depend_on_the_other_crates() {
         let forbidden: Vec<_> = depends_on(member)
             .into_iter()
             .filter(|name| {
-                name.starts_with("squall")
+                name.starts_with("squall") && name != "squall-model"
                     || ["tokio", "turmoil", "rand", "siphasher"].contains(&name.as_str())
             })
             .collect();
@@ -254,5 +254,9 @@ fn checker_and_cluster_do_not_depend_on_the_other_crates() {
         "the cluster is no_std, so it cannot read clocks or random numbers"
     );
     let needed: Vec<_> = depends_on("cluster").into_iter().filter(|name| !name.is_empty()).collect();
-    assert_eq!(needed, ["postcard", "serde"], "the cluster only needs serde and its encoding");
+    assert_eq!(
+        needed,
+        ["squall-model", "postcard", "serde"],
+        "the cluster only needs the contract of a node and its encoding"
+    );
 }

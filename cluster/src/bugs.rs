@@ -7,29 +7,7 @@
 //! never waited for).
 
 use serde::{Deserialize, Serialize};
-
-/// The protocol that the cluster runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Mode {
-    /// One durable server without replication.
-    Single,
-    /// One replicated group with Multi-Paxos.
-    Paxos,
-    /// A view service, a primary, a backup and spare servers.
-    PrimaryBackup,
-    /// A controller and several replicated groups that share the keys.
-    Sharded,
-}
-
-names! {
-    Mode {
-        Single "single",
-        Paxos "paxos",
-        PrimaryBackup "primary-backup",
-        Sharded "sharded",
-    }
-}
+pub use squall_model::protocols::Mode;
 
 /// The part of the system that a bug breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

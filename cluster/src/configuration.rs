@@ -8,54 +8,14 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
+use squall_model::sharding::digest_groups;
+pub use squall_model::sharding::{Change, Groups, Layout};
 
 use crate::bugs::{Bug, Bugs};
 use crate::digest::Digest;
 use crate::ids::{GroupId, ShardId};
 use crate::node::NodeId;
-use crate::vec_map::{VecMap, VecSet};
-
-/// The groups of a sharded cluster, each with the addresses of its replicas.
-pub type Groups = VecMap<GroupId, Vec<NodeId>>;
-
-/// The assignment of replicas to hosts.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Layout {
-    /// The hosts with a replica of the controller.
-    pub controllers: Vec<NodeId>,
-    /// The hosts with a replica of each shard group.
-    pub groups: Groups,
-}
-
-/// The number of replicas per group.
-const REPLICAS: usize = 3;
-
-impl Layout {
-    /// Spreads the controller and `groups` shard groups of three replicas each over the hosts in turn.
-    ///
-    /// # Panics
-    ///
-    /// If there are fewer than three hosts, or no groups.
-    pub fn spread(hosts: &[NodeId], groups: u32) -> Self {
-        Self::with_replicas(hosts, groups, REPLICAS)
-    }
-
-    /// Like [`spread`](Self::spread), with another number of replicas per group.
-    pub fn with_replicas(hosts: &[NodeId], groups: u32, replicas: usize) -> Self {
-        assert!(hosts.len() >= replicas, "the replicas of a group are on different hosts");
-        assert!(groups > 0, "there is at least one group");
-        let members = |place: u32| -> Vec<NodeId> {
-            let first = place as usize * replicas;
-            let mut members: Vec<_> = (first..first + replicas).map(|at| hosts[at % hosts.len()]).collect();
-            members.sort_unstable();
-            members
-        };
-        Self {
-            controllers: members(0),
-            groups: (1..=groups).map(|group| (GroupId(group), members(group))).collect(),
-        }
-    }
-}
+use crate::vec_map::VecMap;
 
 /// An assignment of every shard to a group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -66,22 +26,6 @@ pub struct Configuration {
     pub shards: Vec<GroupId>,
     /// The groups in the configuration, with their members.
     pub groups: Groups,
-}
-
-/// A change that leads to the next configuration.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Change {
-    /// Adds groups and gives them a fair share of the shards.
-    Join(Groups),
-    /// Removes groups and spreads their shards over the others.
-    Leave(VecSet<GroupId>),
-    /// Moves one shard to another group, even if the groups are unbalanced afterwards.
-    Move {
-        /// The shard to move.
-        shard: ShardId,
-        /// The group that owns the shard from now on.
-        to: GroupId,
-    },
 }
 
 /// The reason why the controller refused a request. A refused change has no effect.
@@ -260,28 +204,6 @@ impl Configuration {
             .fold(Digest::new(21).word(self.num), |digest, group| digest.word(u64::from(group.0)));
         digest_groups(shards, &self.groups).finish()
     }
-}
-
-impl Change {
-    /// Returns a digest of the change of the configuration that is the same in every process.
-    pub fn digest(&self) -> u64 {
-        match self {
-            Self::Join(groups) => digest_groups(Digest::new(22), groups),
-            Self::Leave(groups) => {
-                groups.iter().fold(Digest::new(23), |digest, group| digest.word(u64::from(group.0)))
-            }
-            Self::Move { shard, to } => Digest::new(24).word(u64::from(shard.0)).word(u64::from(to.0)),
-        }
-        .finish()
-    }
-}
-
-/// Adds groups and their members to a digest.
-fn digest_groups(start: Digest, groups: &Groups) -> Digest {
-    groups.iter().fold(start, |digest, (group, members)| {
-        let digest = digest.word(u64::from(group.0)).word(members.len() as u64);
-        members.iter().fold(digest, |digest, id| digest.word(u64::from(id.0)))
-    })
 }
 
 /// Returns the smallest number of shards that must move if `groups` share the shards of these owners afterwards: those

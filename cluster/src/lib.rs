@@ -11,7 +11,7 @@ extern crate alloc;
 extern crate std;
 
 #[macro_use]
-mod names;
+mod kinds;
 
 pub mod bugs;
 mod bytes;
@@ -20,21 +20,13 @@ pub mod client;
 #[doc(hidden)]
 pub mod configuration;
 #[doc(hidden)]
-pub mod digest;
-#[doc(hidden)]
-pub mod encoding;
-#[doc(hidden)]
 pub mod event;
-pub mod explored;
-#[doc(hidden)]
-pub mod ids;
 #[doc(hidden)]
 pub mod invariants;
 #[doc(hidden)]
 pub mod key_value;
 #[doc(hidden)]
 pub mod message;
-pub mod node;
 #[doc(hidden)]
 pub mod paxos;
 #[doc(hidden)]
@@ -43,10 +35,6 @@ mod released;
 #[doc(hidden)]
 pub mod replica;
 mod replies;
-#[doc(hidden)]
-pub mod role;
-#[doc(hidden)]
-pub mod server_view;
 #[doc(hidden)]
 pub mod session;
 #[doc(hidden)]
@@ -57,9 +45,24 @@ pub mod single;
 pub mod situation;
 mod sorted_map;
 #[doc(hidden)]
-pub mod vec_map;
-#[doc(hidden)]
 pub mod view;
 
 #[doc(hidden)]
 pub use crate::released::in_root::*;
+
+#[doc(hidden)]
+pub use squall_model::{digest, encoding, ids, role, server_view, vec_map};
+pub use squall_model::{explored, node};
+
+#[cfg(test)]
+mod tests {
+    use squall_model::protocols::{EVENT_KINDS, Mode, message_kinds};
+
+    #[test]
+    fn plans_know_every_event_and_message() {
+        assert_eq!(EVENT_KINDS, crate::event::Event::KINDS);
+        for mode in Mode::ALL {
+            assert_eq!(message_kinds(mode), crate::message::Message::kinds(mode), "{mode:?}");
+        }
+    }
+}

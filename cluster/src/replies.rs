@@ -20,9 +20,20 @@ impl PendingRequest {
     }
 }
 
-impl<N: Node<Message = Message, Event = Event>> Effects<N> {
+/// The effects by which a server answers its clients.
+pub(crate) trait Replies {
     /// Sends the answer to an executed request and reports it to monitors.
-    pub(crate) fn reply(&mut self, to: NodeId, request: &Request, outcome: Outcome) {
+    fn reply(&mut self, to: NodeId, request: &Request, outcome: Outcome);
+
+    /// Sends an answer that monitors need not see, such as a rejection.
+    fn respond(&mut self, to: NodeId, request: &Request, outcome: Outcome);
+
+    /// Reports an execution to monitors if it was a mutation.
+    fn executed(&mut self, request: &Request, execution: &Execution);
+}
+
+impl<N: Node<Message = Message, Event = Event>> Replies for Effects<N> {
+    fn reply(&mut self, to: NodeId, request: &Request, outcome: Outcome) {
         assert!(request.seq > 0, "requests are numbered from 1");
         self.event(Event::ReplySent {
             client: request.client,
@@ -33,13 +44,11 @@ impl<N: Node<Message = Message, Event = Event>> Effects<N> {
         self.respond(to, request, outcome);
     }
 
-    /// Sends an answer that monitors need not see, such as a rejection.
-    pub(crate) fn respond(&mut self, to: NodeId, request: &Request, outcome: Outcome) {
+    fn respond(&mut self, to: NodeId, request: &Request, outcome: Outcome) {
         self.send(to, Message::Response { client: request.client, seq: request.seq, outcome });
     }
 
-    /// Reports an execution to monitors if it was a mutation.
-    pub(crate) fn executed(&mut self, request: &Request, execution: &Execution) {
+    fn executed(&mut self, request: &Request, execution: &Execution) {
         if let (Some(version), Some(outcome)) = (execution.version, &execution.outcome) {
             self.event(Event::Executed {
                 client: request.client,

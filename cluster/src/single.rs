@@ -14,6 +14,7 @@ use crate::explored::Explored;
 use crate::ids::{Ballot, Slot};
 use crate::message::Message;
 use crate::node::{Context, Effects, Input, Micros, Never, Node, NodeId, Stored};
+use crate::replies::Replies;
 use crate::server_view::ServerView;
 use crate::session::{Outcome, Request, Shard};
 

@@ -6,26 +6,13 @@ use crate::client::{ClientAnswer, ClientNode};
 use crate::invariants::Monitors;
 use crate::key_value::Operation;
 use crate::message::Message;
-use crate::node::{Micros, Node, NodeId, Stored};
+use crate::node::NodeId;
 use crate::primary_backup::PrimaryBackupHost;
 use crate::replica::Replica;
 use crate::sharded::host::Host;
 use crate::single::Single;
 
-/// A running server or client, with everything that its host keeps for it.
-#[derive(Clone, Debug)]
-pub struct RunningNode<N: Node> {
-    /// The settings of the node.
-    pub config: N::Config,
-    /// The state of the node.
-    pub node: N,
-    /// The records on its disk, which are all durable.
-    pub disk: Vec<Stored<N::Record>>,
-    /// The armed timers, each with the time that is left until it fires.
-    pub timers: Vec<(N::Timer, Micros)>,
-    /// The number of times that the node has been started.
-    pub incarnation: u64,
-}
+pub use squall_model::running::{Envelope, RunningNode};
 
 /// The servers of a cluster, by its mode.
 #[derive(Clone, Debug)]
@@ -38,17 +25,6 @@ pub enum RunningServers {
     PrimaryBackup(Vec<RunningNode<PrimaryBackupHost>>),
     /// The hosts of mode sharded.
     Sharded(Vec<RunningNode<Host>>),
-}
-
-/// A message with its addresses.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Envelope<M> {
-    /// The sender.
-    pub from: NodeId,
-    /// The receiver.
-    pub to: NodeId,
-    /// The content.
-    pub message: M,
 }
 
 /// The beginning or the end of a client's request.

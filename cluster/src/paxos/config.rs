@@ -3,6 +3,7 @@
 //! Configuration is not part of a node's state and does not change while the node runs.
 
 use alloc::vec::Vec;
+use squall_model::protocols;
 
 use super::ReadPath;
 use crate::bugs::{Bug, Bugs};
@@ -31,7 +32,7 @@ impl Default for Timing {
             election_min: Micros::from_millis(150),
             election_spread: Micros::from_millis(150),
             resend: Micros::from_millis(40),
-            clock_error_ppm: 50_000,
+            clock_error_ppm: protocols::CLOCK_ERROR_PPM,
         }
     }
 }
@@ -58,9 +59,9 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             log_slots_max: 100_000,
-            compaction_slots: 1_000,
-            in_flight_max: 128,
-            batch_entries_max: 256,
+            compaction_slots: protocols::COMPACTION_SLOTS,
+            in_flight_max: protocols::IN_FLIGHT,
+            batch_entries_max: protocols::BATCH_ENTRIES,
             batch_bytes_max: 40_000,
             resend_batches_max: 4,
         }

@@ -61,9 +61,16 @@ pub trait EmbedsPaxos<C: Command>:
     fn wrap_message(config: &Self::Config, message: PaxosMessage<C>) -> Self::Message;
 }
 
-impl<N: Node> Context<'_, N> {
+/// The context of a node that embeds a replica of Paxos.
+pub(crate) trait WithPaxos<N: Node> {
     /// Calls `step` with the context of the node's Paxos replica.
-    pub(crate) fn with_paxos<C: Command, R>(&mut self, step: impl FnOnce(&mut PaxosContext<'_, C>) -> R) -> R
+    fn with_paxos<C: Command, R>(&mut self, step: impl FnOnce(&mut PaxosContext<'_, C>) -> R) -> R
+    where
+        N: EmbedsPaxos<C>;
+}
+
+impl<N: Node> WithPaxos<N> for Context<'_, N> {
+    fn with_paxos<C: Command, R>(&mut self, step: impl FnOnce(&mut PaxosContext<'_, C>) -> R) -> R
     where
         N: EmbedsPaxos<C>,
     {

@@ -35,6 +35,7 @@ use crate::message::PaxosMessage;
 use crate::node::{NodeId, Stored};
 
 pub use config::{Config, Limits, Timing};
+pub(crate) use context::WithPaxos;
 pub use context::{EmbedsPaxos, PaxosContext, PaxosEffects};
 use election::{Candidate, LeaderStatus};
 use leader::Leader;

@@ -13,29 +13,7 @@ use crate::bugs::Bug;
 use crate::message::Command;
 use crate::node::{Micros, NodeId};
 
-use serde::{Deserialize, Serialize};
-
-/// The way in which reads are served.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ReadPath {
-    /// Proposes reads like writes.
-    #[default]
-    Log,
-    /// Reads the leader's state after a round of heartbeats has confirmed that it still leads.
-    ReadIndex,
-    /// Reads the leader's state while a majority has promised not to elect another leader. It needs clocks that never
-    /// jump and whose rate is right within [`Timing::clock_error_ppm`].
-    Lease,
-}
-
-names! {
-    ReadPath {
-        Log "log",
-        ReadIndex "read-index",
-        Lease "lease",
-    }
-}
+pub use squall_model::protocols::ReadPath;
 
 /// The condition under which a leader may answer a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -46,14 +46,21 @@ pub(super) struct BackupCopy {
     pub(super) bytes: Vec<u8>,
 }
 
-impl Context<'_, Server> {
+/// The context of a server of the mode primary-backup.
+pub(super) trait ServerContext {
     /// Returns true if `bug` is switched on.
-    pub(super) fn has(&self, bug: Bug) -> bool {
+    fn has(&self, bug: Bug) -> bool;
+
+    /// Sends a message of the mode primary-backup.
+    fn send(&mut self, to: NodeId, message: PrimaryBackupMessage);
+}
+
+impl ServerContext for Context<'_, Server> {
+    fn has(&self, bug: Bug) -> bool {
         self.config.bugs.has(bug)
     }
 
-    /// Sends a message of the mode primary-backup.
-    pub(super) fn send(&mut self, to: NodeId, message: PrimaryBackupMessage) {
+    fn send(&mut self, to: NodeId, message: PrimaryBackupMessage) {
         self.effects.send(to, Message::PrimaryBackup(message));
     }
 }

@@ -19,6 +19,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::replication::ServerContext;
 use super::replication::{BackupCopy, BackupStatus};
 use crate::bugs::{Bug, Bugs};
 use crate::event::{Event, ViewEvent};
@@ -26,6 +27,7 @@ use crate::key_value::{Operation, Reply};
 use crate::message::{Message, PrimaryBackupMessage};
 use crate::node::{Context, Effects, Input, Micros, Never, Node, NodeId, Stored};
 use crate::replies::PendingRequest;
+use crate::replies::Replies;
 use crate::session::{Outcome, Request, Shard};
 use crate::view::{Member, View};
 

@@ -23,9 +23,11 @@ use crate::ids::{Ballot, Slot};
 use crate::key_value::{Operation, Reply};
 use crate::message::{Command, Entry, Message, PaxosMessage};
 use crate::node::{Context, Effects, Input, Micros, Never, Node, NodeId, Stored};
+use crate::paxos::WithPaxos;
 use crate::paxos::{self, EmbedsPaxos, Paxos, ReadPermit};
 pub use crate::paxos::{Config as ReplicaConfig, Timer as ReplicaTimer, identity_records};
 use crate::replies::PendingRequest;
+use crate::replies::Replies;
 use crate::session::{Execution, Outcome, Request, Shard};
 
 #[doc(hidden)]

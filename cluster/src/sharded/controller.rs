@@ -17,8 +17,7 @@ use crate::node::NodeId;
 use crate::replica::Machine;
 use crate::session::{Execution, Outcome, Request, Shard};
 
-/// The number of shards in every sharded cluster.
-pub const SHARDS: u32 = 8;
+pub use squall_model::sharding::SHARDS;
 
 /// All configurations, and the sessions of the clients that changed them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

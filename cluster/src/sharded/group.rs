@@ -16,8 +16,10 @@ use crate::event::Event;
 use crate::ids::{Ballot, ClientId, GroupId, ShardId, Slot, TransactionId};
 use crate::message::{Command, Entry, GroupCommand, GroupMessage, Message, PaxosMessage};
 use crate::node::{Context, Effects, Input, Micros, Never, Node, NodeId, Stored};
+use crate::paxos::WithPaxos;
 use crate::paxos::{self, EmbedsPaxos, Paxos};
 use crate::replies::PendingRequest;
+use crate::replies::Replies;
 use crate::session::{Outcome, Request};
 use crate::vec_map::{VecMap, VecSet};
 
@@ -128,9 +130,14 @@ impl Node for GroupReplica {
     }
 }
 
-impl Context<'_, GroupReplica> {
+/// The context of a replica of a shard group.
+pub(super) trait GroupContext {
     /// Returns true if `bug` is switched on.
-    pub(super) fn has(&self, bug: Bug) -> bool {
+    fn has(&self, bug: Bug) -> bool;
+}
+
+impl GroupContext for Context<'_, GroupReplica> {
+    fn has(&self, bug: Bug) -> bool {
         self.config.paxos.bugs.has(bug)
     }
 }

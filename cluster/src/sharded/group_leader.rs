@@ -6,6 +6,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::group::GroupContext;
 use super::group::{GroupConfig, GroupReplica, GroupTimer};
 use super::state::{ApplyContext, Holding, LeaderAction};
 use super::transaction::Coordination;

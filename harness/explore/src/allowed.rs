@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use squall_cluster::vec_map::VecMap;
+use squall_model::vec_map::VecMap;
 
 /// An object that executes one operation after the other.
 pub trait Object: Clone + Ord + Hash + Debug + 'static {

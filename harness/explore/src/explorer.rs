@@ -1,6 +1,6 @@
 //! The model with everything that is known of it: different states as numbers, and the results of their steps.
 
-use squall_cluster::vec_map::VecSet;
+use squall_model::vec_map::VecSet;
 
 use crate::interner::Interner;
 use crate::model::{Input, Model};

@@ -10,7 +10,7 @@ use rustc_hash::FxHashMap;
 
 /// Spreads the bits of a word over the whole word (the finalizer of SplitMix64).
 pub(crate) fn mix(word: u64) -> u64 {
-    squall_cluster::digest::mix(word.wrapping_add(0x9e37_79b9_7f4a_7c15))
+    squall_model::digest::mix(word.wrapping_add(0x9e37_79b9_7f4a_7c15))
 }
 
 /// Values with numbers from 0.

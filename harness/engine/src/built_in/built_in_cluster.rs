@@ -23,7 +23,7 @@ use crate::trial::{Outcome, Plan, PlantedBug, RunConfig, RunOptions, Simulator, 
 
 use super::cluster_clients::{ClientSettings, ClusterClients};
 use super::request_mapping::RequestMapping;
-use super::running_cluster::RunningCluster;
+use crate::trial::RunningCluster;
 
 /// A cluster of Squall's own servers, in one of its modes and with a number of servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,10 +122,18 @@ impl BuiltInCluster {
             N::monitors(&ids, &plan.config),
         );
         let world = Rc::new(RefCell::new(world));
-        (
-            RunningCluster::new(Rc::clone(&world), options.simulator),
-            Box::new(move || world.borrow().situation(mode)),
-        )
+        let cluster = RunningCluster::new(Rc::clone(&world), options.simulator);
+        let copy = move || {
+            let copy = world.borrow().copy()?;
+            Some(Situation {
+                servers: mode(copy.servers),
+                clients: copy.clients,
+                messages: copy.messages,
+                monitors: copy.monitors,
+                history: Vec::new(),
+            })
+        };
+        (cluster, Box::new(copy))
     }
 
     /// Starts the servers and clients of a run. This function is not generic, so that the simulation of each mode is

@@ -13,7 +13,7 @@ use crate::system::NodeName;
 use crate::trial::{ConnectClient, OpOf, PlantedBug, RetOf};
 
 use super::request_mapping::{AfterReply, ClientContext, RequestMapping};
-use super::running_cluster::RunningCluster;
+use crate::trial::RunningCluster;
 
 /// The settings that all clients have in common.
 #[derive(Clone, Debug)]

@@ -8,13 +8,13 @@ use std::marker::PhantomData;
 use std::rc::Rc;
 
 use squall_checker::ProcessId;
-use squall_cluster::configuration::Change;
-use squall_cluster::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
+use squall_model::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
+use squall_model::sharding::Change;
 use squall_workloads::{Client, OpError};
 
-use crate::built_in::RunningCluster;
 use crate::sim::{ClientOfServers, HostableNode, SerializedRecords};
 use crate::system::NodeName;
+use crate::trial::RunningCluster;
 use crate::trial::{ConnectClient, Service};
 
 use super::host::DrivenEvent;

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 
-use squall_cluster::ids::{Ballot, Slot};
-use squall_cluster::invariants::Breach;
-use squall_cluster::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
-use squall_cluster::server_view::ServerView;
-use squall_cluster::vec_map::VecMap;
+use squall_model::breach::Breach;
+use squall_model::ids::{Ballot, Slot};
+use squall_model::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
+use squall_model::server_view::ServerView;
+use squall_model::vec_map::VecMap;
 use squall_workloads::Decide;
 
 use crate::nemesis::REPORTED;

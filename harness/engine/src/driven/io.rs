@@ -6,7 +6,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use squall_cluster::node::{Effects, Micros, NodeId, Output, SyncRequest};
+use squall_model::node::{Effects, Micros, NodeId, Output, SyncRequest};
 use squall_workloads::{Decide, OpError};
 
 use crate::sim::NodeLog;

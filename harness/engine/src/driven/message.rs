@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Debug};
 
-use squall_cluster::ids::TransactionId;
+use squall_model::ids::TransactionId;
 use squall_workloads::OpError;
 
 use crate::sim::{Payload, RecordCodec};

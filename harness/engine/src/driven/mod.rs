@@ -14,8 +14,8 @@ mod system;
 use std::fmt::Debug;
 
 use squall_checker::Spec;
-use squall_cluster::ids::{ClientId, TransactionId};
-use squall_cluster::node::Stored;
+use squall_model::ids::{ClientId, TransactionId};
+use squall_model::node::Stored;
 
 pub use exploration::{DrivenExploration, Explorable};
 pub use io::Io;

@@ -4,11 +4,11 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use squall_cluster::node::{Micros, NodeId};
+use squall_model::node::{Micros, NodeId};
 use squall_workloads::{Decide, Workload, maelstrom};
 
-use crate::built_in::RunningCluster;
 use crate::sim::{Latency, Machines, World, WorldConfig};
+use crate::trial::RunningCluster;
 use crate::trial::{
     DRIVEN_MODE, Outcome, Plan, RunOptions, Service, SimulatedThread, Simulator, SystemUnderTest, TrialRules,
     run,

@@ -5,7 +5,7 @@
 
 use std::ops::RangeInclusive;
 
-use squall_cluster::role::Role;
+use squall_model::role::Role;
 use squall_workloads::decide::Draw;
 
 use super::catalogue::FaultKind;

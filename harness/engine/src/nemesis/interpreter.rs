@@ -6,7 +6,7 @@
 //! randomness and no clock here.
 
 use serde::{Deserialize, Serialize};
-use squall_cluster::vec_map::{VecMap, VecSet};
+use squall_model::vec_map::{VecMap, VecSet};
 
 use super::faults::link::LinkFault;
 use super::faults::{Downtime, Fault};

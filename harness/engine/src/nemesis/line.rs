@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use squall_cluster::role::Role;
+use squall_model::role::Role;
 use squall_workloads::decide::PPM_ALWAYS;
 
 use super::faults::cluster::ClusterChange;

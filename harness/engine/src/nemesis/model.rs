@@ -4,14 +4,14 @@
 //! Some faults are survived on a minority of the servers, counted over the whole run, so the interpreter decides when a
 //! fault fires. Where only the protocol knows if a server may be lost now, the surface is asked.
 
-pub use squall_cluster::bugs::Mode;
+pub use squall_model::protocols::Mode;
 
 use serde::{Deserialize, Serialize};
 
 /// The number of shard groups in mode `sharded`, without the controller.
 pub const SHARD_GROUPS: u32 = 3;
 /// The number of shards in mode `sharded`.
-pub const SHARDS: u32 = squall_cluster::sharded::controller::SHARDS;
+pub const SHARDS: u32 = squall_model::sharding::SHARDS;
 
 /// The fewest servers in mode `primary-backup`: a view service, a primary and a backup.
 pub const PRIMARY_BACKUP_NODES_MIN: u32 = 3;

@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 
-use squall_cluster::event::Event;
+use squall_model::protocols::EVENT_KINDS;
 
 use super::aliases::{fold, without_alias};
 use super::catalogue::unknown_fault;
@@ -139,7 +139,7 @@ fn fault(line: &mut PlanLine<'_>) -> Result<Fault, ReadError> {
 /// Reads `EVENT [before sync|before send] [of TARGET] [nth NUMBER] [from TIME]`. Returns the time and the trigger.
 fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<Trigger>), ReadError> {
     let event = line.word("an event, as in leader-elected")?;
-    let known = [Event::KINDS, &DISK_EVENTS].concat();
+    let known = [EVENT_KINDS, &DISK_EVENTS].concat();
     let mut trigger = match event {
         "log" => Trigger::first(&format!("{LOG_EVENT}{}", line.typed("a pattern, as in /became leader/")?)),
         _ if known.contains(&event) => Trigger::first(event),

@@ -2,10 +2,10 @@
 //!
 //! See [`patterns`](super::patterns). A fault on a role that no server plays yet waits for it until the fault's time is over.
 
-use squall_cluster::configuration::Layout;
-use squall_cluster::ids::GroupId;
-use squall_cluster::node::NodeId;
-use squall_cluster::role::Role;
+use squall_model::ids::GroupId;
+use squall_model::node::NodeId;
+use squall_model::role::Role;
+use squall_model::sharding::Layout;
 use squall_workloads::decide::Draw;
 
 use super::draw::{length_ms, small};

@@ -7,7 +7,7 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use squall_cluster::role::Role;
+use squall_model::role::Role;
 
 use super::faults::Fault;
 use super::faults::cluster::ClusterChange;

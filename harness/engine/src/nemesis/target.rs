@@ -6,7 +6,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use serde::{Deserialize, Serialize};
-use squall_cluster::role::Role;
+use squall_model::role::Role;
 
 use super::faults::Fault;
 use super::steps::Endpoints;

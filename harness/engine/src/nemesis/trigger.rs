@@ -35,7 +35,7 @@ pub enum Moment {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Trigger {
-    /// The name of the event, one of [`Event::KINDS`](squall_cluster::event::Event::KINDS).
+    /// The name of the event, such as `leader-elected`.
     pub event: String,
     /// The moment at which the fault begins, relative to the event.
     #[serde(default, skip_serializing_if = "is_default")]

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use squall_cluster::event::Event;
-use squall_cluster::message::Message;
-use squall_cluster::role::Role;
+use squall_model::protocols::EVENT_KINDS;
+use squall_model::protocols::message_kinds;
+use squall_model::role::Role;
 use thiserror::Error;
 
 use super::faults::Downtime;
@@ -187,7 +187,7 @@ impl FaultCheck<'_> {
     }
 
     fn trigger(&self, trigger: &Trigger) -> Result<(), PlanError> {
-        let is_known = Event::KINDS.contains(&trigger.event.as_str());
+        let is_known = EVENT_KINDS.contains(&trigger.event.as_str());
         let (event, system) = (&trigger.event, self.topology.system);
         let pattern = trigger.log_pattern().transpose().map_err(|words| self.problem(words))?;
         if pattern.is_some() || DISK_EVENTS.contains(&event.as_str()) && system != SystemKind::Driven {
@@ -202,7 +202,7 @@ impl FaultCheck<'_> {
                 );
             }
         } else if !is_known && system != SystemKind::Driven {
-            return Err(self.unknown("event", &trigger.event, Event::KINDS, WHERE_EVENTS));
+            return Err(self.unknown("event", &trigger.event, EVENT_KINDS, WHERE_EVENTS));
         }
         self.number("nth", u64::from(trigger.nth), 1, u64::from(NTH_MAX))?;
         match trigger.of {
@@ -235,7 +235,7 @@ impl FaultCheck<'_> {
                 Err(self.problem(words))
             };
         }
-        let possible = Message::kinds(self.topology.mode);
+        let possible = message_kinds(self.topology.mode);
         let is_possible = |kind: &str| possible.contains(&kind) || self.topology.system == SystemKind::Driven;
         let unknown = kinds.iter().find(|kind| !is_possible(kind));
         unknown.map_or(Ok(()), |kind| Err(self.unknown("message", kind, &possible, WHERE_MESSAGES)))

@@ -3,7 +3,7 @@
 //! See [`patterns`](super::patterns). The view service is the first server. It starts a new view about 300 ms after a server
 //! falls silent.
 
-use squall_cluster::role::Role;
+use squall_model::role::Role;
 use squall_workloads::decide::Draw;
 
 use super::draw::{length_ms, small};

@@ -5,7 +5,7 @@
 //! makes it jump. Of several wrong rates the latest counts, so that small errors do not add up to one beyond the
 //! bound of leases.
 
-use squall_cluster::node::{Micros, NodeId};
+use squall_model::node::{Micros, NodeId};
 use squall_workloads::Decide;
 
 use crate::nemesis::{ClockChange, FaultId};

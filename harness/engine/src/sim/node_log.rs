@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt::{Debug, Write as _};
 use std::rc::Rc;
 
-use squall_cluster::node::Micros;
+use squall_model::node::Micros;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Once;
 
 use squall_checker::Violation;
-use squall_cluster::node::Micros;
+use squall_model::node::Micros;
 
 use super::node_log::NodeLog;
 

@@ -14,9 +14,9 @@ use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-use squall_cluster::bugs::Mode;
-use squall_cluster::message::Message;
-use squall_cluster::node::{Micros, NodeId};
+use squall_model::node::{Micros, NodeId};
+use squall_model::protocols::Mode;
+use squall_model::protocols::message_kinds;
 
 /// The prescribed order of messages and timers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -153,7 +153,7 @@ impl PlannedSchedule {
             None => (1..=servers).contains(&node.0),
             Some(client) => client < clients,
         };
-        let kinds = Message::kinds(mode);
+        let kinds = message_kinds(mode);
         for event in &self.events {
             let problem = match &event.action {
                 _ if event.at_ms < self.from_ms => "is before the beginning of the schedule",

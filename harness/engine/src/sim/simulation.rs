@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use squall_cluster::node::Micros;
+use squall_model::node::Micros;
 
 use super::panics::{Panic, PanicRecorder};
 use super::tokio_world::TokioWorld;

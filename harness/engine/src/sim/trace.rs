@@ -5,7 +5,7 @@
 
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde::{Serialize, Serializer};
-use squall_cluster::ids::TransactionId;
+use squall_model::ids::TransactionId;
 
 use crate::nemesis::FaultId;
 

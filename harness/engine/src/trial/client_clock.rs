@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use squall_cluster::node::Micros;
+use squall_model::node::Micros;
 
 /// The position of a sleep in the order in which sleeps end: its end, then the order of beginning.
 type SleepKey = (Micros, u64);

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use squall_checker::{Completion, ProcessId};
-use squall_cluster::node::Micros;
+use squall_model::node::Micros;
 use squall_workloads::{Client, ClientScript, IssueContext, OpError, Workload};
 use tokio::sync::Notify;
 

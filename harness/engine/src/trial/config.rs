@@ -3,7 +3,7 @@
 //! People write and edit these values in plans and on the command line, so that each one is checked before a run.
 
 use serde::{Deserialize, Serialize};
-use squall_cluster::paxos::{self, ReadPath, Timing};
+use squall_model::protocols::{self, ReadPath};
 
 use crate::nemesis::{
     self, Mode, PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN, SurvivedDamage, SystemKind, Topology,
@@ -93,15 +93,15 @@ pub struct RunConfig {
 }
 
 fn default_compaction_slots() -> u64 {
-    paxos::Limits::default().compaction_slots
+    protocols::COMPACTION_SLOTS
 }
 
 fn default_batch_entries() -> u64 {
-    paxos::Limits::default().batch_entries_max as u64
+    protocols::BATCH_ENTRIES as u64
 }
 
 fn default_in_flight() -> u64 {
-    paxos::Limits::default().in_flight_max as u64
+    protocols::IN_FLIGHT as u64
 }
 
 impl Default for RunConfig {
@@ -293,7 +293,7 @@ impl RunConfig {
 
     /// Returns the largest error of a clock's rate that the cluster tolerates. Only leases depend on clocks.
     pub(super) fn clock_error_ppm_max(&self) -> Option<u32> {
-        (self.reads == ReadPath::Lease).then(|| Timing::default().clock_error_ppm)
+        (self.reads == ReadPath::Lease).then_some(protocols::CLOCK_ERROR_PPM)
     }
 
     /// Returns the mode whose fault model applies. A user's own system is treated like a replicated one.

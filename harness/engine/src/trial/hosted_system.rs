@@ -10,7 +10,7 @@ use std::future::Future;
 use std::rc::Rc;
 
 use squall_checker::{ProcessId, Violation};
-use squall_cluster::node::Micros;
+use squall_model::node::Micros;
 use squall_workloads::OpError;
 
 use crate::sim::{HostFuture, SimulatedWorld, first_difference};

@@ -19,6 +19,7 @@ mod released;
 mod rules;
 mod run;
 pub mod run_summary;
+mod running_cluster;
 mod simulated_thread;
 mod story;
 mod system_under_test;
@@ -27,7 +28,7 @@ mod variations;
 pub use config::{
     DRIVEN_MODE, HOSTED_MODE, InvalidPlan, MAELSTROM_MODE, OWN_MODE, RunConfig, SERVERS_MODE, limits,
 };
-pub(crate) use hosted_system::{ConnectClient, HostedSystem, Service};
+pub(crate) use hosted_system::{ConnectClient, Service};
 pub use options::{RunOptions, Simulator};
 pub use outcome::{FaultRecord, OperationCounts, Outcome};
 pub use phase::RunPhase;
@@ -39,6 +40,7 @@ pub use recovery::{Recovery, recoveries};
 #[doc(hidden)]
 pub use rules::{Activity, TrialRules};
 pub(crate) use run::run;
+pub(crate) use running_cluster::RunningCluster;
 pub(crate) use simulated_thread::SimulatedThread;
 pub use story::{Story, StoryStep};
 pub use system_under_test::SystemUnderTest;

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use squall_cluster::node::Micros;
+use squall_model::node::Micros;
 use squall_workloads::Workload;
 
 use super::judge::judge;

@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::fmt;
 
 use squall_cluster::bugs::{Bug, Bugs};
-use squall_cluster::node::NodeId;
+use squall_model::node::NodeId;
 
 /// The words between a bug and the node that does not have it.
 const EXCEPT: &str = " except ";

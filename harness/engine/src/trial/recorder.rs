@@ -8,7 +8,7 @@ use std::rc::Rc;
 use serde::Serialize;
 use squall_checker::history::{Event, EventKind};
 use squall_checker::{Completion, History, ProcessId, Spec};
-use squall_cluster::node::Micros;
+use squall_model::node::Micros;
 use squall_workloads::{Encoded, Workload};
 
 /// The maximum number of events in a history.

@@ -11,10 +11,10 @@ mod system;
 
 use std::ops::RangeInclusive;
 
-use squall_cluster::explored::Explored;
-use squall_cluster::node::{Micros, Node, NodeId};
-use squall_cluster::situation::{Envelope, RunningNode};
-use squall_cluster::vec_map::{VecMap, VecSet};
+use squall_model::explored::Explored;
+use squall_model::node::{Micros, Node, NodeId};
+use squall_model::running::{Envelope, RunningNode};
+use squall_model::vec_map::{VecMap, VecSet};
 
 use crate::model::{Choice, Input, Model, Start, Step};
 

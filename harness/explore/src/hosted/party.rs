@@ -3,12 +3,10 @@
 use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use squall_cluster::explored::Explored;
-use squall_cluster::node::{
-    ComparableNode, Effects, Input, Micros, Node, Output, Stored, TimerChange, Write,
-};
-use squall_cluster::situation::Envelope;
-use squall_cluster::vec_map::VecSet;
+use squall_model::explored::Explored;
+use squall_model::node::{ComparableNode, Effects, Input, Micros, Node, Output, Stored, TimerChange, Write};
+use squall_model::running::Envelope;
+use squall_model::vec_map::VecSet;
 
 use super::system::{FactOf, MessageOf, RecordOf, TimerOf};
 use super::{Hosted, System};

@@ -5,9 +5,9 @@
 
 use std::ops::RangeInclusive;
 
-use squall_cluster::node::Micros;
-use squall_cluster::situation::Envelope;
-use squall_cluster::vec_map::VecMap;
+use squall_model::node::Micros;
+use squall_model::running::Envelope;
+use squall_model::vec_map::VecMap;
 
 use super::party::{Arming, Event, Local, PartyInput, PartyTimer};
 use super::system::{FactOf, MessageOf, System, TimerOf, TimerPurpose};

@@ -3,10 +3,10 @@
 use std::fmt::{self, Debug, Display, Formatter};
 use std::ops::RangeInclusive;
 
-use squall_cluster::explored::name_of;
-use squall_cluster::node::{Micros, NodeId};
-use squall_cluster::situation::Envelope;
-use squall_cluster::vec_map::VecMap;
+use squall_model::explored::name_of;
+use squall_model::node::{Micros, NodeId};
+use squall_model::running::Envelope;
+use squall_model::vec_map::VecMap;
 
 use super::party::{DiskAfterCrash, Event, Fact, PartyInput, PartyTimer};
 use super::{Hosted, Local, System};

@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use squall_cluster::explored::{Explored, name_of};
-use squall_cluster::node::{ComparableNode, Node, NodeId};
+use squall_model::explored::{Explored, name_of};
+use squall_model::node::{ComparableNode, Node, NodeId};
 
 use super::party::{Fact, PartyTimer};
 

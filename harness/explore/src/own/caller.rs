@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::hash::Hash;
 use std::marker::PhantomData;
 
-use squall_cluster::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
+use squall_model::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
 
 /// A message that clients and servers exchange.
 pub(super) trait Content: Clone + Ord + Hash + Debug + 'static {}

@@ -9,8 +9,8 @@ use std::cell::Cell;
 use std::fmt::{self, Debug, Formatter};
 use std::hash::Hash;
 
-use squall_cluster::explored::Explored;
-use squall_cluster::node::{Node, NodeId};
+use squall_model::explored::Explored;
+use squall_model::node::{Node, NodeId};
 
 use self::caller::{Caller, CallerConfig, Retry};
 use crate::allowed::{Allowed, Object};

@@ -8,10 +8,10 @@ use clap::Args;
 use serde::Serialize;
 use squall_checker::Verdict;
 use squall_cluster::event::Event;
-use squall_cluster::node::NodeId;
 use squall_explore::{
     ClusterSettings, End, FaultKinds, FaultLevel, Goal, Limits, OPEN_OPERATIONS_MAX, Story,
 };
+use squall_model::node::NodeId;
 
 use crate::clocks::{Stopwatch, process_cpu_time, saturated};
 use crate::experiment::{TestedSystem, UnknownName, parse_mode};

@@ -15,7 +15,7 @@ mod user_system;
 
 use std::collections::BTreeSet;
 
-use squall_cluster::bugs::Mode;
+use squall_model::protocols::Mode;
 
 use crate::built_in::InvalidStep;
 use crate::clocks::thread_cpu_time;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use squall_cluster::bugs::{Bug, Mode};
-use squall_cluster::paxos::ReadPath;
+use squall_model::protocols::ReadPath;
 
 use crate::built_in::{ClusterWorkload, cluster_workloads};
 use crate::trial::Simulator;

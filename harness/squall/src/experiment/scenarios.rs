@@ -3,7 +3,7 @@
 //! Random faults of every kind rarely repeat the few faults that some bugs need. All scenarios stay inside the
 //! fault model, so that every run of a correct cluster is valid.
 
-use squall_cluster::paxos::ReadPath;
+use squall_model::protocols::ReadPath;
 
 use crate::nemesis::{Mode, PlannedFault, read};
 

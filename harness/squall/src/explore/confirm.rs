@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use squall_checker::Verdict;
-use squall_cluster::node::NodeId;
 use squall_explore::{Cause, DiskAfterCrash, SentMessage, Story};
+use squall_model::node::NodeId;
 use squall_workloads::ScriptedStep;
 
 use crate::experiment::{ClusterPlan, Experiment};

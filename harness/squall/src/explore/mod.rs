@@ -28,9 +28,9 @@ pub use moments::{RecordedRun, RunMoment};
 pub use operations::InvalidOperations;
 #[doc(hidden)]
 pub use origin::{Origin, OriginError, SmallCluster};
-pub use squall_cluster::explored::Explored;
-pub use squall_cluster::node;
 pub use squall_explore::{Object, OperationOf, OwnExploration, Protocol, ReplyOf};
+pub use squall_model::explored::Explored;
+pub use squall_model::node;
 
 /// The number of steps that are remembered during random schedules.
 const WALK_STEPS_MAX: usize = 20_000;

@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use squall_cluster::bugs::Mode;
-use squall_cluster::paxos::ReadPath;
-use squall_cluster::server_view::ServerView;
 use squall_cluster::situation::{RunningServers, Situation};
 use squall_explore::ClusterStart;
+use squall_model::protocols::Mode;
+use squall_model::protocols::ReadPath;
+use squall_model::server_view::ServerView;
 use squall_workloads::ClientScript;
 
 use crate::experiment::{

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use squall_cluster::node::{Micros, NodeId};
 use squall_explore::{Cause, Story};
+use squall_model::node::{Micros, NodeId};
 
 /// The condition that one moment comes at least so many milliseconds after another. Moment 0 is the start of the schedule,
 /// and moment `n` its `n`-th step.

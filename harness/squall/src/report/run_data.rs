@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use squall_checker::{OpId, ProcessId, Violation};
-use squall_cluster::invariants::breach_name;
+use squall_model::breach::breach_name;
 
 use crate::nemesis::{Action, PlannedFault};
 use crate::programs::figures;

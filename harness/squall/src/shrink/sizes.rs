@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use squall_cluster::bugs::Mode;
+use squall_model::protocols::Mode;
 use squall_workloads::Decide;
 
 use crate::experiment::ClusterPlan;

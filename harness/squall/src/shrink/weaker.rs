@@ -2,7 +2,7 @@
 //!
 //! Every variant is strictly weaker than what it takes the place of, so that weakening comes to an end.
 
-use squall_cluster::event::Event;
+use squall_model::protocols::EVENT_KINDS;
 
 use crate::experiment::ClusterPlan;
 use crate::nemesis::{Moment, PlannedFault, Target, Trigger};
@@ -64,7 +64,7 @@ fn plainer(fault: &PlannedFault, at_its_time: Vec<PlannedFault>) -> Vec<PlannedF
         // What happens all the time is no better than a time.
         None => ["leader-elected", "step-down", "candidate", "promise-sent"]
             .into_iter()
-            .filter(|event| Event::KINDS.contains(event))
+            .filter(|event| EVENT_KINDS.contains(event))
             .map(|event| on(Trigger::first(event)))
             .collect(),
         Some(trigger) => {

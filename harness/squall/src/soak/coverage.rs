@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use serde::{Serialize, Serializer};
-use squall_cluster::bugs::Mode;
-use squall_cluster::event::Event;
+use squall_model::protocols::EVENT_KINDS;
+use squall_model::protocols::Mode;
 
 use crate::nemesis::Family;
 use crate::sim::CoverageCell;
@@ -60,7 +60,7 @@ impl CoverageTable {
         let runs = |event, family: &Option<Family>| self.cells.get(&(event, *family)).copied().unwrap_or(0);
         let row = |event| (event, families.iter().map(|family| runs(event, family)).collect());
         let is_possible = |event: &&str| impossible(self.mode, event).is_none();
-        Event::KINDS.iter().copied().filter(is_possible).map(row).collect()
+        EVENT_KINDS.iter().copied().filter(is_possible).map(row).collect()
     }
 
     /// Returns the number of pairs that were reached and the number of possible pairs.
@@ -107,7 +107,7 @@ impl CoverageTable {
     /// Returns the events that the mode cannot produce, by reason.
     pub fn impossible(&self) -> BTreeMap<&'static str, Vec<&'static str>> {
         let mut reasons: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for event in Event::KINDS {
+        for event in EVENT_KINDS {
             if let Some(reason) = impossible(self.mode, event) {
                 reasons.entry(reason).or_default().push(event);
             }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use squall_cluster::event::Event;
+use squall_model::protocols::EVENT_KINDS;
 
 use crate::nemesis::Family;
 use crate::sim::{Coverage, CoverageCell};
@@ -18,11 +18,11 @@ const NO_FAULT: &str = "none";
 const COLUMNS: usize = Family::ALL.len() + 1;
 
 // JSON readers hold integers exactly up to 2^53.
-const _: () = assert!(Event::KINDS.len() <= 53, "every event needs a bit");
+const _: () = assert!(EVENT_KINDS.len() <= 53, "every event needs a bit");
 
 /// Holds, per family of faults, a bit set of the events that occurred while a fault of the family was active.
 ///
-/// Bit n stands for the n-th of [`Event::KINDS`]. In JSON, the key `none` holds the events without any active fault.
+/// Bit n stands for the n-th of [`EVENT_KINDS`]. In JSON, the key `none` holds the events without any active fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "BTreeMap<String, u64>", into = "BTreeMap<&'static str, u64>")]
 pub struct ReachedEvents([u64; COLUMNS]);
@@ -40,7 +40,7 @@ impl ReachedEvents {
     /// Lists the reached pairs of event and family.
     pub fn cells(self) -> impl Iterator<Item = CoverageCell> {
         let events = |bits: u64| {
-            let kinds = Event::KINDS.iter().enumerate();
+            let kinds = EVENT_KINDS.iter().enumerate();
             kinds.filter(move |(event, _)| bits >> event & 1 == 1).map(|(_, kind)| *kind)
         };
         columns().zip(self.0).flat_map(move |(family, bits)| events(bits).map(move |kind| (kind, family)))
@@ -57,7 +57,7 @@ impl From<&Coverage> for ReachedEvents {
         let mut reached = Self::default();
         for (kind, family) in coverage.cells.keys() {
             // Nodes of users also report events of their own.
-            let Some(event) = Event::KINDS.iter().position(|known| known == kind) else { continue };
+            let Some(event) = EVENT_KINDS.iter().position(|known| known == kind) else { continue };
             let column = columns().position(|known| known == *family).expect("every family has a column");
             reached.0[column] |= 1 << event;
         }
@@ -79,10 +79,10 @@ impl TryFrom<BTreeMap<String, u64>> for ReachedEvents {
         for (text, bits) in read {
             let column = columns().position(|column| name(column) == text);
             let column = column.ok_or_else(|| format!("unknown family of faults {text:?}"))?;
-            if bits >> Event::KINDS.len() != 0 {
+            if bits >> EVENT_KINDS.len() != 0 {
                 return Err(format!(
                     "the stored set of reached events, {bits:#x}, has bits beyond the {} known events",
-                    Event::KINDS.len()
+                    EVENT_KINDS.len()
                 ));
             }
             reached.0[column] = bits;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
-use squall_cluster::bugs::Mode;
+use squall_model::protocols::Mode;
 
 use crate::clocks::saturated;
 use crate::experiment::{ExperimentConfig, parse_mode};

@@ -3,8 +3,8 @@
 //! The rules are tried in order. Each one is a contradiction that the record shows, so that none of them guesses.
 
 use squall_checker::Violation;
-use squall_cluster::ids::TransactionId;
-use squall_cluster::invariants::breach_name;
+use squall_model::breach::breach_name;
+use squall_model::ids::TransactionId;
 
 use crate::sim::TraceEntry;
 use crate::trial::{RunPhase, StoryStep};

@@ -16,7 +16,7 @@ mod words;
 use std::collections::BTreeSet;
 
 use squall_checker::{Edge, EdgeKind, Violation};
-use squall_cluster::invariants::breach_name;
+use squall_model::breach::breach_name;
 
 use crate::trial::{MAELSTROM_MODE, Outcome, RunConfig, SERVERS_MODE, Story};
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use squall_cluster::ids::TransactionId;
+use squall_model::ids::TransactionId;
 
 use crate::sim::TraceEntry;
 use crate::trial::{Actor, HistoryLine, Outcome, RunPhase};

@@ -3,7 +3,7 @@
 use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
 
-use squall_cluster::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
+use squall_model::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
 use squall_workloads::OpError;
 
 use crate::driven::message::DrivenMessage;

@@ -9,8 +9,8 @@ use std::cell::Cell;
 use std::fmt::{self, Debug};
 use std::hash::Hash;
 
-use squall_cluster::node::NodeId;
 use squall_explore::{Fact, FactOf, FaultKinds, Hosted, Search, System, TimerPurpose, check_all_schedules};
+use squall_model::node::NodeId;
 
 use super::host::HostConfig;
 use super::{DrivenNode, OperationOf, ResultOf};

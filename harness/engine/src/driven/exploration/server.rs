@@ -7,8 +7,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
 
-use squall_cluster::explored::Explored;
-use squall_cluster::node::{Effects, Input, Micros, Never, Node, NodeId, Output, Stored, SyncRequest, Write};
+use squall_model::explored::Explored;
+use squall_model::node::{Effects, Input, Micros, Never, Node, NodeId, Output, Stored, SyncRequest, Write};
 
 use crate::driven::RequestId;
 use crate::driven::host::{DrivenTimer, Host, HostConfig};

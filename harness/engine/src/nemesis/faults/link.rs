@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
-use squall_cluster::message::Message;
+use squall_model::protocols::message_kinds;
 use squall_workloads::decide::PPM_ALWAYS;
 use strum::{EnumIter, IntoStaticStr};
 
@@ -350,7 +350,7 @@ fn draw_message_kinds(draw: &mut FaultDraw<'_>, ppm: u32, links: Links) -> Vec<S
         Links::To(_) => *kind != "reply",
         Links::All => true,
     };
-    let mut sent = Message::kinds(draw.topology.mode);
+    let mut sent = message_kinds(draw.topology.mode);
     sent.retain(is_sent);
     assert!(!sent.is_empty(), "messages are sent on {links:?}");
     let random = &mut *draw.random;

@@ -81,7 +81,7 @@ fn where_nodes_emit_no_events_a_trigger_is_withheld() {
 #[test]
 fn a_role_that_no_server_plays_is_withheld_in_words() {
     let mut mock = Mock::new(3, 1);
-    let role = Target::Role { role: squall_cluster::role::Role::Candidate, group: None };
+    let role = Target::Role { role: squall_model::role::Role::Candidate, group: None };
     let plan = vec![PlannedFault { id: 1, at_ms: 0, for_ms: 30, on: None, fault: crash(role).into() }];
     let mut nemesis = Nemesis::new(plan, Limits::inside(Mode::Paxos));
     let reason = "no server is candidate now".to_owned();

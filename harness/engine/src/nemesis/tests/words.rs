@@ -1,8 +1,8 @@
 //! Plans in words: printed and read back the same, and what is said about hostile ones.
 
 use proptest::prelude::*;
-use squall_cluster::event::Event;
-use squall_cluster::role::Role;
+use squall_model::protocols::EVENT_KINDS;
+use squall_model::role::Role;
 use squall_workloads::decide::Decide;
 
 use super::*;
@@ -25,8 +25,8 @@ fn trigger() -> impl Strategy<Value = Option<Trigger>> {
     let moments = prop_oneof![Just(Moment::After), Just(Moment::BeforeSync), Just(Moment::BeforeSend)];
     let of = proptest::option::of(target().prop_filter("it says nothing", |of| *of != Target::Actor));
     let some =
-        (0..Event::KINDS.len(), moments, of, 1..=trigger::NTH_MAX).prop_map(|(event, moment, of, nth)| {
-            Trigger { event: Event::KINDS[event].to_owned(), moment, of, nth }
+        (0..EVENT_KINDS.len(), moments, of, 1..=trigger::NTH_MAX).prop_map(|(event, moment, of, nth)| {
+            Trigger { event: EVENT_KINDS[event].to_owned(), moment, of, nth }
         });
     proptest::option::of(some)
 }

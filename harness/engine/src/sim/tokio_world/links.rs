@@ -5,9 +5,9 @@ use std::hash::Hasher;
 use std::rc::Rc;
 
 use siphasher::sip128::SipHasher13;
-use squall_cluster::node::Micros;
-use squall_cluster::vec_map::VecMap;
 use squall_host::links::{Arrival, Links, Message};
+use squall_model::node::Micros;
+use squall_model::vec_map::VecMap;
 use squall_workloads::Decide;
 
 use crate::nemesis::{Endpoint, FaultId};

@@ -8,11 +8,11 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use squall_cluster::node::Micros;
-use squall_cluster::vec_map::VecMap;
 use squall_host::Loss;
 use squall_host::disk::DiskConfig;
 use squall_host::hosts::{Hosts, HostsConfig, Software};
+use squall_model::node::Micros;
+use squall_model::vec_map::VecMap;
 use squall_workloads::Decide;
 use tokio::sync::Notify;
 

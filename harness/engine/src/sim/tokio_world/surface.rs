@@ -3,9 +3,9 @@
 use std::hash::Hasher;
 
 use siphasher::sip128::Hasher128;
-use squall_cluster::node::Micros;
 use squall_host::hosts::DiskDamage;
 use squall_host::{DiskFaults, Loss};
+use squall_model::node::Micros;
 
 use crate::nemesis::{
     ClockChange, DiskEffect, DiskLoss, Endpoint, Family, Fault, FaultId, LinkEffect, Surface, Target,

@@ -6,7 +6,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use squall_cluster::vec_map::{VecMap, VecSet};
+use squall_model::vec_map::{VecMap, VecSet};
 use tokio::sync::Notify;
 
 use crate::nemesis::{DiskLoss, Endpoint, Fault, FaultId, LinkEffect, Surface};

@@ -5,9 +5,9 @@
 
 use std::collections::VecDeque;
 
-use squall_cluster::configuration::{Change, Groups};
-use squall_cluster::ids::{GroupId, ShardId};
-use squall_cluster::node::Node;
+use squall_model::ids::{GroupId, ShardId};
+use squall_model::node::Node;
+use squall_model::sharding::{Change, Groups};
 
 use super::server::{ClientOfServers, Server};
 use crate::nemesis::{ClusterChange, FaultId};

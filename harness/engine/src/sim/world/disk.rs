@@ -5,7 +5,7 @@
 //! which is cut off when the disk is opened.
 
 use crc32fast::hash as checksum;
-use squall_cluster::node::Stored;
+use squall_model::node::Stored;
 
 use crate::nemesis::DiskLoss;
 

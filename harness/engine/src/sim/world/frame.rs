@@ -5,7 +5,7 @@
 
 use std::rc::Rc;
 
-use squall_cluster::node::NodeId;
+use squall_model::node::NodeId;
 
 use super::server::Payload;
 
@@ -72,10 +72,10 @@ pub(crate) fn damaged_checksum(bytes: &[u8], bit: u64) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use squall_cluster::ids::ClientId;
     use squall_cluster::key_value::Operation;
     use squall_cluster::message::Message;
     use squall_cluster::session::Request;
+    use squall_model::ids::ClientId;
 
     use super::*;
 

@@ -6,11 +6,11 @@
 
 use std::collections::VecDeque;
 
-use squall_cluster::explored::name_of;
-use squall_cluster::node::{
+use squall_model::explored::name_of;
+use squall_model::node::{
     Effects, Input, Micros, Node, NodeId, Output, Stored, SyncRequest, TimerChange, Write,
 };
-use squall_cluster::situation::RunningNode;
+use squall_model::running::RunningNode;
 use squall_workloads::Decide;
 
 use crate::nemesis::{DiskEffect, DiskLoss, Endpoint, FaultId, Moment};

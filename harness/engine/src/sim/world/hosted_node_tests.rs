@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use squall_cluster::event::Event;
-use squall_cluster::ids::Slot;
-use squall_cluster::node::{Effects, Input, Micros, Node, NodeId, Output, Stored, SyncRequest};
+use squall_model::ids::Slot;
+use squall_model::node::{Effects, Input, Micros, Node, NodeId, Output, Stored, SyncRequest};
 use squall_workloads::Decide;
 
 use crate::nemesis::{DiskEffect, DiskLoss, Endpoint};

@@ -7,7 +7,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use squall_cluster::node::Output;
+use squall_model::node::Output;
 
 use crate::nemesis::{
     Action, DiskEffect, DiskLoss, Fault, FaultId, Moment, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL,

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use squall_cluster::node::{Input, Micros, NodeId};
+use squall_model::node::{Input, Micros, NodeId};
 
 use super::frame::{self, Datagram, Frame, Packet};
 use super::schedule::WorldAction;

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use siphasher::sip128::SipHasher13;
 use squall_checker::Violation;
-use squall_cluster::configuration::Groups;
-use squall_cluster::node::{Input, Micros, Node, NodeId, Output};
-use squall_cluster::situation::Envelope;
-use squall_cluster::vec_map::VecMap;
+use squall_model::node::{Input, Micros, Node, NodeId, Output};
+use squall_model::running::Envelope;
+use squall_model::sharding::Groups;
+use squall_model::vec_map::VecMap;
 use squall_workloads::Decide;
 use tokio::sync::oneshot;
 

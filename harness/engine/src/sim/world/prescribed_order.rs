@@ -2,11 +2,8 @@
 
 use std::rc::Rc;
 
-use squall_cluster::client::ClientNode;
-use squall_cluster::invariants::Monitors;
-use squall_cluster::message::Message;
-use squall_cluster::node::{Input, Micros};
-use squall_cluster::situation::{Envelope, RunningNode, RunningServers, Situation};
+use squall_model::node::{Input, Micros};
+use squall_model::running::{Envelope, RunningNode};
 
 use super::frame::{Frame, Packet};
 use super::schedule::WorldAction;
@@ -67,17 +64,25 @@ impl<N: Server> World<N> {
     }
 }
 
-impl<N: Server<Message = Message, Client = ClientNode, Monitors = Monitors> + Clone> World<N> {
+impl<N: Server<Client: Clone, Monitors: Clone> + Clone> World<N> {
     /// Copies the cluster, without the history of its clients. Returns `None` if no schedule has begun, or a server still has
     /// work left.
-    pub(crate) fn situation(&self, mode: fn(Vec<RunningNode<N>>) -> RunningServers) -> Option<Situation> {
+    pub(crate) fn copy(&self) -> Option<WorldCopy<N>> {
         let began = self.planned.as_ref()?.began;
-        Some(Situation {
-            servers: mode(self.servers.iter().map(|server| server.copy(began)).collect::<Option<_>>()?),
+        Some(WorldCopy {
+            servers: self.servers.iter().map(|server| server.copy(began)).collect::<Option<_>>()?,
             clients: self.clients.iter().map(|client| client.copy(began)).collect::<Option<_>>()?,
             messages: self.unlisted.clone(),
             monitors: self.monitors.clone(),
-            history: Vec::new(),
         })
     }
+}
+
+/// A simulated world as a schedule has left it.
+pub(crate) struct WorldCopy<N: Server> {
+    pub(crate) servers: Vec<RunningNode<N>>,
+    pub(crate) clients: Vec<RunningNode<N::Client>>,
+    /// The messages that the schedule has not let arrive.
+    pub(crate) messages: Vec<Envelope<N::Message>>,
+    pub(crate) monitors: N::Monitors,
 }

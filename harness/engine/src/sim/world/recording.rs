@@ -3,8 +3,8 @@
 use std::hash::Hasher;
 
 use squall_checker::Violation;
-use squall_cluster::node::{Micros, NodeId};
-use squall_cluster::server_view::ServerView;
+use squall_model::node::{Micros, NodeId};
+use squall_model::server_view::ServerView;
 
 use super::hosted_node::HostedNode;
 use super::server::{EventMonitors, ReportedEvent, Server};

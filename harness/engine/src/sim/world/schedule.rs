@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-use squall_cluster::node::Micros;
+use squall_model::node::Micros;
 
 use crate::nemesis::Endpoint;
 

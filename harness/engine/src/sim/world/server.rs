@@ -7,12 +7,12 @@ use std::fmt::Debug;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use squall_cluster::configuration::Change;
-use squall_cluster::encoding::encode_onto;
-use squall_cluster::ids::TransactionId;
-use squall_cluster::invariants::Breach;
-use squall_cluster::node::{Node, NodeId};
-use squall_cluster::server_view::ServerView;
+use squall_model::breach::Breach;
+use squall_model::encoding::encode_onto;
+use squall_model::ids::TransactionId;
+use squall_model::node::{Node, NodeId};
+use squall_model::server_view::ServerView;
+use squall_model::sharding::Change;
 
 use crate::sim::trace::TraceEntry;
 

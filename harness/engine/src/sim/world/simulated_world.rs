@@ -6,7 +6,7 @@ use std::hash::Hasher;
 
 use siphasher::sip128::Hasher128;
 use squall_checker::Violation;
-use squall_cluster::node::{Micros, Node};
+use squall_model::node::{Micros, Node};
 use tokio::sync::oneshot;
 
 use super::frame::Datagram;

@@ -1,7 +1,7 @@
 //! Carries out the faults of the nemesis in the simulated world, and arms the triggers that begin them.
 
-use squall_cluster::node::Micros;
-use squall_cluster::role::Role;
+use squall_model::node::Micros;
+use squall_model::role::Role;
 
 use super::server::{EventMonitors, Server};
 use crate::nemesis::{

@@ -4,7 +4,7 @@
 //! schedule keeps the first action of such a timer. When that action is due, it is scheduled again for the time and
 //! position of the latest arming. The order of events is the same as if every arming had been scheduled.
 
-use squall_cluster::node::Micros;
+use squall_model::node::Micros;
 
 use crate::nemesis::Endpoint;
 

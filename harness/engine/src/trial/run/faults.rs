@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use squall_checker::Violation;
-use squall_cluster::node::Micros;
+use squall_model::node::Micros;
 
 use crate::nemesis::{FaultId, Nemesis, NemesisEvent, Surface};
 use crate::sim::TurmoilSurface;

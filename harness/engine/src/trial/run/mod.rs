@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use siphasher::sip128::{Hasher128, SipHasher13};
 use squall_checker::Violation;
-use squall_cluster::encoding::encode_onto;
-use squall_cluster::node::Micros;
+use squall_model::encoding::encode_onto;
+use squall_model::node::Micros;
 use squall_workloads::workload::RunRules;
 use squall_workloads::{Client, Workload};
 use tokio::sync::Notify;

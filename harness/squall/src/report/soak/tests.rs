@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use squall_checker::Verdict;
-use squall_cluster::bugs::Mode;
+use squall_model::protocols::Mode;
 
 use super::*;
 use crate::nemesis::Family;

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use squall_checker::Violation;
-use squall_cluster::node::{Micros, Node, NodeId};
+use squall_model::node::{Micros, Node, NodeId};
 use tokio::sync::{Notify, oneshot};
 use turmoil::net::UdpSocket;
 
@@ -20,7 +20,9 @@ use crate::sim::{
     World,
 };
 use crate::system::{NodeContext, NodeName};
-use crate::trial::{HostedSystem, Simulator};
+
+use super::hosted_system::HostedSystem;
+use super::options::Simulator;
 
 const PORT: u16 = 7_000;
 

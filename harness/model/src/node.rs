@@ -54,7 +54,7 @@ pub enum Never {}
 
 /// A deterministic state machine that communicates by messages, sets timers and writes durable records.
 ///
-/// The servers of this crate can also be copied and compared: see [`ComparableNode`].
+/// The servers of the built-in cluster can also be copied and compared: see [`ComparableNode`].
 pub trait Node: Sized + 'static {
     /// The settings of a node: identity, peers, timing, bugs switched on. They are not part of its state.
     type Config: Clone + Debug;

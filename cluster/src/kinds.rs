@@ -1,4 +1,4 @@
-//! Macros for enums whose variants have names: one line per variant holds the name, and nothing repeats it.
+//! A macro for enums of messages and events: one line per variant holds the name of its kind, and nothing repeats it.
 
 /// Joins lists of names into one array of length `N`.
 pub(crate) const fn join<const N: usize>(lists: &[&[&'static str]]) -> [&'static str; N] {
@@ -16,21 +16,6 @@ pub(crate) const fn join<const N: usize>(lists: &[&[&'static str]]) -> [&'static
     joined
 }
 
-/// Defines `ALL` and `name` for an enum without fields.
-macro_rules! names {
-    ($type:ty { $($variant:ident $name:literal,)* }) => {
-        impl $type {
-            /// All variants, in the order of their declaration.
-            pub const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
-
-            /// Returns the name of the variant in plans and on the command line.
-            pub fn name(self) -> &'static str {
-                match self { $(Self::$variant => $name,)* }
-            }
-        }
-    };
-}
-
 /// Defines `KINDS` and `kind` for an enum of messages or events.
 ///
 /// The longer form is for an enum with a type parameter, or one whose variants contain other such enums: the second list
@@ -45,7 +30,7 @@ macro_rules! kinds {
     ) => {
         impl$(<$generic>)? $type {
             /// The names of all kinds of messages or events that the enum can hold.
-            pub const KINDS: &[&str] = &$crate::names::join::<{ [$($name),*].len() $(+ $more.len())* }>(
+            pub const KINDS: &[&str] = &$crate::kinds::join::<{ [$($name),*].len() $(+ $more.len())* }>(
                 &[&[$($name),*] $(, $more)*],
             );
 

@@ -1,0 +1,18 @@
+//! A macro for enums whose variants have names: one line per variant holds the name, and nothing repeats it.
+
+/// Defines `ALL` and `name` for an enum without fields.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! names {
+    ($type:ty { $($variant:ident $name:literal,)* }) => {
+        impl $type {
+            /// All variants, in the order of their declaration.
+            pub const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
+
+            /// Returns the name of the variant in plans and on the command line.
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name,)* }
+            }
+        }
+    };
+}

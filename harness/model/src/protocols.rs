@@ -1,0 +1,143 @@
+//! The words and numbers by which plans describe a protocol: its mode, its events, its messages and its usual sizes.
+//!
+//! Every stored plan has these words, also one of a user's system, so they are known without the built-in cluster. A test there
+//! checks that its code agrees with them.
+
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+/// The protocol that the cluster runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Mode {
+    /// One durable server without replication.
+    Single,
+    /// One replicated group with Multi-Paxos.
+    Paxos,
+    /// A view service, a primary, a backup and spare servers.
+    PrimaryBackup,
+    /// A controller and several replicated groups that share the keys.
+    Sharded,
+}
+
+names! {
+    Mode {
+        Single "single",
+        Paxos "paxos",
+        PrimaryBackup "primary-backup",
+        Sharded "sharded",
+    }
+}
+
+/// The way in which reads are served.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ReadPath {
+    /// Proposes reads like writes.
+    #[default]
+    Log,
+    /// Reads the leader's state after a round of heartbeats has confirmed that it still leads.
+    ReadIndex,
+    /// Reads the leader's state while a majority has promised not to elect another leader. It needs clocks that never
+    /// jump and whose rate is right within [`CLOCK_ERROR_PPM`].
+    Lease,
+}
+
+names! {
+    ReadPath {
+        Log "log",
+        ReadIndex "read-index",
+        Lease "lease",
+    }
+}
+
+/// The largest error of a clock's rate that leases tolerate, in parts per million.
+pub const CLOCK_ERROR_PPM: u32 = 50_000;
+/// The usual number of slots after which a replica takes a snapshot.
+pub const COMPACTION_SLOTS: u64 = 1_000;
+/// The usual maximum number of log entries in a message between replicas.
+pub const BATCH_ENTRIES: usize = 256;
+/// The usual maximum number of proposals that a leader has in flight.
+pub const IN_FLIGHT: usize = 128;
+
+/// The kinds of events for which a trigger can wait.
+pub const EVENT_KINDS: &[&str] = &[
+    "booted",
+    "candidate",
+    "leader-elected",
+    "step-down",
+    "promise-sent",
+    "accepted-sent",
+    "proposal-sent",
+    "chosen",
+    "committed",
+    "learned",
+    "applied",
+    "executed",
+    "reply-sent",
+    "log-full",
+    "snapshot-written",
+    "snapshot-installing",
+    "snapshot-installed",
+    "snapshot-restored",
+    "view-chosen",
+    "view-acked",
+    "server-started",
+    "view-entered",
+    "state-installed",
+    "view-acknowledged",
+    "operation-performed",
+    "operation-completed",
+    "configuration-made",
+    "configured",
+    "shard-served",
+    "shard-frozen",
+    "transfer-sent",
+    "shard-installed",
+    "shard-dropped",
+    "shard-executed",
+    "transaction-begun",
+    "transaction-prepared",
+    "transaction-decided",
+    "transaction-finished",
+    "transaction-forgotten",
+];
+
+/// Returns the kinds of messages that a mode uses.
+pub fn message_kinds(mode: Mode) -> Vec<&'static str> {
+    const CLIENTS: &[&str] = &["request", "reply", "not-leader"];
+    const PAXOS: &[&str] = &[
+        "prepare",
+        "promise",
+        "nack",
+        "accept",
+        "accepted",
+        "heartbeat",
+        "heartbeat-ack",
+        "learn-request",
+        "learn",
+        "install-snapshot",
+        "snapshot-ack",
+    ];
+    const VIEWS: &[&str] =
+        &["ping", "get-view", "view-reply", "forward", "forward-ack", "transfer", "transfer-ack", "refused"];
+    const SHARDS: &[&str] = &[
+        "wrong-group",
+        "locked",
+        "configuration",
+        "configuration-request",
+        "shard-transfer",
+        "shard-transfer-ack",
+        "transaction-prepare",
+        "transaction-vote",
+        "transaction-decision",
+        "transaction-finished",
+    ];
+    match mode {
+        Mode::Single => ["request", "reply"].into(),
+        Mode::Paxos => [CLIENTS, PAXOS].concat(),
+        Mode::PrimaryBackup => [CLIENTS, VIEWS].concat(),
+        Mode::Sharded => [CLIENTS, PAXOS, SHARDS].concat(),
+    }
+}

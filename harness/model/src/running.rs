@@ -1,0 +1,31 @@
+//! Copies of running nodes and of their messages. A simulation makes them, and model checking begins with them.
+
+use alloc::vec::Vec;
+
+use crate::node::{Micros, Node, NodeId, Stored};
+
+/// A running server or client, with everything that its host keeps for it.
+#[derive(Clone, Debug)]
+pub struct RunningNode<N: Node> {
+    /// The settings of the node.
+    pub config: N::Config,
+    /// The state of the node.
+    pub node: N,
+    /// The records on its disk, which are all durable.
+    pub disk: Vec<Stored<N::Record>>,
+    /// The armed timers, each with the time that is left until it fires.
+    pub timers: Vec<(N::Timer, Micros)>,
+    /// The number of times that the node has been started.
+    pub incarnation: u64,
+}
+
+/// A message with its addresses.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Envelope<M> {
+    /// The sender.
+    pub from: NodeId,
+    /// The receiver.
+    pub to: NodeId,
+    /// The content.
+    pub message: M,
+}
