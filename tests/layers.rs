@@ -69,7 +69,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
         ],
     ),
     ("harness/host", &["disk links wakeups", "kernel process", "fs hosts net"]),
-    ("harness/conductor", &["command machine_faults writers", "linux other_platforms"]),
+    ("harness/conductor", &["activity command machine_faults writers", "linux other_platforms"]),
     (
         "harness/programs",
         &[

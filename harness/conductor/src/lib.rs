@@ -35,6 +35,7 @@
 //!
 //! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
+mod activity;
 mod command;
 mod machine_faults;
 mod writers;
@@ -47,6 +48,8 @@ mod platform;
 #[path = "other_platforms.rs"]
 mod platform;
 
+#[doc(hidden)]
+pub use activity::{DiskError, Loss, StallPlace, Wait, WaitReason};
 #[doc(hidden)]
 pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::{
-    Command, DiskConditions, DiskRules, End, FileDamage, LaunchError, MachineActivity, Stalls, Tearing,
-    Traffic,
+    Command, DiskConditions, DiskError, DiskRules, End, FileDamage, LaunchError, Loss, MachineActivity,
+    Stalls, Tearing, Traffic, Wait,
 };
 
 /// The files of a program. There is none on this platform.
@@ -149,6 +149,21 @@ impl SealedMachine {
 
     /// Returns the changes of files that the last power loss has taken.
     pub fn take_losses(&self) -> Vec<(String, String)> {
+        match self.0 {}
+    }
+
+    /// Returns the changes of files that the last power loss has taken, as data.
+    pub fn take_lost_changes(&self) -> Vec<Loss> {
+        match self.0 {}
+    }
+
+    /// Returns the waits of threads since the last call.
+    pub fn take_waits(&self) -> Vec<Wait> {
+        match self.0 {}
+    }
+
+    /// Returns the first error that a fault of the disk has caused since the last call.
+    pub fn take_disk_error(&self) -> Option<DiskError> {
         match self.0 {}
     }
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use squall_conductor::{
-    Command, DATA_DIRECTORY, EPOCH_S, End, HostFiles, Program, SealedMachine, Tearing, self_check,
+    Command, DATA_DIRECTORY, EPOCH_S, End, HostFiles, Program, SealedMachine, Tearing, WaitReason, self_check,
 };
 
 const MS: u64 = 1_000_000;
@@ -182,4 +182,35 @@ fn a_power_loss_during_a_sync_may_leave_a_rewritten_file_incomplete() {
         fs::read(machine.path(&Path::new(DATA_DIRECTORY).join("file"))).expect("a file").len() < 3
     };
     assert!((0..LOSSES).any(is_incomplete));
+}
+
+#[test]
+fn a_wait_is_taken_once_as_data_or_in_words() {
+    if !can_run() {
+        return;
+    }
+    let command = shell("echo x >'a log'; sync 'a log' .; sync");
+    let synced = || {
+        let machine = machine_for(&command);
+        let mut program = Program::launch_on(&machine, &command, 1, 0).expect("it starts");
+        program.follow_disk(2 * MS..=2 * MS);
+        program.describe_spans();
+        (0..100).for_each(|now_ms| program.run(now_ms * MS));
+        machine
+    };
+    let machine = synced();
+    let reasons: Vec<_> = machine.take_waits().into_iter().map(|wait| wait.reason).collect();
+    let expected = [
+        WaitReason::Sync { file: Some("a log".into()), is_data_directory: false },
+        WaitReason::Sync { file: None, is_data_directory: true },
+        WaitReason::Sync { file: None, is_data_directory: false },
+    ];
+    assert_eq!(reasons, expected);
+    assert_eq!(machine.take_activity().spans, []);
+
+    let spans = synced().take_activity().spans;
+    assert_eq!(spans.len(), 3);
+    for (span, name) in spans.iter().zip(["a log", "its directory", "its files"]) {
+        assert!(span.words.contains(&format!(" syncs {name} for 2.0 ms")), "{}", span.words);
+    }
 }

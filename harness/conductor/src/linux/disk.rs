@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use squall_durability::{Journal, PAGE_BYTES, Rules, SyncTicket, Tearing};
 
-use crate::{DiskConditions, FileDamage, MachineActivity};
+use crate::{DiskConditions, DiskError, FileDamage, Loss, MachineActivity, Wait};
 
 use super::disk_files::{DiskFiles, Unnoted, data_pages};
 use super::image::{Image, Name};
@@ -30,14 +30,17 @@ pub(super) struct Disk {
     journal: Journal<DiskFiles>,
     pub(super) conditions: DiskConditions,
     pub(super) activity: MachineActivity,
+    pub(super) waits: Vec<Wait>,
+    /// The first error that the conditions have caused.
+    pub(super) error: Option<DiskError>,
     /// The last writes, each with its file.
     recent_writes: VecDeque<(u64, Range<u64>)>,
     /// The regular file that was synced last.
     last_synced: u64,
     /// The first file on another file system that a program has synced.
     pub(super) synced_elsewhere: Option<PathBuf>,
-    /// The changes that the last power loss has taken, in words, each with the text in its bytes.
-    pub(super) losses: Vec<(String, String)>,
+    /// The changes that the last power loss has taken.
+    pub(super) losses: Vec<Loss>,
 }
 
 /// A sync that has begun.
@@ -66,6 +69,8 @@ impl Disk {
             journal: Journal::default(),
             conditions: DiskConditions::default(),
             activity: MachineActivity::default(),
+            waits: Vec::new(),
+            error: None,
             recent_writes: VecDeque::new(),
             last_synced: 0,
             synced_elsewhere: None,
@@ -130,14 +135,14 @@ impl Disk {
     /// Returns true if the disk is full, and notes then that a call which needs room has failed.
     pub(super) fn refuses_room(&mut self, call: &str) -> bool {
         if self.conditions.is_full {
-            self.note_error(format!("{call} fails with ENOSPC"));
+            self.note_error(DiskError::Full { call: call.to_owned() });
         }
         self.conditions.is_full
     }
 
-    fn note_error(&mut self, text: String) {
+    fn note_error(&mut self, error: DiskError) {
         self.activity.is_disk_disturbed = true;
-        self.activity.disk_error.get_or_insert(text);
+        self.error.get_or_insert(error);
     }
 
     /// Begins to sync bytes of a file, or a directory. `is_data_only` is true for `fdatasync` and its kind. `opened` is the file
@@ -167,7 +172,7 @@ impl Disk {
         if let Some(file) = file.filter(|_| self.conditions.syncs_fail) {
             self.journal.fail_sync(ticket);
             let name = self.files.name_of(file);
-            self.note_error(format!("the fsync of {} fails with EIO", name.display()));
+            self.note_error(DiskError::FailedSync { file: name.display().to_string() });
             return false;
         }
         if self.conditions.syncs_lie {
@@ -197,7 +202,7 @@ impl Disk {
         for path in self.files.all()?.into_values() {
             self.files.image.describe(&path, &fs::symlink_metadata(&path)?);
         }
-        self.losses = super::losses::describe(&mut self.files.image, self.root, &self.files.path)?;
+        self.losses = super::losses::find(&mut self.files.image, self.root, &self.files.path)?;
         self.remove_all()?;
         let DiskFiles { image, path, .. } = std::mem::take(&mut self.files);
         let (image, numbers) = image.write_out(self.root, &path)?;

@@ -11,7 +11,7 @@ use std::sync::MutexGuard;
 use libc::c_int;
 use squall_durability::{PAGE_BYTES, WHOLE};
 
-use crate::SpanKind;
+use crate::WaitReason;
 
 use super::classes::name_of;
 use super::descriptors::open_flags;
@@ -215,8 +215,8 @@ impl Program {
                 let length_ns =
                     least_ns + self.random.below(most_ns - least_ns + 1) + self.sync_delay_ns(ticket);
                 if self.describes_spans {
-                    let verb = format!("syncs {}", self.name_of_synced(thread));
-                    self.note_span(thread, SpanKind::Sync, &verb, length_ns, "");
+                    let reason = self.describe_sync(thread);
+                    self.note_wait(thread, reason, length_ns);
                 }
                 Event::Sync(ticket).until(self.time.now_ns() + length_ns)
             }
@@ -225,15 +225,19 @@ impl Program {
         }
     }
 
-    /// Returns the name of the file that the call of a thread syncs, below the directory of the disk.
-    fn name_of_synced(&mut self, thread: &Thread) -> String {
+    /// Returns the reason for the wait of a thread that syncs.
+    fn describe_sync(&mut self, thread: &Thread) -> WaitReason {
         let has_descriptor = !matches!(thread.call(), libc::SYS_sync | libc::SYS_syncfs | libc::SYS_msync);
         let file = self.copy_descriptor(thread.process, thread.registers.rdi).filter(|_| has_descriptor);
         let path = file.and_then(|file| fs::read_link(path_of(&file)).ok());
         match path.as_ref().and_then(|path| path.strip_prefix(DATA_DIRECTORY).ok()) {
-            Some(name) if name.as_os_str().is_empty() => "its directory".into(),
-            Some(name) => name.display().to_string(),
-            None => "its files".into(),
+            Some(name) if name.as_os_str().is_empty() => {
+                WaitReason::Sync { file: None, is_data_directory: true }
+            }
+            Some(name) => {
+                WaitReason::Sync { file: Some(name.display().to_string()), is_data_directory: false }
+            }
+            None => WaitReason::Sync { file: None, is_data_directory: false },
         }
     }
 

@@ -1,4 +1,4 @@
-//! The changes that a power loss takes from the files of a disk, in words.
+//! The changes that a power loss takes from the files of a disk.
 
 use std::fs::{self, File};
 use std::io;
@@ -6,6 +6,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use squall_durability::PAGE_BYTES;
+
+use crate::Loss;
 
 use super::disk_files::{data_pages, read_page};
 use super::image::{Image, Inode};
@@ -15,39 +17,44 @@ const FILES_MAX: usize = 20;
 const TEXT_BYTES_MAX: usize = 1 << 16;
 const ZEROS: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
 
-/// Compares the files below a directory with what is durable of them. Returns a phrase for each file that differs, and the text in
-/// its lost bytes.
-pub(super) fn describe(image: &mut Image, root: u64, directory: &Path) -> io::Result<Vec<(String, String)>> {
-    let (mut lost, mut directories) = (Vec::new(), vec![(Some(root), directory.to_owned())]);
+/// Compares the files below a directory with what is durable of them. Returns a loss for each file that differs.
+pub(super) fn find(image: &mut Image, root: u64, directory: &Path) -> io::Result<Vec<Loss>> {
+    let mut losses = Vec::new();
+    // Each directory that is left to compare, with its inode if it is durable.
+    let mut directories = vec![(Some(root), directory.to_owned())];
     while let Some((parent, path)) = directories.pop() {
         for entry in fs::read_dir(path)? {
-            let (own_name, path, file) =
-                entry.and_then(|entry| Ok((entry.file_name(), entry.path(), entry.metadata()?)))?;
+            let entry = entry?;
+            let path = entry.path();
+            let file = entry.metadata()?;
             let name = path.strip_prefix(directory).unwrap_or(&path).display().to_string();
-            let durable = parent.and_then(|parent| image.entry(parent, &own_name));
+            let durable = parent.and_then(|parent| image.entry(parent, &entry.file_name()));
             let kept = durable.filter(|durable| *durable == file.ino());
             if file.is_dir() {
                 directories.push((kept, path));
-                let is_first = kept.is_none() && parent.is_some();
-                lost.extend(is_first.then(|| (name.clone(), format!("the directory {name}"), String::new())));
+                if kept.is_none() && parent.is_some() {
+                    losses.push(Loss::Directory { name });
+                }
                 continue;
             }
             let Some(Ok(opened)) = file.is_file().then(|| File::open(path)) else { continue };
             let (range, text) = lost_bytes(&opened, kept.map(|kept| &*image.inode(kept)))?;
-            let words = match (durable, kept, range) {
-                (None, ..) => format!("the file {name} with its {} bytes", file.len()),
-                (Some(_), None, _) => format!("the new {name}, and has the one before"),
-                (.., Some((first, last))) => format!("bytes {first} to {last} of {name}"),
+            losses.push(match (durable, kept, range) {
+                (None, ..) => Loss::File { name, bytes: file.len(), text },
+                (Some(_), None, _) => Loss::Replacement { name, text },
+                (.., Some((first, last))) => Loss::Bytes { name, first, last, text },
                 (.., None) => continue,
-            };
-            lost.push((name, words, text));
+            });
         }
     }
     // Files with text come first, because the others may be left out.
-    lost.sort_by_cached_key(|(name, _, text)| (text.is_empty(), name.clone()));
-    let others = lost.len().checked_sub(FILES_MAX).filter(|others| *others > 0);
-    let others = others.map(|others| (format!("changes of {others} more files"), String::new()));
-    Ok(lost.into_iter().take(FILES_MAX).map(|(_, words, text)| (words, text)).chain(others).collect())
+    losses.sort_by_cached_key(|loss| (loss.text().is_empty(), loss.name().map(str::to_owned)));
+    if losses.len() > FILES_MAX {
+        let count = (losses.len() - FILES_MAX) as u64;
+        losses.truncate(FILES_MAX);
+        losses.push(Loss::MoreFiles { count });
+    }
+    Ok(losses)
 }
 
 /// Returns the first and the last byte of a file that are not durable, and the words among these bytes.

@@ -9,7 +9,10 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use libc::{c_int, pid_t};
 
-use crate::{DiskConditions, DiskRules, FileDamage, LaunchError, MachineActivity, Stalls, Tearing};
+use crate::{
+    DiskConditions, DiskError, DiskRules, FileDamage, LaunchError, Loss, MachineActivity, Span, SpanKind,
+    Stalls, Tearing, Wait, WaitReason,
+};
 
 use super::disk::Disk;
 use super::file_times::FileTimes;
@@ -137,10 +140,15 @@ impl SealedMachine {
         Ok(disk.synced_elsewhere.clone())
     }
 
-    /// Returns a phrase for each change that the last power loss has taken, such as "bytes 3 to 6 of log", with the words
-    /// that stood there.
-    pub fn take_losses(&self) -> Vec<(String, String)> {
+    /// Removes and returns the changes that the last power loss has taken.
+    pub fn take_lost_changes(&self) -> Vec<Loss> {
         std::mem::take(&mut self.disk().losses)
+    }
+
+    /// Like [`take_lost_changes`](Self::take_lost_changes), but returns a phrase for each change, such as "bytes 3 to 6 of log",
+    /// with the words that stood there.
+    pub fn take_losses(&self) -> Vec<(String, String)> {
+        self.take_lost_changes().iter().map(|loss| (loss.to_string(), loss.text().to_owned())).collect()
     }
 
     /// Makes the files of the disk durable as they are now, also those that it has not followed, and sets its rules. No program
@@ -177,9 +185,23 @@ impl SealedMachine {
         *self.0.stalls.lock().expect("no panic while they are in use")
     }
 
-    /// Returns the events on the machine since the last call.
+    /// Removes and returns the stalls that a fault has caused. Programs that [describe](crate::Program::describe_spans) their
+    /// waits add all other stalls, and their syncs.
+    pub fn take_waits(&self) -> Vec<Wait> {
+        std::mem::take(&mut self.disk().waits)
+    }
+
+    /// Removes and returns the first error that the [conditions](DiskConditions) of the disk have caused since the last call.
+    pub fn take_disk_error(&self) -> Option<DiskError> {
+        self.disk().error.take()
+    }
+
+    /// Returns the events on the machine since the last call. It includes, in words, whatever [`take_waits`](Self::take_waits) and
+    /// [`take_disk_error`](Self::take_disk_error) have not taken.
     pub fn take_activity(&self) -> MachineActivity {
-        std::mem::take(&mut self.disk().activity)
+        let spans = self.take_waits().iter().map(span_of).collect();
+        let disk_error = self.take_disk_error().map(|error| error.to_string());
+        MachineActivity { spans, disk_error, ..std::mem::take(&mut self.disk().activity) }
     }
 
     /// Replaces the machine's `/etc/hosts`.
@@ -232,6 +254,15 @@ impl SealedMachine {
             program: [user].into_iter().chain(is_root.then_some(Step::KeepFileAccess)).collect(),
         }
     }
+}
+
+fn span_of(wait: &Wait) -> Span {
+    let kind = match wait.reason {
+        WaitReason::Sync { .. } => SpanKind::Sync,
+        WaitReason::Stall { is_by_fault: true, .. } => SpanKind::Stall,
+        WaitReason::Stall { is_by_fault: false, .. } => SpanKind::UsualStall,
+    };
+    Span { kind, words: wait.to_string() }
 }
 
 /// Builds a machine and waits for its end. The pipe reports the step that failed, or else only ends.

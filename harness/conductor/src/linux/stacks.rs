@@ -135,17 +135,16 @@ impl Stack {
         self.0.iter().take(PLACE_FRAMES).map(|(_, address)| mix(*address)).reduce(|all, one| mix(all) ^ one)
     }
 
-    /// Returns words that follow a sentence about the thread: `, in flush < commit < serve`. Without symbols, they name the file
-    /// and the address of the innermost frame.
-    pub(super) fn words(&self) -> String {
+    /// Returns the names of the functions, the innermost first. Without symbols, it returns the file and the address of the
+    /// innermost frame.
+    pub(super) fn names(&self) -> Vec<String> {
         let names = self.0.iter().filter_map(|(mapping, address)| mapping.file.function(*address));
         let mut names: Vec<String> = names.map(|name| name.chars().take(NAME_CHARS_MAX).collect()).collect();
         names.dedup();
         names.truncate(NAMED_FRAMES);
         match self.0.first() {
-            None => String::new(),
-            Some((mapping, address)) if names.is_empty() => format!(", in {} at {address:#x}", mapping.name),
-            Some(_) => format!(", in {}", names.join(" < ")),
+            Some((mapping, address)) if names.is_empty() => vec![format!("{} at {address:#x}", mapping.name)],
+            _ => names,
         }
     }
 }

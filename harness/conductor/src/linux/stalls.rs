@@ -7,7 +7,7 @@
 
 use std::os::unix::fs::FileTypeExt;
 
-use crate::{Span, SpanKind, StallChoice, Stalls};
+use crate::{StallChoice, StallPlace, Stalls, Wait, WaitReason};
 
 use super::Program;
 use super::checkpoints::Checkpoints;
@@ -131,7 +131,7 @@ impl Program {
         }
         let length_ns = staller.draw_length_ns(USUAL_NS_MAX);
         if self.describes_spans {
-            self.note_stall(thread, SpanKind::UsualStall, length_ns);
+            self.note_stall(thread, false, length_ns);
         }
         Some(Event::Stall.until(self.time.now_ns() + length_ns))
     }
@@ -152,7 +152,7 @@ impl Program {
         if is_reading || !self.is_sending(thread) {
             self.staller.as_mut()?.checkpoints.note_stall(now_ns + length_ns);
         }
-        self.note_stall(thread, SpanKind::Stall, length_ns);
+        self.note_stall(thread, true, length_ns);
         Some(Event::Stall.until(now_ns + length_ns))
     }
 
@@ -163,34 +163,25 @@ impl Program {
         file.is_some_and(|file| file.file_type().is_socket())
     }
 
-    fn note_stall(&mut self, thread: &Thread, kind: SpanKind, length_ns: u64) {
+    fn note_stall(&mut self, thread: &Thread, is_by_fault: bool, length_ns: u64) {
         let [descriptor, address, length, ..] = thread.arguments();
-        let call = match thread.call() {
-            _ if TimePage::is_reading_stop(&thread.registers) => "a reading of the clock".into(),
-            libc::SYS_futex => "the waking of another thread".into(),
+        let before = match thread.call() {
+            _ if TimePage::is_reading_stop(&thread.registers) => StallPlace::ClockReading,
+            libc::SYS_futex => StallPlace::Waking,
             libc::SYS_write if descriptor <= 2 => {
                 let bytes = ptrace::read_bytes(thread.id, address, length.min(SHOWN_BYTES_MAX));
-                format!("the output of \"{}\"", bytes.trim_ascii().escape_ascii())
+                StallPlace::Output { text: bytes.trim_ascii().escape_ascii().to_string() }
             }
-            _ => format!("a call of {}", name_of(thread.registers.orig_rax)),
+            _ => StallPlace::Call { name: name_of(thread.registers.orig_rax).to_owned() },
         };
-        self.note_span(thread, kind, "stalls", length_ns, &format!(" before {call}"));
+        self.note_wait(thread, WaitReason::Stall { is_by_fault, before }, length_ns);
     }
 
-    /// Notes that a thread begins to wait: `thread 7 VERB for 2.0 ms REST, in STACK`.
-    pub(super) fn note_span(
-        &mut self,
-        thread: &Thread,
-        kind: SpanKind,
-        verb: &str,
-        length_ns: u64,
-        rest: &str,
-    ) {
-        let stack = if self.describes_spans { self.stacks.of(thread).words() } else { String::new() };
-        let words =
-            format!("thread {} {verb} for {:.1} ms{rest}{stack}", thread.own_id, length_ns as f64 / 1e6);
+    /// Notes that a thread begins to wait.
+    pub(super) fn note_wait(&mut self, thread: &Thread, reason: WaitReason, length_ns: u64) {
+        let stack = if self.describes_spans { self.stacks.of(thread).names() } else { Vec::new() };
         let machine = self.machine.as_ref().expect("only a sealed machine has stalls and syncs");
-        machine.disk().activity.spans.push(Span { kind, words });
+        machine.disk().waits.push(Wait { thread: thread.own_id as u32, length_ns, reason, stack });
     }
 }
 

@@ -1,0 +1,194 @@
+//! The events on a machine, as plain data: the waits of threads, the errors of the disk, and what a power loss takes.
+//!
+//! Each type has a `Display` for people. Digests of runs include these sentences, so their words must not change. No code reads them.
+
+use std::fmt;
+
+/// A time for which a thread waits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Wait {
+    /// The number of the thread, as its program sees it.
+    pub thread: u32,
+    /// The length of the wait, in nanoseconds.
+    pub length_ns: u64,
+    /// The reason why the thread waits.
+    pub reason: WaitReason,
+    /// The functions that the thread is in, the innermost first. Code without symbols gives one entry, such as `server at 0x4f20`.
+    /// Empty if the stack is unknown, or was not asked for.
+    pub stack: Vec<String>,
+}
+
+/// The reason why a thread waits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WaitReason {
+    /// The thread syncs files.
+    Sync {
+        /// The path of the file or directory, below the data directory. `None` if the call names no single file there.
+        file: Option<String>,
+        /// True if the thread syncs the data directory itself. `file` is `None` then.
+        is_data_directory: bool,
+    },
+    /// The thread has lost its turn, as if it were preempted.
+    Stall {
+        /// True if a fault has caused the stall, false for one of the short stalls of every run.
+        is_by_fault: bool,
+        /// The step that the thread takes after the stall.
+        before: StallPlace,
+    },
+}
+
+/// The step before which a thread stalls.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StallPlace {
+    /// It reads a clock.
+    ClockReading,
+    /// It wakes another thread.
+    Waking,
+    /// It writes to a standard stream.
+    Output {
+        /// The first bytes that it writes, with the escapes of a Rust byte string.
+        text: String,
+    },
+    /// It makes another system call.
+    Call {
+        /// The name of the call, such as `sendto`.
+        name: String,
+    },
+}
+
+/// An error that a fault of the disk has caused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DiskError {
+    /// A call has failed with `ENOSPC`.
+    Full {
+        /// The name of the system call.
+        call: String,
+    },
+    /// A sync has failed with `EIO`.
+    FailedSync {
+        /// The path of the file, below the data directory.
+        file: String,
+    },
+}
+
+/// A change of the files that a power loss has taken. Names are paths below the data directory.
+///
+/// A `text` holds the printable words of the lost bytes, with one space for each run of other bytes. `Display` leaves it out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Loss {
+    /// A directory is gone.
+    Directory {
+        /// The path of the directory.
+        name: String,
+    },
+    /// A file is gone.
+    File {
+        /// The path of the file.
+        name: String,
+        /// The length that the file had.
+        bytes: u64,
+        /// The words that stood in the file.
+        text: String,
+    },
+    /// A name leads again to the file that a new one had replaced.
+    Replacement {
+        /// The path of both files.
+        name: String,
+        /// The words that stood in the new file.
+        text: String,
+    },
+    /// A file has lost writes.
+    Bytes {
+        /// The path of the file.
+        name: String,
+        /// The offset of the first lost byte.
+        first: u64,
+        /// The offset of the last lost byte.
+        last: u64,
+        /// The words that stood in the lost bytes.
+        text: String,
+    },
+    /// More files have lost changes than the list names.
+    MoreFiles {
+        /// The number of files that the list leaves out.
+        count: u64,
+    },
+}
+
+impl Loss {
+    /// Returns the path of the file or directory; `None` for [`MoreFiles`](Self::MoreFiles).
+    pub fn name(&self) -> Option<&str> {
+        match self {
+            Self::Directory { name }
+            | Self::File { name, .. }
+            | Self::Replacement { name, .. }
+            | Self::Bytes { name, .. } => Some(name),
+            Self::MoreFiles { .. } => None,
+        }
+    }
+
+    /// Returns the words that stood in the lost bytes. Empty if there were none.
+    pub fn text(&self) -> &str {
+        match self {
+            Self::File { text, .. } | Self::Replacement { text, .. } | Self::Bytes { text, .. } => text,
+            Self::Directory { .. } | Self::MoreFiles { .. } => "",
+        }
+    }
+}
+
+impl fmt::Display for Wait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let length_ms = self.length_ns as f64 / 1e6;
+        write!(f, "thread {} {} for {length_ms:.1} ms", self.thread, self.reason)?;
+        if let WaitReason::Stall { before, .. } = &self.reason {
+            write!(f, " before {before}")?;
+        }
+        if !self.stack.is_empty() {
+            write!(f, ", in {}", self.stack.join(" < "))?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for WaitReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Sync { file: Some(file), .. } => write!(f, "syncs {file}"),
+            Self::Sync { file: None, is_data_directory: true } => f.write_str("syncs its directory"),
+            Self::Sync { file: None, is_data_directory: false } => f.write_str("syncs its files"),
+            Self::Stall { .. } => f.write_str("stalls"),
+        }
+    }
+}
+
+impl fmt::Display for StallPlace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ClockReading => f.write_str("a reading of the clock"),
+            Self::Waking => f.write_str("the waking of another thread"),
+            Self::Output { text } => write!(f, "the output of \"{text}\""),
+            Self::Call { name } => write!(f, "a call of {name}"),
+        }
+    }
+}
+
+impl fmt::Display for DiskError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Full { call } => write!(f, "{call} fails with ENOSPC"),
+            Self::FailedSync { file } => write!(f, "the fsync of {file} fails with EIO"),
+        }
+    }
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Directory { name } => write!(f, "the directory {name}"),
+            Self::File { name, bytes, .. } => write!(f, "the file {name} with its {bytes} bytes"),
+            Self::Replacement { name, .. } => write!(f, "the new {name}, and has the one before"),
+            Self::Bytes { name, first, last, .. } => write!(f, "bytes {first} to {last} of {name}"),
+            Self::MoreFiles { count } => write!(f, "changes of {count} more files"),
+        }
+    }
+}
