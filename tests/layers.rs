@@ -13,9 +13,9 @@ const LAYERS: [(&str, &[&str]); 10] = [
     (
         "checker",
         &[
-            "hash json_text parallel sort value",
+            "hash json_text parallel quote sort value",
             "history",
-            "certificate kv",
+            "certificate ending kv",
             "verdict",
             "cycle spec",
             "numbered",

@@ -35,7 +35,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::format::UnknownName;
+use crate::quote::UnknownName;
 pub use level::ConsistencyLevel;
 pub use statuses::LevelStatuses;
 

@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use crate::format::Ending;
-use crate::history::{Completion, History, OpId, op_id};
+use crate::ending::Ending;
+use crate::history::{History, OpId, op_id};
 use crate::isolation::ConsistencyLevel;
 use crate::render::{Lane, render};
 use crate::spec::Spec;
@@ -102,16 +102,6 @@ impl<S: Spec + Debug + Send + Sync> JudgedHistory for TypedHistory<S> {
 
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {
         (self.verifier)(&self.spec, &self.history, outcome, bounds)
-    }
-}
-
-impl<R> From<&Completion<R>> for Ending {
-    fn from(completion: &Completion<R>) -> Self {
-        match completion {
-            Completion::Ok(_) => Self::Ok,
-            Completion::Fail => Self::Fail,
-            Completion::Info => Self::Info,
-        }
     }
 }
 

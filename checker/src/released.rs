@@ -19,6 +19,7 @@ pub(crate) mod in_exactly_once {
     pub type Stranger = crate::exactly_once::PhantomElement;
 }
 
+#[cfg(feature = "formats")]
 #[expect(deprecated, reason = "`parse` returns a deprecated type")]
 pub(crate) mod in_format {
     use std::sync::Arc;
@@ -65,6 +66,7 @@ pub(crate) mod in_format {
     pub type Recorded<'a> = crate::format::Recording<'a>;
 }
 
+#[cfg(feature = "formats")]
 pub(crate) mod in_judge {
     use crate::judged_history::JudgedHistory;
     use crate::model::{JudgeOptions, ModelHistory};
@@ -105,6 +107,7 @@ pub(crate) mod in_judge {
     pub type Judged<'a> = crate::judge::RecordingVerdict<'a>;
 }
 
+#[cfg(feature = "formats")]
 pub(crate) mod in_model {
     pub use crate::judged_history::Verifier;
     #[deprecated(note = "renamed to `ModelDefinition`")]
@@ -200,65 +203,18 @@ pub(crate) mod in_verify {
 /// Released methods that have another name today.
 mod methods {
     use crate::exactly_once::{AppendStatus, Ledger, LedgerEntry, PhantomElement};
-    use crate::format::{Ending, Format, InvalidOperation, RawOperation, Recording};
-    use crate::judged_history::OperationCounts;
     use crate::kv::{KvOp, KvRet};
-    use crate::model::{Model, UsedFunctions};
     use crate::models::Queue;
     use crate::models::multi_register::{MultiRegister, MultiRegisterOp};
     use crate::search::{Search, Techniques};
     use crate::transactions::{Anomaly, IsolationLevel, LevelStatus, LevelStatuses};
-    use crate::{Bounds, Completion, Cycle, History, OpId, Operation, Spec, Value};
-
-    #[doc(hidden)]
-    #[expect(non_upper_case_globals, reason = "they stand for the variants of an enum")]
-    impl Format {
-        #[deprecated(note = "use `JSON_LINES`")]
-        pub const JsonLines: Self = Self::JSON_LINES;
-        #[deprecated(note = "use `JEPSEN_EDN`")]
-        pub const JepsenEdn: Self = Self::JEPSEN_EDN;
-        #[deprecated(note = "use `JEPSEN_LOG`")]
-        pub const JepsenLog: Self = Self::JEPSEN_LOG;
-        #[deprecated(note = "use `COMPACT_TSV`")]
-        pub const CompactTsv: Self = Self::COMPACT_TSV;
-    }
+    use crate::{Bounds, Cycle, History, Operation, Spec};
 
     #[doc(hidden)]
     impl Cycle {
         #[deprecated(note = "use `is_cycle_of`")]
         pub fn holds<O, R>(&self, history: &History<O, R>) -> bool {
             self.is_cycle_of(history)
-        }
-    }
-
-    #[doc(hidden)]
-    impl<'r, 'a> UsedFunctions<'r, 'a> {
-        #[deprecated(note = "use `new`")]
-        pub fn of(recording: &'r Recording<'a>) -> Self {
-            Self::new(recording)
-        }
-
-        #[deprecated(note = "use `first_unsupported`")]
-        pub fn foreign(&self, model: Model) -> Option<OpId> {
-            self.first_unsupported(model)
-        }
-
-        #[deprecated(note = "use `detect_model`")]
-        pub fn guess(&self) -> Option<Model> {
-            self.detect_model()
-        }
-    }
-
-    #[doc(hidden)]
-    impl OperationCounts {
-        #[deprecated(note = "collect the endings of the operations")]
-        pub fn of<O, R>(history: &History<O, R>) -> Self {
-            let ending = |operation: &Operation<O, R>| match operation.completion {
-                Completion::Ok(_) => Ending::Ok,
-                Completion::Fail => Ending::Fail,
-                Completion::Info => Ending::Info,
-            };
-            history.operations().iter().map(ending).collect()
         }
     }
 
@@ -298,32 +254,6 @@ mod methods {
         #[deprecated(note = "use `skipped_keys`")]
         pub fn unclear(&self) -> &[String] {
             self.skipped_keys()
-        }
-    }
-
-    #[doc(hidden)]
-    impl RawOperation {
-        #[deprecated(note = "use `input`")]
-        pub fn asked(&self) -> Result<&Value, InvalidOperation> {
-            self.input()
-        }
-
-        #[deprecated(note = "use `output`")]
-        pub fn told(&self) -> Result<&Value, InvalidOperation> {
-            self.output()
-        }
-    }
-
-    #[doc(hidden)]
-    impl InvalidOperation {
-        #[deprecated(note = "use `invocation`")]
-        pub fn asked(message: impl Into<String>) -> Self {
-            Self::invocation(message)
-        }
-
-        #[deprecated(note = "use `completion`")]
-        pub fn told(message: impl Into<String>) -> Self {
-            Self::completion(message)
         }
     }
 
@@ -368,6 +298,85 @@ mod methods {
         #[deprecated(note = "use `unordered`")]
         pub fn bag() -> Self {
             Self::unordered()
+        }
+    }
+}
+
+/// The same for recorded histories.
+#[cfg(feature = "formats")]
+mod methods_of_recordings {
+    use crate::format::{Ending, Format, InvalidOperation, RawOperation, Recording};
+    use crate::judged_history::OperationCounts;
+    use crate::model::{Model, UsedFunctions};
+    use crate::{Completion, History, OpId, Operation, Value};
+
+    #[doc(hidden)]
+    #[expect(non_upper_case_globals, reason = "they stand for the variants of an enum")]
+    impl Format {
+        #[deprecated(note = "use `JSON_LINES`")]
+        pub const JsonLines: Self = Self::JSON_LINES;
+        #[deprecated(note = "use `JEPSEN_EDN`")]
+        pub const JepsenEdn: Self = Self::JEPSEN_EDN;
+        #[deprecated(note = "use `JEPSEN_LOG`")]
+        pub const JepsenLog: Self = Self::JEPSEN_LOG;
+        #[deprecated(note = "use `COMPACT_TSV`")]
+        pub const CompactTsv: Self = Self::COMPACT_TSV;
+    }
+
+    #[doc(hidden)]
+    impl<'r, 'a> UsedFunctions<'r, 'a> {
+        #[deprecated(note = "use `new`")]
+        pub fn of(recording: &'r Recording<'a>) -> Self {
+            Self::new(recording)
+        }
+
+        #[deprecated(note = "use `first_unsupported`")]
+        pub fn foreign(&self, model: Model) -> Option<OpId> {
+            self.first_unsupported(model)
+        }
+
+        #[deprecated(note = "use `detect_model`")]
+        pub fn guess(&self) -> Option<Model> {
+            self.detect_model()
+        }
+    }
+
+    #[doc(hidden)]
+    impl OperationCounts {
+        #[deprecated(note = "collect the endings of the operations")]
+        pub fn of<O, R>(history: &History<O, R>) -> Self {
+            let ending = |operation: &Operation<O, R>| match operation.completion {
+                Completion::Ok(_) => Ending::Ok,
+                Completion::Fail => Ending::Fail,
+                Completion::Info => Ending::Info,
+            };
+            history.operations().iter().map(ending).collect()
+        }
+    }
+
+    #[doc(hidden)]
+    impl RawOperation {
+        #[deprecated(note = "use `input`")]
+        pub fn asked(&self) -> Result<&Value, InvalidOperation> {
+            self.input()
+        }
+
+        #[deprecated(note = "use `output`")]
+        pub fn told(&self) -> Result<&Value, InvalidOperation> {
+            self.output()
+        }
+    }
+
+    #[doc(hidden)]
+    impl InvalidOperation {
+        #[deprecated(note = "use `invocation`")]
+        pub fn asked(message: impl Into<String>) -> Self {
+            Self::invocation(message)
+        }
+
+        #[deprecated(note = "use `completion`")]
+        pub fn told(message: impl Into<String>) -> Self {
+            Self::completion(message)
         }
     }
 }

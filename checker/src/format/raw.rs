@@ -7,6 +7,7 @@ use std::fmt;
 use std::num::{NonZeroU32, NonZeroU64};
 use std::sync::Arc;
 
+pub use crate::ending::Ending;
 use crate::history::{Completion, ProcessId};
 use crate::spec::Spec;
 use crate::value::Value;
@@ -50,17 +51,6 @@ impl EventPlace {
     pub fn line(self) -> u64 {
         u64::from(self.line.get())
     }
-}
-
-/// The way in which an operation ended, as it was recorded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Ending {
-    /// The operation completed.
-    Ok,
-    /// The operation did not take effect.
-    Fail,
-    /// The operation is indeterminate, or its completion was not recorded.
-    Info,
 }
 
 /// Details of a failed or indeterminate completion.

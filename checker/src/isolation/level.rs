@@ -16,7 +16,7 @@ use super::IsolationLevel::{
     StrongSessionSerializable,
 };
 use super::{Anomaly, CycleScope, IsolationLevel};
-use crate::format::UnknownName;
+use crate::quote::UnknownName;
 
 /// A level that a history can be checked against. Every [`IsolationLevel`] converts to one, and [`ConsistencyLevel::all`] has more.
 ///
@@ -24,7 +24,7 @@ use crate::format::UnknownName;
 /// use squall_checker::isolation::{IsolationLevel, ConsistencyLevel};
 /// let level: ConsistencyLevel = "strong-session-snapshot-isolation".parse()?;
 /// assert!(level.implies(IsolationLevel::Causal.into()));
-/// # Ok::<(), squall_checker::format::UnknownName>(())
+/// # Ok::<(), squall_checker::UnknownName>(())
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ConsistencyLevel(usize);

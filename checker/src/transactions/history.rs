@@ -15,6 +15,7 @@ use crate::history::{Completion, Malformed, OpId, ProcessId, op_id};
 use crate::kv::InitialValues;
 use crate::value::Value;
 
+#[cfg(feature = "formats")]
 pub(super) use builder::StepInput;
 pub use builder::TransactionHistoryBuilder;
 

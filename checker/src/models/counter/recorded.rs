@@ -13,10 +13,28 @@ use std::borrow::Cow;
 use super::{Counter, CounterAction, CounterOp, CounterRet};
 use crate::format::{FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording};
 use crate::history::{Completion, History};
-use crate::model::{JudgeOptions, ModelHistory};
+use crate::model::{JudgeOptions, ModelDefinition, ModelHistory};
+use crate::models::KeyedAction;
 use crate::models::readings::{acknowledgement, assuming, convert, is_illegal, judged_at};
+use crate::models::recorded::unknown_operation;
 use crate::spec::{Call, Pruning, Spec};
 use crate::value::Value;
+
+pub(crate) const COUNTER: ModelDefinition = ModelDefinition {
+    name: "counter",
+    aliases: &[],
+    description: "add (increment, decrement) and read: no sum too low or too high",
+    functions: &["add", "increment", "inc", "decrement", "dec", "read"],
+    recognizes: |usage| {
+        let sums = |raw: &RawOperation| match raw.function.as_ref() {
+            "read" => matches!(raw.output, Some(Value::Int(_) | Value::Nil)),
+            _ => matches!(raw.input, Some(Value::Int(_) | Value::Nil)),
+        };
+        let shows_sums = || usage.recording.operations().any(|raw| is_sum(&raw));
+        (usage.functions.len() > 1 || shows_sums()) && usage.recording.operations().all(|raw| sums(&raw))
+    },
+    read,
+};
 
 type CounterHistory = History<CounterOp, CounterRet>;
 
@@ -66,10 +84,7 @@ impl Pruning<Self> for ReturningCounter {
 }
 
 /// Reads a recording as that of a counter whose additions return sums, if one of them does.
-pub(super) fn read<'a>(
-    recording: &Recording<'a>,
-    options: &JudgeOptions,
-) -> Result<ModelHistory<'a>, FormatError> {
+fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHistory<'a>, FormatError> {
     if !recording.operations().any(|raw| is_sum(&raw)) {
         return Ok(judged_at(options.level, Counter, without_sums(recording)?));
     }
@@ -116,7 +131,7 @@ fn without_sum(raw: &RawOperation) -> Result<(CounterOp, Completion<CounterRet>)
 }
 
 /// Returns true for an addition that completed with another number than it was invoked with.
-pub(super) fn is_sum(raw: &RawOperation) -> bool {
+fn is_sum(raw: &RawOperation) -> bool {
     returned_number(raw).is_some() && raw.output != raw.input
 }
 
@@ -125,5 +140,37 @@ fn returned_number(raw: &RawOperation) -> Option<i64> {
     match raw.completed(|| raw.output()) {
         Ok(Completion::Ok(Value::Int(number))) if raw.function.as_ref() != "read" => Some(*number),
         _ => None,
+    }
+}
+
+impl RecordedSpec for Counter {
+    fn read(raw: &RawOperation) -> Result<(CounterOp, Completion<CounterRet>), InvalidOperation> {
+        let amount = |default: Option<i64>| match (raw.input()?, default) {
+            (Value::Int(amount), _) => Ok(*amount),
+            (Value::Nil, Some(default)) => Ok(default),
+            (other, _) => Err(InvalidOperation::invocation(format!(
+                "{} takes a whole number, not {other}",
+                raw.function
+            ))),
+        };
+        let action = match raw.function.as_ref() {
+            "add" => CounterAction::Add { amount: amount(None)? },
+            "increment" | "inc" => CounterAction::Add { amount: amount(Some(1))? },
+            "decrement" | "dec" => {
+                let amount = amount(Some(1))?;
+                let out_of_range = || InvalidOperation::invocation(format!("{amount} is out of range"));
+                CounterAction::Add { amount: amount.checked_neg().ok_or_else(out_of_range)? }
+            }
+            "read" => CounterAction::Read,
+            _ => return Err(unknown_operation(raw, "add, increment, decrement or read")),
+        };
+        let completion = raw.completed(|| match (&action, raw.output()?) {
+            (CounterAction::Add { .. }, _) => Ok(CounterRet::Done),
+            (CounterAction::Read, Value::Int(sum)) => Ok(CounterRet::Sum(*sum)),
+            (CounterAction::Read, output) => Err(InvalidOperation::completion(format!(
+                "a read of a counter returns a whole number, not {output}"
+            ))),
+        })?;
+        Ok((KeyedAction::new(raw.key.clone().unwrap_or_default(), action), completion))
     }
 }

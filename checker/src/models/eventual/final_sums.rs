@@ -10,7 +10,7 @@ use super::{ObjectOperation, Rule, RuleVerdict, judged};
 use crate::hash::IndexMap;
 use crate::history::Completion;
 use crate::model::ModelDefinition;
-use crate::models::counter::{COUNTER, without_sums};
+use crate::models::counter::recorded::{COUNTER, without_sums};
 use crate::models::{Counter, CounterAction, CounterRet};
 use crate::sort::SharedSort;
 

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use super::{KeyUse, LogHistory, LogOperation, LogStep, UsesByKey};
-use crate::format::Ending;
+use crate::ending::Ending;
 use crate::hash::{HashMap, IndexMap};
 use crate::history::{OpId, ProcessId};
 

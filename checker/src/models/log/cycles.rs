@@ -7,10 +7,9 @@
 //! A transaction that polls its own record is such a cycle too.
 
 use super::{KeyUse, LogHistory, NAME, UsesByKey};
-use crate::format::Ending;
+use crate::ending::Ending;
 use crate::hash::HashMap;
 use crate::history::{OpId, op_id};
-use crate::judged_history::JudgedHistory;
 use crate::models::refutation::Explanation;
 use crate::phrases::{brief, by_process, edge};
 use crate::value::Value;

@@ -13,7 +13,7 @@ use std::ops::Bound;
 
 use super::consumers::FinalPoll;
 use super::{KeyUse, LogHistory, PolledRecord};
-use crate::format::Ending;
+use crate::ending::Ending;
 use crate::hash::{HashMap, IndexMap};
 use crate::history::OpId;
 use crate::sort::SharedSort;

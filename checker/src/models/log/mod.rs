@@ -17,26 +17,24 @@ mod cycles;
 mod explain;
 mod key_log;
 mod object;
-mod recorded;
+#[cfg(feature = "formats")]
+pub(crate) mod recorded;
+#[cfg(feature = "formats")]
 mod verify;
 
 use std::fmt::Write as _;
 use std::sync::Arc;
 
 use crate::certificate::{Certificate, Proof, Reduction};
-use crate::format::Ending;
+use crate::ending::Ending;
 use crate::hash::IndexMap;
 use crate::history::{OpId, ProcessId, op_id};
-use crate::judged_history::JudgedHistory;
-use crate::render::Lane;
 use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome, PartitionOutcome, StopSignal, Verdict};
-use crate::verify::NotProven;
 
 use consumers::Position;
 use key_log::{KeyLog, KeyVerdict};
 pub use object::{Log, LogAction, LogOp, LogRet};
-pub(crate) use recorded::{EXACTLY_ONCE_LOG, LOG};
 
 /// The name of the check.
 const NAME: &str = "log";
@@ -112,13 +110,8 @@ impl LogHistory {
     fn iter(&self) -> impl Iterator<Item = (OpId, &LogOperation)> {
         self.operations.iter().enumerate().map(|(index, operation)| (op_id(index), operation))
     }
-}
 
-impl JudgedHistory for LogHistory {
-    fn len(&self) -> usize {
-        self.operations.len()
-    }
-
+    /// Decides each key, and looks for transactions that poll each other's records.
     fn check(&self, bounds: &Bounds<'_>) -> CheckOutcome {
         let (stop, keys) = (StopSignal::new(bounds), self.by_key());
         let (mut cycle, final_polls) = (cycles::find(self, &keys), self.final_polls());
@@ -174,23 +167,10 @@ impl JudgedHistory for LogHistory {
         CheckOutcome { check: NAME.to_owned(), verdict, violations, reason, partitions }
     }
 
+    /// Describes the steps of an operation.
     fn describe(&self, id: OpId) -> String {
         let steps: Vec<String> = self.get(id).steps.iter().map(describe).collect();
         steps.join(", ")
-    }
-
-    fn ending(&self, id: OpId) -> Ending {
-        self.get(id).ending
-    }
-
-    fn lane(&self, id: OpId) -> Lane {
-        let LogOperation { process, invoked, returned, ending, .. } = *self.get(id);
-        let returned = (returned < u64::MAX).then_some(returned);
-        Lane { id, process, words: self.describe(id), invoked, returned, failed: ending == Ending::Fail }
-    }
-
-    fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {
-        verify::outcome(self, outcome, bounds)
     }
 }
 

@@ -9,9 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{LogHistory, LogOperation, LogStep, PolledRecord};
 use crate::check::Check;
-use crate::format::Ending;
+use crate::ending::Ending;
 use crate::history::History;
-use crate::judged_history::JudgedHistory;
 use crate::models::KeyedAction;
 use crate::spec::Spec;
 use crate::value::Value;

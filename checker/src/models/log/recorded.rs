@@ -8,15 +8,19 @@
 
 use std::sync::Arc;
 
-use super::{LogHistory, LogOperation, LogStep, PolledRecord};
+use super::{LogHistory, LogOperation, LogStep, PolledRecord, verify};
 use crate::format::{
     Ending, FormatError, InvalidOperation, RawOperation, Recording, TRANSACTION, key_of, pair,
 };
 use crate::hash::HashMap;
-use crate::history::op_id;
+use crate::history::{OpId, op_id};
+use crate::judged_history::JudgedHistory;
 use crate::model::{ModelDefinition, ModelHistory, UsedFunctions};
 use crate::phrases::brief;
+use crate::render::Lane;
 use crate::value::Value;
+use crate::verdict::{Bounds, CheckOutcome};
+use crate::verify::NotProven;
 
 pub(crate) const LOG: ModelDefinition = ModelDefinition {
     name: super::NAME,
@@ -221,4 +225,32 @@ fn poll(key: Option<&Arc<str>>, output: Option<&Value>) -> Result<LogStep, Inval
         }
     };
     Ok(LogStep::Poll { records })
+}
+
+impl JudgedHistory for LogHistory {
+    fn len(&self) -> usize {
+        self.operations.len()
+    }
+
+    fn check(&self, bounds: &Bounds<'_>) -> CheckOutcome {
+        LogHistory::check(self, bounds)
+    }
+
+    fn describe(&self, id: OpId) -> String {
+        LogHistory::describe(self, id)
+    }
+
+    fn ending(&self, id: OpId) -> Ending {
+        self.get(id).ending
+    }
+
+    fn lane(&self, id: OpId) -> Lane {
+        let LogOperation { process, invoked, returned, ending, .. } = *self.get(id);
+        let returned = (returned < u64::MAX).then_some(returned);
+        Lane { id, process, words: self.describe(id), invoked, returned, failed: ending == Ending::Fail }
+    }
+
+    fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {
+        verify::outcome(self, outcome, bounds)
+    }
 }

@@ -6,7 +6,7 @@
 use super::consumers::FinalPoll;
 use super::{KeyUse, LogHistory, UsesByKey};
 use crate::certificate::{Proof, Reduction};
-use crate::format::Ending;
+use crate::ending::Ending;
 use crate::hash::{HashMap, HashSet, IndexMap};
 use crate::history::OpId;
 use crate::sort::SharedSort;

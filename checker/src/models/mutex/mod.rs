@@ -3,9 +3,11 @@
 //! An acquisition must find the mutex free, and a release must find it held. As in Knossos, it does not matter which
 //! client holds it. `fenced` has the mutex whose operations name holders and return tokens.
 
+#[cfg(feature = "formats")]
 mod fenced;
 mod monitor;
-mod recorded;
+#[cfg(feature = "formats")]
+pub(crate) mod recorded;
 mod refutation;
 
 use std::borrow::Cow;
@@ -13,12 +15,8 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 
 use super::KeyedAction;
-use super::recorded::unknown_operation;
-use crate::format::{InvalidOperation, RawOperation, RecordedSpec};
-use crate::history::{Completion, Operation};
+use crate::history::Operation;
 use crate::spec::{Monitor, Spec};
-
-pub(crate) use recorded::{FENCED_MUTEX, MUTEX, NAMED_MUTEX};
 
 /// An action on a mutex: its acquisition or its release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -72,17 +70,5 @@ impl Spec for Mutex {
 
     fn monitor(&self) -> &impl Monitor<Self> {
         self
-    }
-}
-
-impl RecordedSpec for Mutex {
-    fn read(raw: &RawOperation) -> Result<(MutexOp, Completion<()>), InvalidOperation> {
-        let action = match raw.function.as_ref() {
-            "acquire" => MutexAction::Acquire,
-            "release" => MutexAction::Release,
-            _ => return Err(unknown_operation(raw, "acquire or release")),
-        };
-        let completion = raw.completed(|| Ok(()))?;
-        Ok((KeyedAction::new(raw.key.clone().unwrap_or_default(), action), completion))
     }
 }

@@ -8,14 +8,16 @@
 //! depends on the answer.
 
 use super::fenced::{FencedMutex, HolderOp, plain};
-use super::{Mutex, MutexAction};
+use super::{Mutex, MutexAction, MutexOp};
 use crate::format::{FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording, key_of, pair};
 use crate::hash::{HashMap, HashSet};
 use crate::history::{Completion, History, OpId, Operation};
 use crate::model::{JudgeOptions, ModelDefinition, ModelHistory};
+use crate::models::KeyedAction;
 use crate::models::readings::{
     acknowledgement, assuming, convert, is_consent, is_illegal, is_refusal, judged_at,
 };
+use crate::models::recorded::unknown_operation;
 use crate::value::Value;
 
 pub(crate) const MUTEX: ModelDefinition = ModelDefinition {
@@ -166,5 +168,17 @@ fn result(raw: &RawOperation, output: &Value) -> Result<Value, InvalidOperation>
              --model-command",
             raw.function
         ))),
+    }
+}
+
+impl RecordedSpec for Mutex {
+    fn read(raw: &RawOperation) -> Result<(MutexOp, Completion<()>), InvalidOperation> {
+        let action = match raw.function.as_ref() {
+            "acquire" => MutexAction::Acquire,
+            "release" => MutexAction::Release,
+            _ => return Err(unknown_operation(raw, "acquire or release")),
+        };
+        let completion = raw.completed(|| Ok(()))?;
+        Ok((KeyedAction::new(raw.key.clone().unwrap_or_default(), action), completion))
     }
 }

@@ -3,6 +3,8 @@
 //! The monitor decides histories in which every element is added at most once; the search decides the others.
 
 mod monitor;
+#[cfg(feature = "formats")]
+pub(crate) mod recorded;
 mod refutation;
 
 use std::borrow::Cow;
@@ -12,29 +14,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::KeyedAction;
-use super::recorded::{check_insertion, inserted_element, returned_list, unknown_operation};
 use crate::certificate::Reduction;
-use crate::format::{InvalidOperation, RawOperation, RecordedSpec};
 use crate::hash::HashSet;
 use crate::history::{Completion, OpId, Operation, Reduced};
-use crate::model::{ModelDefinition, read_linearizable};
 use crate::spec::{Monitor, Pruning, Spec, without_unobserved};
 use crate::value::Value;
-
-pub(crate) const SET: ModelDefinition = ModelDefinition {
-    name: "set",
-    aliases: &[],
-    description: "add and read: no element lost, stale or out of nowhere",
-    functions: &["add", "read"],
-    recognizes: |usage| {
-        let shows_lists = usage
-            .recording
-            .operations()
-            .any(|raw| raw.function.as_ref() == "read" && matches!(raw.output, Some(Value::List(_))));
-        usage.functions.contains_key("add") && shows_lists
-    },
-    read: |recorded, _| read_linearizable(recorded, |_| Set),
-};
 
 /// An action on a set: adds an element, or reads all elements.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -206,21 +190,4 @@ fn only(operations: &[Reduced<SetOp, SetRet>], units: &[Value]) -> Vec<Reduced<S
         _ => true,
     });
     reduced
-}
-
-impl RecordedSpec for Set {
-    fn read(raw: &RawOperation) -> Result<(SetOp, Completion<SetRet>), InvalidOperation> {
-        let action = match raw.function.as_ref() {
-            "add" => SetAction::Add { element: inserted_element(raw)? },
-            "read" => SetAction::Read,
-            _ => return Err(unknown_operation(raw, "add or read")),
-        };
-        let completion = raw.completed(|| match &action {
-            SetAction::Add { element } => check_insertion(raw, element).map(|()| SetRet::Done),
-            SetAction::Read => {
-                returned_list(raw, "a read of a set returns its elements").map(SetRet::Elements)
-            }
-        })?;
-        Ok((KeyedAction::new(raw.key.clone().unwrap_or_default(), action), completion))
-    }
 }

@@ -3,6 +3,9 @@
 //! Registers that no operation connects do not affect each other. [`MultiRegister::from_history`] finds the groups of
 //! connected registers, and each group is a partition of its own.
 
+#[cfg(feature = "formats")]
+pub(crate) mod recorded;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,28 +13,13 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::in_braces;
-use crate::format::{InvalidOperation, RawOperation, RecordedSpec, key_of, pair};
 use crate::hash::{HashMap, IndexMap};
-use crate::history::{Completion, History};
-use crate::model::{ModelDefinition, read_linearizable};
+use crate::history::History;
 use crate::spec::{Pruning, Spec};
-use crate::transactions::recorded::has_step;
 use crate::value::Value;
 
 #[doc(hidden)]
 pub use crate::released::in_models_multi_register::*;
-
-pub(crate) const MULTI_REGISTER: ModelDefinition = ModelDefinition {
-    name: "multi-register",
-    aliases: &[],
-    description: "reads, writes and swaps of several registers at once, linearizable as one",
-    functions: FUNCTIONS,
-    recognizes: |usage| has_step(usage, "swap"),
-    read: |recorded, _| read_linearizable(recorded, MultiRegister::from_history),
-};
-
-/// The names that recorded operations on several registers have.
-pub(super) const FUNCTIONS: &[&str] = &["txn", "read", "write", "r", "w"];
 
 /// A step of an operation on several registers: reads or writes one register, or swaps two.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -201,60 +189,5 @@ impl Pruning<Self> for MultiRegister {
     fn state_bytes(&self, state: &BTreeMap<Arc<str>, Value>) -> usize {
         // A node of a tree is about two thirds full.
         state.len() * size_of::<(Arc<str>, Value)>() * 3 / 2
-    }
-}
-
-impl RecordedSpec for MultiRegister {
-    fn read(raw: &RawOperation) -> Result<(MultiRegisterOp, Completion<Arc<[Value]>>), InvalidOperation> {
-        let asked = steps(&raw.function, raw.input()?).map_err(InvalidOperation::invocation)?;
-        let op: MultiRegisterOp = asked.iter().map(|(step, _)| step.clone()).collect();
-        let completion = raw.completed(|| {
-            let output = match raw.output()? {
-                // Without reads, the completion need not repeat the steps.
-                Value::Nil if !op.iter().any(RegisterStep::is_read) => return Ok([].into()),
-                output => steps(&raw.function, output).map_err(InvalidOperation::completion)?,
-            };
-            if output.len() != op.len()
-                || output.iter().zip(op.iter()).any(|((step, _), invoked)| step != invoked)
-            {
-                return Err(InvalidOperation::completion(format!(
-                    "it completes with other registers or written values than it began with in line {}",
-                    raw.invocation.line()
-                )));
-            }
-            let reads = output.into_iter().filter(|(step, _)| step.is_read());
-            Ok(reads.map(|(_, value)| value).collect())
-        })?;
-        Ok((op, completion))
-    }
-}
-
-/// Reads the steps of an operation, each with its value. A transaction has the form `[[:r x 1] [:w y 2] [:swap x
-/// y]]`. Reads and writes have that form too, or `[[x 1] [y 2]]`, or that of a map.
-fn steps(function: &str, value: &Value) -> Result<Vec<(RegisterStep, Value)>, String> {
-    let expected = match function {
-        "txn" => "a transaction like [[:r x nil] [:w y 2]]",
-        _ => "registers with their values, like {x 1, y 2} or [[x 1] [y 2]]",
-    };
-    let wrong = || format!("expected {expected}, not {value}");
-    let step = |part: &Value| {
-        let (name, key, value) = match part {
-            Value::List(parts) if function == "txn" || parts.len() == 3 => match parts.as_ref() {
-                [Value::Text(name), key, value] => (name.trim_start_matches(':'), key, value),
-                _ => return Err(wrong()),
-            },
-            _ => pair(part).map(|(key, value)| (function, key, value)).ok_or_else(wrong)?,
-        };
-        let (key, value) = (key_of(key).ok_or_else(wrong)?, value.clone());
-        match name {
-            "r" | "read" => Ok((RegisterStep::Read { key }, value)),
-            "w" | "write" => Ok((RegisterStep::Write { key, value: value.clone() }, value)),
-            "swap" => Ok((RegisterStep::Swap { key, other: key_of(&value).ok_or_else(wrong)? }, value)),
-            _ => Err(wrong()),
-        }
-    };
-    match value {
-        Value::List(parts) if !parts.is_empty() => parts.iter().map(step).collect(),
-        _ => Err(wrong()),
     }
 }

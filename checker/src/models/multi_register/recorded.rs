@@ -1,0 +1,77 @@
+//! Reads recorded operations on several registers.
+
+use std::sync::Arc;
+
+use super::{MultiRegister, MultiRegisterOp, RegisterStep};
+use crate::format::{InvalidOperation, RawOperation, RecordedSpec, key_of, pair};
+use crate::history::Completion;
+use crate::model::{ModelDefinition, read_linearizable};
+use crate::transactions::recorded::has_step;
+use crate::value::Value;
+
+pub(crate) const MULTI_REGISTER: ModelDefinition = ModelDefinition {
+    name: "multi-register",
+    aliases: &[],
+    description: "reads, writes and swaps of several registers at once, linearizable as one",
+    functions: FUNCTIONS,
+    recognizes: |usage| has_step(usage, "swap"),
+    read: |recorded, _| read_linearizable(recorded, MultiRegister::from_history),
+};
+
+/// The names that recorded operations on several registers have.
+pub(in crate::models) const FUNCTIONS: &[&str] = &["txn", "read", "write", "r", "w"];
+
+impl RecordedSpec for MultiRegister {
+    fn read(raw: &RawOperation) -> Result<(MultiRegisterOp, Completion<Arc<[Value]>>), InvalidOperation> {
+        let asked = steps(&raw.function, raw.input()?).map_err(InvalidOperation::invocation)?;
+        let op: MultiRegisterOp = asked.iter().map(|(step, _)| step.clone()).collect();
+        let completion = raw.completed(|| {
+            let output = match raw.output()? {
+                // Without reads, the completion need not repeat the steps.
+                Value::Nil if !op.iter().any(RegisterStep::is_read) => return Ok([].into()),
+                output => steps(&raw.function, output).map_err(InvalidOperation::completion)?,
+            };
+            if output.len() != op.len()
+                || output.iter().zip(op.iter()).any(|((step, _), invoked)| step != invoked)
+            {
+                return Err(InvalidOperation::completion(format!(
+                    "it completes with other registers or written values than it began with in line {}",
+                    raw.invocation.line()
+                )));
+            }
+            let reads = output.into_iter().filter(|(step, _)| step.is_read());
+            Ok(reads.map(|(_, value)| value).collect())
+        })?;
+        Ok((op, completion))
+    }
+}
+
+/// Reads the steps of an operation, each with its value. A transaction has the form `[[:r x 1] [:w y 2] [:swap x
+/// y]]`. Reads and writes have that form too, or `[[x 1] [y 2]]`, or that of a map.
+fn steps(function: &str, value: &Value) -> Result<Vec<(RegisterStep, Value)>, String> {
+    let expected = match function {
+        "txn" => "a transaction like [[:r x nil] [:w y 2]]",
+        _ => "registers with their values, like {x 1, y 2} or [[x 1] [y 2]]",
+    };
+    let wrong = || format!("expected {expected}, not {value}");
+    let step = |part: &Value| {
+        let (name, key, value) = match part {
+            Value::List(parts) if function == "txn" || parts.len() == 3 => match parts.as_ref() {
+                [Value::Text(name), key, value] => (name.trim_start_matches(':'), key, value),
+                _ => return Err(wrong()),
+            },
+            _ => pair(part).map(|(key, value)| (function, key, value)).ok_or_else(wrong)?,
+        };
+        let (key, value) = (key_of(key).ok_or_else(wrong)?, value.clone());
+        match name {
+            "r" | "read" => Ok((RegisterStep::Read { key }, value)),
+            "w" | "write" => Ok((RegisterStep::Write { key, value: value.clone() }, value)),
+            "swap" => Ok((RegisterStep::Swap { key, other: key_of(&value).ok_or_else(wrong)? }, value)),
+            _ => Err(wrong()),
+        }
+    };
+    match value {
+        Value::List(parts) if !parts.is_empty() => parts.iter().map(step).collect(),
+        _ => Err(wrong()),
+    }
+}
