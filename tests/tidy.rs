@@ -106,7 +106,7 @@ fn only_the_command_prints() {
         only_in(
             needle,
             &[
-                "harness/squall/src/cli/",
+                "harness/cli/src/",
                 "harness/squall/src/main.rs",
                 "harness/engine/benches/",
                 "examples/",

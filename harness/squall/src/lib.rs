@@ -182,38 +182,16 @@
 //! A run shows one order of events, not all possible ones. Many seeds under many faults find most bugs, but they do
 //! not prove that there are none.
 
-#[doc(hidden)]
-pub mod cli;
-mod clocks;
-#[doc(hidden)]
-pub mod determinism;
-#[doc(hidden)]
-pub mod experiment;
-pub mod explore;
-#[doc(hidden)]
-pub mod guided;
-mod invocation;
-mod model_program;
-#[doc(hidden)]
-pub mod mutants;
-mod patched_tokio;
-mod pipeline;
+mod compat;
 pub mod prelude;
-pub mod programs;
-mod released;
-pub mod replay;
-#[doc(hidden)]
-pub mod report;
-#[doc(hidden)]
-pub mod shrink;
-#[doc(hidden)]
-pub mod soak;
-#[doc(hidden)]
-pub mod store;
-#[doc(hidden)]
-pub mod story;
 #[doc(hidden)]
 pub mod testing;
+
+#[doc(hidden)]
+pub use squall_cli as cli;
+#[doc(hidden)]
+pub use squall_pipeline::{determinism, experiment, guided, mutants, report, shrink, soak, store, story};
+pub use squall_pipeline::{explore, programs, replay};
 
 pub use squall_checker as checker;
 pub use squall_host as host;
@@ -229,6 +207,6 @@ pub use testing::{Trial, trial};
 
 // These are the engine's modules `nemesis`, `sim` and `trial`, and `built_in` under its released name `node`.
 #[doc(hidden)]
-pub use released::in_root::*;
+pub use compat::*;
 #[doc(hidden)]
 pub use squall_engine::{built_in, rand, system};

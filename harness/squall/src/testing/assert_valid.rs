@@ -10,17 +10,17 @@ use std::time::Duration;
 use squall_checker::Verdict;
 use squall_workloads::Workload;
 
-use crate::built_in::with_steps_of;
 use crate::cli::{self, Exit};
-use crate::determinism::{ConfirmedRun, confirm};
-use crate::experiment::{ExperimentError, TestedSystem, with_json_steps};
-use crate::pipeline::{FinishedRun, ShrinkBudget};
-use crate::replay::{self, Comparison};
-use crate::shrink::ShrinkLimit;
-use crate::soak::{in_parallel, processors};
-use crate::store::Store;
-use crate::story::log_text;
-use crate::trial::{Plan, SystemUnderTest};
+use squall_engine::built_in::with_steps_of;
+use squall_engine::trial::{Plan, SystemUnderTest};
+use squall_pipeline::determinism::{ConfirmedRun, confirm};
+use squall_pipeline::experiment::{ExperimentError, TestedSystem, with_json_steps};
+use squall_pipeline::pipeline::{FinishedRun, ShrinkBudget};
+use squall_pipeline::replay::{self, Comparison};
+use squall_pipeline::shrink::ShrinkLimit;
+use squall_pipeline::soak::{in_parallel, processors};
+use squall_pipeline::store::Store;
+use squall_pipeline::story::log_text;
 
 use super::progress::{Stage, with_progress};
 use super::{Trial, environment};

@@ -4,9 +4,9 @@ use std::env;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use crate::patched_tokio::PATCHED_VARIABLE;
-use crate::soak::{parse_seed, parse_seeds};
-use crate::trial::run_summary::shell_quote;
+use squall_engine::trial::run_summary::shell_quote;
+use squall_pipeline::invocation::PATCHED_VARIABLE;
+use squall_pipeline::soak::{parse_seed, parse_seeds};
 
 /// Returns the command that runs the current test again; outside of tests, the command that runs this program.
 pub(super) fn test_command() -> String {

@@ -16,16 +16,16 @@ use std::time::Duration;
 
 use squall_workloads::Workload;
 
-use crate::experiment::{
-    Experiment, ExperimentError, TestedSystem, TrialSubject, create_workload, parse_bug,
-};
-use crate::invocation::Invocation;
-use crate::nemesis::{Selection, SelectionError};
-use crate::sim::NEEDS_TURMOIL;
-use crate::trial::{
+use squall_engine::nemesis::{Selection, SelectionError};
+use squall_engine::sim::NEEDS_TURMOIL;
+use squall_engine::trial::{
     HOSTED_MODE, OWN_MODE, Outcome, Plan, PlanSettings, RunConfig, RunOptions, Simulator, SystemUnderTest,
     TrialRules, limits,
 };
+use squall_pipeline::experiment::{
+    Experiment, ExperimentError, TestedSystem, TrialSubject, create_workload, parse_bug,
+};
+use squall_pipeline::invocation::Invocation;
 
 /// The number of seeds that a trial runs twice, to see that runs can be repeated.
 const REPEATED_SEEDS: u64 = 2;

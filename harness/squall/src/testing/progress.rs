@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use crate::trial::Activity;
+use squall_engine::trial::Activity;
 
 /// The wall time between two lines.
 const INTERVAL: Duration = Duration::from_secs(10);

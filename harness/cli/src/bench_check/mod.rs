@@ -1,0 +1,185 @@
+//! `squall bench-check`: measures the time and memory that the checker needs.
+//!
+//! Each value is measured in its own process, from its start until all memory is freed: processor time including the
+//! operating system's share, and peak memory. The best of several rounds counts, because other work on the machine only
+//! makes a value worse.
+
+mod histories;
+mod table;
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fs, io};
+
+use anyhow::Context;
+use clap::{Args, ValueEnum};
+use squall_checker::format::{Limits, read, write_tsv};
+use squall_checker::judge::{JudgeOptions, judge};
+use squall_checker::{Bounds, Verdict};
+
+use squall_pipeline::clocks::{Stopwatch, process_cpu_time, saturated};
+use squall_pipeline::store::{below, write_file};
+
+use super::console::Console;
+use super::exit::Exit;
+use histories::{BenchHistory, histories};
+use table::{Measured, MeasuredRow, table};
+
+/// Measure the speed and memory of the checker
+#[derive(Args, Debug)]
+pub(crate) struct BenchCheckCommand {
+    /// Measure only those of the benchmark's histories whose names contain this text
+    #[arg(long, value_name = "TEXT", default_value = "")]
+    only: String,
+    /// How often each history is checked; the fastest time is reported
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: u32,
+    /// A directory with recorded histories; the etcd logs of Jepsen in its subdirectory porcupine/jepsen are measured besides
+    /// the generated histories
+    #[arg(long, value_name = "DIR", env = "SQUALL_HISTORIES", hide_env_values = true)]
+    histories: Option<PathBuf>,
+    /// The stage that a measured process runs; set by the parent process
+    #[arg(long, hide = true, requires = "files")]
+    stage: Option<BenchStage>,
+    /// The number of threads of the measured process
+    #[arg(long, hide = true, default_value_t = 1)]
+    threads: usize,
+    /// The histories of the measured process
+    #[arg(hide = true)]
+    files: Vec<PathBuf>,
+}
+
+/// The work of a measured process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum BenchStage {
+    /// Reads all operations.
+    Read,
+    /// Reads all operations and sorts the time stamps of their events.
+    Sort,
+    /// Reads and checks the history.
+    Judge,
+}
+
+impl BenchCheckCommand {
+    pub(crate) fn execute(self) -> anyhow::Result<Exit> {
+        let console = Console::new(false, false);
+        if let Some(stage) = self.stage {
+            console.json(&measured(stage, self.threads, &self.files)?)?;
+            return Ok(Exit::Valid);
+        }
+        let mut measured = Vec::new();
+        for row in histories().iter().filter(|row| row.name.contains(&self.only)) {
+            console.say(format!("measuring {}", row.name));
+            measured.push(self.simulated(row)?);
+        }
+        let logs = self.histories.as_ref().map(|folder| folder.join("porcupine/jepsen"));
+        if let Some(folder) = logs.filter(|folder| folder.is_dir()) {
+            measured.push(self.recorded(&folder)?);
+        }
+        console.data(&table(&measured))?;
+        Ok(Exit::Valid)
+    }
+
+    fn simulated(&self, row: &BenchHistory) -> anyhow::Result<MeasuredRow> {
+        let text = write_tsv(&row.shape.history()).context("cannot write a generated history for the benchmark; check the free space of the temporary directory")?;
+        let file = below(&env::temp_dir(), &format!("squall-bench-{}.tsv", std::process::id()))?;
+        write_file(&file, text.as_bytes())?;
+        drop(text);
+        let measured = self.row(row.name.clone(), std::slice::from_ref(&file));
+        fs::remove_file(&file).with_context(|| format!("cannot remove {}", file.display()))?;
+        let measured = measured?;
+        for judged in [measured.one, measured.two] {
+            anyhow::ensure!(
+                judged.verdict == Some(row.verdict()),
+                "the checker is wrong: the verdict of {} is {:?}, not {}",
+                row.name,
+                judged.verdict,
+                row.verdict()
+            );
+        }
+        Ok(measured)
+    }
+
+    /// Measures all logs in a folder with one process.
+    fn recorded(&self, folder: &Path) -> anyhow::Result<MeasuredRow> {
+        let entries = fs::read_dir(folder).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        let entries = entries.with_context(|| format!("cannot list {}", folder.display()))?;
+        let mut files: Vec<PathBuf> = entries.into_iter().map(|entry| entry.path()).collect();
+        files.retain(|file| file.extension().is_some_and(|extension| extension == "log"));
+        files.sort();
+        self.row(format!("{} logs of etcd", files.len()), &files)
+    }
+
+    fn row(&self, name: String, files: &[PathBuf]) -> anyhow::Result<MeasuredRow> {
+        let round = || -> anyhow::Result<[Measured; 4]> {
+            Ok([
+                process(BenchStage::Read, 1, files)?,
+                process(BenchStage::Sort, 1, files)?,
+                process(BenchStage::Judge, 1, files)?,
+                process(BenchStage::Judge, 2, files)?,
+            ])
+        };
+        let mut best = round()?;
+        for _ in 1..self.rounds {
+            for (best, next) in best.iter_mut().zip(round()?) {
+                *best = best.best(next);
+            }
+        }
+        let [read, sort, one, two] = best;
+        Ok(MeasuredRow { name, read, sort, one, two })
+    }
+}
+
+/// Runs a stage in a new process and returns what it measured.
+fn process(stage: BenchStage, threads: usize, files: &[PathBuf]) -> anyhow::Result<Measured> {
+    let program = env::current_exe().context(
+        "cannot find Squall's own executable, which the benchmark starts again for each measurement",
+    )?;
+    let stage = stage.to_possible_value().expect("no stage is hidden");
+    let output = Command::new(program)
+        .args(["bench-check", "--stage", stage.get_name(), "--threads", &threads.to_string()])
+        .args(files)
+        .output()
+        .context("cannot start Squall's own executable again for a measurement")?;
+    anyhow::ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim());
+    serde_json::from_slice(&output.stdout).context(
+        "cannot read the result of a measurement from the process that took it; run the benchmark again",
+    )
+}
+
+/// Runs a stage in this process and measures it.
+fn measured(stage: BenchStage, threads: usize, files: &[PathBuf]) -> anyhow::Result<Measured> {
+    let stopwatch = Stopwatch::start();
+    let (mut operations, mut verdict) = (0, None);
+    for file in files {
+        let judged = run_stage(stage, threads, file)?;
+        operations += judged.0 as u64;
+        verdict = verdict.max(judged.1);
+    }
+    let cpu_us = saturated(process_cpu_time().as_micros());
+    let wall_us = saturated(stopwatch.wall().as_micros());
+    Ok(Measured { cpu_us, wall_us, peak_kb: peak_kb(), operations, verdict })
+}
+
+/// Runs a stage on one file. Returns the number of operations, and the verdict if the stage gives one.
+fn run_stage(stage: BenchStage, threads: usize, file: &Path) -> anyhow::Result<(usize, Option<Verdict>)> {
+    let name = file.display().to_string();
+    let bytes = fs::read(file).with_context(|| format!("cannot read {name}"))?;
+    if stage == BenchStage::Judge {
+        let bounds = Bounds { threads, ..Bounds::default() };
+        let (recorded, judged) = judge(&name, &bytes, &JudgeOptions::default(), &bounds)?;
+        return Ok((recorded.len(), Some(judged.outcome.verdict)));
+    }
+    let recorded = read(&name, &bytes, None, Limits { threads, ..Limits::default() })?;
+    if stage == BenchStage::Sort {
+        std::hint::black_box(recorded.sorted_stamps());
+    }
+    Ok((recorded.len(), None))
+}
+
+/// Returns the peak memory of this process in kibibytes, or 0 if the operating system does not report it.
+fn peak_kb() -> u64 {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+    peak.and_then(|peak| peak.trim().trim_end_matches("kB").trim().parse().ok()).unwrap_or(0)
+}

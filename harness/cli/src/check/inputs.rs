@@ -1,0 +1,296 @@
+//! Finds and reads the histories that the command line names: files, folders, or stdin, compressed or not.
+//!
+//! A folder is searched for files that may be histories, in the order of their names. If it is the result folder of a test
+//! (of Jepsen, Maelstrom or Squall), only its history is used. Links are followed only if the command line names them.
+
+use std::fs;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use squall_checker::format::{cobra_to_text, is_cobra_log, to_utf8};
+
+use super::etcd_report;
+
+/// The possible names of the history in the result folder of a test, the best first.
+const HISTORY_NAMES: [&str; 5] =
+    ["history.jsonl", "history.edn", "history.json", "history.txt", "jepsen.log"];
+/// The extensions by which a folder is searched for histories; `.gz` or `.zst` may follow.
+const EXTENSIONS: [&str; 8] = ["jsonl", "ndjson", "json", "edn", "log", "txt", "tsv", "csv"];
+/// The largest number of histories that are found in one folder.
+const FILES_MAX: usize = 100_000;
+/// The largest depth of nested folders that are searched.
+const DEPTH_MAX: usize = 64;
+/// The largest size of a decompressed history. A small compressed file could otherwise fill the memory.
+pub(super) const BYTES_MAX: u64 = 2 << 30;
+
+/// The format in which a history is compressed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Compression {
+    /// The format of `.gz` files.
+    Gzip,
+    /// The format of `.zst` files.
+    Zstandard,
+}
+
+impl Compression {
+    /// Detects the format by the first bytes; `None` if they are not compressed.
+    fn detect(bytes: &[u8]) -> Option<Self> {
+        match bytes {
+            [0x1f, 0x8b, ..] => Some(Self::Gzip),
+            [0x28, 0xb5, 0x2f, 0xfd, ..] => Some(Self::Zstandard),
+            _ => None,
+        }
+    }
+
+    /// Returns the name of the compression format.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Gzip => "gzip",
+            Self::Zstandard => "zstd",
+        }
+    }
+}
+
+/// The place from which a history is read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum HistorySource {
+    /// The standard input of the command.
+    Stdin,
+    /// A file with this path.
+    File(PathBuf),
+    /// A folder with the logs of Cobra, one for each client.
+    Cobra(PathBuf),
+}
+
+impl HistorySource {
+    /// Returns the path of the history for messages, or `stdin`.
+    pub(crate) fn name(&self) -> String {
+        match self {
+            Self::Stdin => "stdin".to_owned(),
+            Self::File(path) | Self::Cobra(path) => path.display().to_string(),
+        }
+    }
+
+    /// Reads the history, decompresses it and converts it to UTF-8. Also returns the compression.
+    pub(crate) fn read(&self) -> anyhow::Result<(Vec<u8>, Option<Compression>)> {
+        let name = self.name();
+        let bytes = match self {
+            Self::Stdin => {
+                let mut bytes = Vec::new();
+                io::stdin().read_to_end(&mut bytes).context("cannot read stdin")?;
+                bytes
+            }
+            Self::File(path) if etcd_report::is_report(path) => etcd_report::read(path)?,
+            Self::File(path) => fs::read(path)
+                .with_context(|| format!("cannot read {name}; give the file of a recorded history"))?,
+            Self::Cobra(folder) => read_cobra(folder)?.into_bytes(),
+        };
+        let compression = Compression::detect(&bytes);
+        let bytes = match compression {
+            Some(compression) => decompressed(&name, compression, &bytes, BYTES_MAX)?,
+            None => bytes,
+        };
+        Ok((to_utf8(bytes.into()).into_owned(), compression))
+    }
+}
+
+/// Returns the files in a folder that end in `.log`, in the order of their names.
+fn logs(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
+    let is_log = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
+    let mut logs: Vec<PathBuf> = files.map(|entry| entry.path()).filter(is_log).collect();
+    logs.sort();
+    logs
+}
+
+/// Returns true if a folder has logs, and all are those of Cobra.
+fn has_cobra_logs(folder: &Path) -> bool {
+    let is_log = |path: &PathBuf| {
+        let mut head = [0; 18];
+        fs::File::open(path).and_then(|mut file| file.read_exact(&mut head)).is_ok() && is_cobra_log(&head)
+    };
+    let logs = logs(folder);
+    !logs.is_empty() && logs.iter().all(is_log)
+}
+
+/// Returns the transactions of Cobra's logs in a folder as text.
+fn read_cobra(folder: &Path) -> anyhow::Result<String> {
+    let paths = logs(folder);
+    let read = |path: &PathBuf| fs::read(path).with_context(|| format!("cannot read {}", path.display()));
+    cobra_to_text(&paths.iter().map(read).collect::<anyhow::Result<Vec<_>>>()?).map_err(|error| {
+        let context = format!("{} is not a log of Cobra, or it is incomplete", paths[error.log].display());
+        anyhow::Error::new(error).context(context)
+    })
+}
+
+/// Decompresses a file, up to `bytes_max` bytes.
+fn decompressed(
+    name: &str,
+    compression: Compression,
+    bytes: &[u8],
+    bytes_max: u64,
+) -> anyhow::Result<Vec<u8>> {
+    let mut history = Vec::new();
+    let damaged = || format!("cannot decompress {name} ({}); the file may be incomplete", compression.name());
+    // Reading one more byte shows whether the limit is exceeded.
+    match compression {
+        Compression::Gzip => {
+            flate2::read::MultiGzDecoder::new(bytes).take(bytes_max + 1).read_to_end(&mut history)
+        }
+        Compression::Zstandard => decompress_frames(bytes, bytes_max + 1, &mut history),
+    }
+    .with_context(damaged)?;
+    anyhow::ensure!(
+        history.len() as u64 <= bytes_max,
+        "{name} has more than {bytes_max} bytes when decompressed; decompress it before the check"
+    );
+    Ok(history)
+}
+
+/// Decompresses consecutive Zstandard frames, such as the output of `cat a.zst b.zst`, up to `bytes_max` bytes.
+fn decompress_frames(mut bytes: &[u8], bytes_max: u64, history: &mut Vec<u8>) -> io::Result<usize> {
+    while !bytes.is_empty() && (history.len() as u64) < bytes_max {
+        let left = bytes_max - history.len() as u64;
+        let frame = ruzstd::decoding::StreamingDecoder::new(&mut bytes).map_err(io::Error::other)?;
+        frame.take(left).read_to_end(history)?;
+    }
+    Ok(history.len())
+}
+
+/// Finds the histories that a command-line argument names: a file, all in a folder, or stdin.
+pub(crate) fn find_histories(argument: &Path) -> anyhow::Result<Vec<HistorySource>> {
+    if argument == Path::new("-") {
+        return Ok(vec![HistorySource::Stdin]);
+    }
+    if !argument.is_dir() {
+        etcd_report::ensure_whole(argument)?;
+        return Ok(vec![HistorySource::File(argument.to_owned())]);
+    }
+    if has_cobra_logs(argument) {
+        return Ok(vec![HistorySource::Cobra(argument.to_owned())]);
+    }
+    let mut found = Vec::new();
+    collect(argument, 0, &mut found)?;
+    anyhow::ensure!(
+        !found.is_empty(),
+        "no history found in {}; the names of histories end in .{}, optionally followed by .gz or .zst",
+        argument.display(),
+        EXTENSIONS.join(", .")
+    );
+    Ok(found.into_iter().map(HistorySource::File).collect())
+}
+
+fn collect(folder: &Path, depth: usize, found: &mut Vec<PathBuf>) -> anyhow::Result<()> {
+    if etcd_report::is_report(folder) {
+        found.push(folder.to_owned());
+        return Ok(());
+    }
+    let shown = folder.display();
+    anyhow::ensure!(
+        depth <= DEPTH_MAX,
+        "{shown} is more than {DEPTH_MAX} directories deep; give this directory directly"
+    );
+    let mut entries = Vec::new();
+    for entry in fs::read_dir(folder).with_context(|| format!("cannot read the directory {shown}"))? {
+        let entry = entry.with_context(|| format!("cannot read the directory {shown}"))?;
+        let kind = entry.file_type().with_context(|| format!("cannot read the directory {shown}"))?;
+        entries.push((entry.path(), kind));
+    }
+    entries.sort_by(|one, other| one.0.cmp(&other.0));
+    let stored = HISTORY_NAMES.iter().find_map(|name| {
+        entries.iter().find(|(path, kind)| kind.is_file() && name_without_compression(path) == Some(name))
+    });
+    if let Some((path, _)) = stored {
+        found.push(path.clone());
+        return Ok(());
+    }
+    for (path, kind) in entries {
+        if kind.is_dir() {
+            collect(&path, depth + 1, found)?;
+        } else if kind.is_file() && may_be_history(&path) {
+            anyhow::ensure!(
+                found.len() < FILES_MAX,
+                "there are more than {FILES_MAX} histories; check the subdirectories one by one"
+            );
+            found.push(path);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the name of a file without the extension of its compression.
+fn name_without_compression(path: &Path) -> Option<&str> {
+    let name = path.file_name()?.to_str()?;
+    Some(name.strip_suffix(".gz").or_else(|| name.strip_suffix(".zst")).unwrap_or(name))
+}
+
+fn may_be_history(path: &Path) -> bool {
+    name_without_compression(path)
+        .and_then(|name| name.rsplit_once('.'))
+        .is_some_and(|(_, extension)| EXTENSIONS.contains(&extension.to_ascii_lowercase().as_str()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    fn gzip(bytes: &[u8]) -> Vec<u8> {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(bytes).expect("memory");
+        encoder.finish().expect("memory")
+    }
+
+    fn zstandard(bytes: &[u8]) -> Vec<u8> {
+        ruzstd::encoding::compress_to_vec(bytes, ruzstd::encoding::CompressionLevel::Fastest)
+    }
+
+    type Pack = fn(&[u8]) -> Vec<u8>;
+
+    const PACKS: [(Compression, Pack); 2] = [(Compression::Gzip, gzip), (Compression::Zstandard, zstandard)];
+
+    #[test]
+    fn compressed_files_with_several_members_are_read_completely() {
+        for (compression, pack) in PACKS {
+            let packed = [pack(b"one "), pack(b"two")].concat();
+            assert_eq!(Compression::detect(&packed), Some(compression));
+            assert_eq!(decompressed("h", compression, &packed, 7).expect("whole"), b"one two");
+            let error = decompressed("h", compression, &packed, 6).expect_err("too large").to_string();
+            assert_eq!(error, "h has more than 6 bytes when decompressed; decompress it before the check");
+        }
+    }
+
+    /// A file of a few hundred kilobytes that would decompress to 256 MB is only read up to the limit.
+    #[test]
+    fn decompression_stops_at_the_limit() {
+        let zeros = vec![0; 1 << 20];
+        for (compression, pack) in PACKS {
+            let bomb = pack(&zeros).repeat(256);
+            assert!(bomb.len() < 2 << 20, "{}", bomb.len());
+            assert!(decompressed("bomb", compression, &bomb, 1 << 16).is_err());
+        }
+    }
+
+    #[test]
+    fn damaged_compressed_files_never_panic() {
+        let text = b"{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n".repeat(40);
+        for (compression, packed) in PACKS.map(|(compression, pack)| (compression, pack(&text))) {
+            for end in 0..packed.len() {
+                assert!(
+                    end == 0 || decompressed("h", compression, &packed[..end], 1 << 20).is_err(),
+                    "{end}"
+                );
+            }
+            for at in 0..packed.len() {
+                for bit in 0..8 {
+                    let mut changed = packed.clone();
+                    changed[at] ^= 1 << bit;
+                    let _ = decompressed("h", compression, &changed, 1 << 20);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,412 @@
+//! `squall check`: checks or converts recorded histories of Squall and of other programs, without a simulation.
+
+mod appends;
+mod etcd_report;
+mod initial;
+pub(crate) mod inputs;
+mod output;
+mod progress;
+mod proof;
+pub(crate) mod watchdog;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use squall_checker::format::{Columns, Format, Limits, read_with_columns};
+use squall_checker::judge::{CertifiedVerdict, FailedCas, JudgeOptions, Model, judge_at_level};
+use squall_checker::kv::InitialValues;
+use squall_checker::transactions::ConsistencyLevel;
+use squall_checker::{Bounds, Verdict, model_program};
+
+use squall_engine::trial::run_summary::pluralize;
+use squall_pipeline::experiment::UnknownName;
+use squall_pipeline::model_program::ModelCommand;
+use squall_pipeline::report::history_page;
+use squall_pipeline::store::{StoreError, ensure_different, write_file};
+
+use super::console::{Console, error_text, print_error, print_line};
+use super::exit::Exit;
+use super::flags::{self, JobsFlag, OutputFlags};
+use super::open::OpenFlag;
+
+use inputs::{HistorySource, find_histories};
+use output::{CheckedHistory, UndecidedJson, UnreadableJson};
+use progress::CheckProgress;
+use watchdog::{CheckState, Watchdog};
+
+/// The share of `--memory` that the search in a history may take. The rest is for the history itself.
+const SEARCH_SHARE: usize = 4;
+
+/// Check recorded histories, without a simulation
+#[derive(Args, Debug)]
+pub(crate) struct CheckCommand {
+    /// The histories: files, also compressed (.gz, .zst); directories, such as those of Jepsen tests; or - for stdin
+    #[arg(value_name = "PATH", required = true)]
+    paths: Vec<PathBuf>,
+    /// The format of the histories, or auto; `squall list formats` shows all formats
+    #[arg(long, value_name = "NAME", default_value = "auto", value_parser = format)]
+    format: OrAuto<Format>,
+    /// Say which field of a CSV, JSON or EDN file holds which part of an operation, such as process=client,f=op,start=t0; parts: process, type, status, f, key, value,
+    /// expected, new, output, actual, error, success, found, unknown, time, start, end, duration. Also write=1 for an operation
+    /// with another name, and ignore=FIELD
+    #[arg(long, value_name = "PART=COLUMN,…", value_parser = columns)]
+    map: Option<Columns>,
+    /// The data type to check against, such as register or queue, or auto; `squall list models` shows all models
+    #[arg(long, value_name = "NAME", default_value = "auto", value_parser = model)]
+    model: OrAuto<Model>,
+    /// A model of your own, written as a program, such as 'python3 model.py'; docs/models.md describes the protocol
+    #[arg(long, value_name = "COMMAND")]
+    #[arg(conflicts_with_all = ["model", "initial", "failed_cas", "level", "certificate", "convert"])]
+    model_command: Option<ModelCommand>,
+    /// The value of every register before the first operation, such as 0, or {"x":1,"y":2}, or @FILE with such JSON [default:
+    /// nil, unless the first reads show another value]
+    #[arg(long, value_name = "VALUE", value_parser = initial::parse)]
+    initial: Option<InitialValues>,
+    /// When a failed compare-and-set proves that the key had another value: only if its error says so (evidence), always, or
+    /// never (ignore)
+    #[arg(long, default_value = "evidence", value_parser = failed_cas())]
+    failed_cas: FailedCas,
+    /// The consistency or isolation level to check, such as causal or serializable; `squall list levels` shows all levels
+    #[arg(long, value_name = "NAME", default_value = "strict-serializable", value_parser = level)]
+    level: ConsistencyLevel,
+    /// The time limit per history; a history that needs longer gets the verdict unknown
+    #[arg(long, value_name = "TIME", value_parser = flags::duration)]
+    timeout: Option<Duration>,
+    /// The memory limit of the command, of which the search for a linearization gets a quarter; a history that needs more gets
+    /// the verdict unknown
+    #[arg(long, value_name = "SIZE", default_value = "4G", value_parser = bytes)]
+    memory: usize,
+    /// Draw the operations of each violation and explain it step by step
+    #[arg(long)]
+    explain: bool,
+    /// Have each verdict's proof, such as its linearization, checked again by separate, simpler code
+    #[arg(long)]
+    verify: bool,
+    /// Write the proofs of the verdicts as JSON; only for a single history
+    #[arg(long, value_name = "FILE")]
+    certificate: Option<PathBuf>,
+    /// Write an HTML report; only for a single history
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
+    /// Show the report in the browser
+    #[arg(long, requires = "report")]
+    open: bool,
+    /// Convert a single history instead of checking it: jsonl, edn or tsv, or a file with one of these extensions
+    #[arg(long, value_name = "FORMAT", conflicts_with_all = ["report", "certificate", "verify"])]
+    convert: Option<PathBuf>,
+    /// With --convert, the file to which the history is written in the new format [default: stdout]
+    #[arg(long = "output", short, value_name = "FILE", requires = "convert")]
+    output_file: Option<PathBuf>,
+    #[command(flatten)]
+    jobs: JobsFlag,
+    #[command(flatten)]
+    output: OutputFlags,
+}
+
+/// Returns the parser of `--failed-cas`.
+fn failed_cas() -> impl TypedValueParser<Value = FailedCas> {
+    PossibleValuesParser::new(["evidence", "always", "ignore"]).map(|name| match name.as_str() {
+        "ignore" => FailedCas::Ignore,
+        "always" => FailedCas::Always,
+        _ => FailedCas::Evidence,
+    })
+}
+
+/// A named value, or `None` for `auto`.
+#[derive(Clone, Copy, Debug)]
+struct OrAuto<T>(Option<T>);
+
+fn format(text: &str) -> Result<OrAuto<Format>, String> {
+    or_auto("format", text, &Format::ALL.map(Format::name))
+}
+
+fn columns(text: &str) -> Result<Columns, String> {
+    text.parse().map_err(|error: squall_checker::format::UnknownName| error.to_string())
+}
+
+fn model(text: &str) -> Result<OrAuto<Model>, String> {
+    or_auto("model", text, &Model::all().iter().map(|model| model.name()).collect::<Vec<_>>())
+}
+
+fn level(text: &str) -> Result<ConsistencyLevel, String> {
+    text.parse().map_err(|unknown: squall_checker::format::UnknownName| unknown.to_string())
+}
+
+fn or_auto<T: std::str::FromStr>(
+    what: &'static str,
+    text: &str,
+    known: &[&str],
+) -> Result<OrAuto<T>, String> {
+    if text == "auto" {
+        return Ok(OrAuto(None));
+    }
+    let unknown = |_| UnknownName::new(what, text, known).to_string();
+    text.parse().map(|value| OrAuto(Some(value))).map_err(unknown)
+}
+
+/// Parses a size such as `512M`.
+pub(crate) fn bytes(text: &str) -> Result<usize, String> {
+    let expected = || "expected a size such as 512M or 2G".to_owned();
+    let text = text.trim_end_matches(['B', 'b']).trim_end_matches('i');
+    let (digits, shift) = match text.char_indices().last() {
+        Some((end, 'K' | 'k')) => (&text[..end], 10),
+        Some((end, 'M' | 'm')) => (&text[..end], 20),
+        Some((end, 'G' | 'g')) => (&text[..end], 30),
+        _ => (text, 0),
+    };
+    let number: usize = digits.trim().parse().map_err(|_| expected())?;
+    number.checked_mul(1 << shift).ok_or_else(expected)
+}
+
+/// Returns the more severe of two exit codes. A smaller number is more severe, except for 0, and for an error of Squall
+/// itself, which makes all other results doubtful.
+fn most_severe(one: Exit, other: Exit) -> Exit {
+    let rank = |exit: &Exit| match exit {
+        Exit::Internal => 0,
+        Exit::Valid => u8::MAX,
+        code => *code as u8,
+    };
+    std::cmp::min_by_key(one, other, rank)
+}
+
+/// Returns an error if an output would replace the history.
+fn ensure_kept(source: &HistorySource, output: &Path) -> Result<(), StoreError> {
+    ensure_different(
+        output,
+        match source {
+            HistorySource::Stdin => Path::new("/dev/stdin"),
+            HistorySource::File(path) | HistorySource::Cobra(path) => path,
+        },
+    )
+}
+
+impl CheckCommand {
+    pub(crate) fn execute(self) -> anyhow::Result<Exit> {
+        let console = self.output.console();
+        let watchdog = Watchdog::start(self.timeout, self.memory);
+        let limit = watchdog.state().limit.take();
+        let mut sources = Vec::new();
+        for path in &self.paths {
+            match find_histories(path) {
+                Ok(found) => sources.extend(found),
+                // The first process has printed the error.
+                Err(_) if limit.is_some() => {}
+                Err(error) => {
+                    print_error(&error_text(&error));
+                    watchdog.state().exit = Exit::Usage;
+                }
+            }
+        }
+        let count = sources.len();
+        for (flag, file) in
+            [("--report", &self.report), ("--certificate", &self.certificate), ("--convert", &self.convert)]
+        {
+            anyhow::ensure!(
+                file.is_none() || count <= 1,
+                "{flag} needs a single history, but {count} were found; give one of them"
+            );
+        }
+        if let Some(limit) = limit {
+            self.report_limit(&console, &mut watchdog.state(), &limit)?;
+        }
+        if let Some(source) = sources.first() {
+            let mut outputs = [&self.report, &self.certificate].into_iter().flatten();
+            outputs.try_for_each(|output| ensure_kept(source, output))?;
+        }
+        let several = count > 1 || self.paths.iter().any(|path| path.is_dir());
+        let done = watchdog.state().done;
+        for source in sources.iter().skip(done) {
+            if let Some(target) = &self.convert {
+                self.convert(&console, source, target, &watchdog)?;
+            } else if let Err(error) = self.check(&console, source, &watchdog) {
+                self.report_error(&console, &mut watchdog.state(), &error, several)?;
+            }
+        }
+        let state = watchdog.state();
+        if several && state.totals.files > 0 {
+            console.say(state.totals.text());
+            if self.output.json {
+                console.json(&state.totals)?;
+            }
+        }
+        Ok(state.exit)
+    }
+
+    /// Prints the error that ended the check of a history, and counts the history as unreadable if it has no verdict.
+    fn report_error(
+        &self,
+        console: &Console,
+        state: &mut CheckState,
+        error: &anyhow::Error,
+        several: bool,
+    ) -> anyhow::Result<()> {
+        let error = error_text(error);
+        print_error(&error);
+        if let Some(current) = state.current.take_if(|current| !current.is_counted) {
+            state.totals.count(None);
+            if self.output.json && several {
+                let file = &current.name;
+                console.json(&UnreadableJson { schema: 1, verdict: None, file, error: &error })?;
+            }
+        }
+        state.finish(Exit::Usage);
+        Ok(())
+    }
+
+    /// Prints the verdict of the history whose check ended the last process at a limit.
+    fn report_limit(&self, console: &Console, state: &mut CheckState, limit: &str) -> anyhow::Result<()> {
+        progress::clear_line(console);
+        let Some(current) = state.current.take() else { return Ok(()) };
+        let verdict = current.verdict.unwrap_or(Verdict::Unknown);
+        if current.is_counted {
+            print_line(&format!("  {limit} before the report or the proof was complete"));
+        } else {
+            let what = if verdict == Verdict::Unknown { "" } else { " before the verdict was explained" };
+            console.verdict(verdict, &format!("{verdict}: {}\n  {limit}{what}", current.name));
+            if self.output.json {
+                console.json(&UndecidedJson { schema: 1, verdict, file: &current.name, reason: limit })?;
+            }
+            state.totals.count(Some((verdict, 0)));
+        }
+        state.finish(most_severe(verdict.into(), Exit::Unknown));
+        Ok(())
+    }
+
+    /// Checks a history, prints its verdict and counts it.
+    fn check(&self, console: &Console, source: &HistorySource, watchdog: &Watchdog) -> anyhow::Result<()> {
+        let name = source.name();
+        let progress = CheckProgress::start(console, watchdog, &name);
+        let program = self.model_command.as_ref().map(|command| command.start(self.timeout)).transpose()?;
+        let (bytes, compression) = source.read()?;
+        let is_over = || progress.is_over();
+        let bounds = Bounds {
+            memory_bytes_max: self.memory / SEARCH_SHARE,
+            threads: self.jobs.threads(),
+            should_stop: &is_over,
+            certificates: self.verify || self.certificate.is_some(),
+            progress: Some(&progress.counters),
+            ..Bounds::default()
+        };
+        let options = JudgeOptions {
+            format: self.format.0,
+            columns: self.map.clone().unwrap_or_default(),
+            model: self.model.0,
+            failed_cas: self.failed_cas,
+            initial: self.initial.clone(),
+            ..JudgeOptions::default()
+        };
+        let result = match program {
+            Some(ask) => {
+                model_program::judge(&name, &bytes, &options, &bounds, ask).map_err(anyhow::Error::from)
+            }
+            None => judge_at_level(&name, &bytes, &options, self.level, &bounds).map_err(anyhow::Error::from),
+        };
+        let elapsed = progress.finish();
+        let (recorded, mut judged) = result?;
+        let (verdict, operations) = (judged.outcome.verdict, judged.operations.total());
+        watchdog.set_verdict(verdict);
+        if verdict == Verdict::Unknown
+            && let Some(limit) = watchdog.limit(elapsed)
+        {
+            let reason = judged.outcome.reason.unwrap_or_default();
+            judged.outcome.reason = Some(format!("{limit}; {reason}"));
+        }
+        let checked = CheckedHistory { recorded: &recorded, judged: &judged, compression, elapsed };
+        let text = checked.text(self.explain, console.is_verbose());
+        let json = self.output.json.then(|| serde_json::to_string(&checked.json())).transpose()?;
+        {
+            let mut state = watchdog.state();
+            console.verdict(verdict, &text);
+            if let Some(json) = json {
+                console.data(&(json + "\n"))?;
+            }
+            state.count(verdict, operations);
+        }
+        if let Some(path) = &self.report {
+            write_file(path, history_page(&recorded, &judged).as_bytes())?;
+            console.say(format!("  report:    {}", path.display()));
+            OpenFlag { open: self.open }.show(path);
+        }
+        if let Some(path) = &self.certificate {
+            let certified = CertifiedVerdict::new(&recorded, &options, &judged).at_level(self.level);
+            write_file(path, serde_json::to_string(&certified)?.as_bytes())?;
+            console.say(format!("  proof:     {} ({})", path.display(), proof::describe(&judged)));
+        }
+        let unproven = if self.verify { proof::verify(console, &name, &judged, &bounds) } else { None };
+        watchdog.state().finish(unproven.unwrap_or(verdict.into()));
+        Ok(())
+    }
+
+    /// Writes a history in another format.
+    fn convert(
+        &self,
+        console: &Console,
+        source: &HistorySource,
+        target: &Path,
+        watchdog: &Watchdog,
+    ) -> anyhow::Result<()> {
+        let (format, file) = self.target(target)?;
+        file.map_or(Ok(()), |file| ensure_kept(source, file))?;
+        let name = source.name();
+        watchdog.begin(&name);
+        let (bytes, _) = source.read()?;
+        let columns = self.map.clone().unwrap_or_default();
+        let recorded = read_with_columns(&name, &bytes, self.format.0, Limits::default(), &columns)?;
+        let text = recorded.converted(format)?;
+        let mut state = watchdog.state();
+        output::remarks(&recorded).lines().skip(1).for_each(|remark| print_line(remark.trim_start()));
+        match file {
+            None => console.data(&text)?,
+            Some(file) => {
+                write_file(file, text.as_bytes())?;
+                let operations = recorded.len() as u64;
+                console.say(format!(
+                    "{}: {} from {} to {format}",
+                    file.display(),
+                    pluralize(operations, "operation"),
+                    recorded.format()
+                ));
+            }
+        }
+        state.finish(Exit::Valid);
+        Ok(())
+    }
+
+    /// Returns the format that `--convert` names directly or by the extension of a file, and the file if there is one.
+    fn target<'a>(&'a self, target: &'a Path) -> anyhow::Result<(Format, Option<&'a Path>)> {
+        let text = target.to_string_lossy();
+        if let Ok(format) = text.parse() {
+            return Ok((format, self.output_file.as_deref()));
+        }
+        let ending = target.extension().map(|extension| extension.to_string_lossy().to_lowercase());
+        match ending.as_deref().and_then(|ending| ending.parse().ok()) {
+            Some(_) if self.output_file.is_some() => {
+                anyhow::bail!("--convert and --output name different files; remove one of them")
+            }
+            Some(format) => Ok((format, Some(target))),
+            None => {
+                let known = ["jsonl", "edn", "tsv"];
+                let unknown = UnknownName::new("format", &text, &known);
+                anyhow::bail!("{unknown}, or a file with one of these extensions")
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_most_severe_exit_code_counts() {
+        let by_severity =
+            [Exit::Internal, Exit::Invalid, Exit::Usage, Exit::Unknown, Exit::Vacuous, Exit::Valid];
+        for (at, one) in by_severity.iter().enumerate() {
+            for other in &by_severity[at..] {
+                assert_eq!((most_severe(*one, *other), most_severe(*other, *one)), (*one, *one));
+            }
+        }
+    }
+}

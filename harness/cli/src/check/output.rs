@@ -1,0 +1,311 @@
+//! Formats the verdict of a recorded history: lines and a table for people, or one JSON object.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use squall_checker::format::Recording;
+use squall_checker::judge::{LikelyInitial, RecordingVerdict};
+use squall_checker::verdict::PartitionOutcome;
+use squall_checker::{OpId, Value, Verdict};
+
+use squall_engine::trial::record::ViolationLine;
+use squall_engine::trial::run_summary::{complaint, pluralize};
+use squall_pipeline::clocks::saturated;
+use squall_pipeline::story::capitalized;
+
+use super::inputs::Compression;
+
+/// The largest number of violations that are printed.
+const VIOLATIONS_MAX: usize = 5;
+/// The largest number of keys that the table lists.
+const KEYS_MAX: usize = 10;
+/// The largest number of keys that the table lists in verbose output.
+const KEYS_VERBOSE_MAX: usize = 100;
+/// The largest number of unused fields that are printed.
+const FIELDS_MAX: usize = 20;
+/// The largest number of characters of a key that are printed.
+const KEY_CHARS_MAX: usize = 40;
+
+/// A checked history with its verdict, to be printed.
+#[derive(Clone, Copy)]
+pub(super) struct CheckedHistory<'a> {
+    pub(super) recorded: &'a Recording<'a>,
+    pub(super) judged: &'a RecordingVerdict<'a>,
+    pub(super) compression: Option<Compression>,
+    pub(super) elapsed: Duration,
+}
+
+impl CheckedHistory<'_> {
+    /// Returns the text for people. Its first word is the verdict. `explain` adds the operations of each violation, and
+    /// `verbose` the keys that are valid.
+    pub(super) fn text(&self, explain: bool, verbose: bool) -> String {
+        let (recorded, judged) = (self.recorded, self.judged);
+        let outcome = &judged.outcome;
+        let mut sizes = vec![
+            pluralize(judged.operations.total() as u64, "operation"),
+            pluralize(outcome.partitions.len() as u64, "key"),
+            format!("format {}", recorded.format()),
+        ];
+        sizes.extend(self.compression.map(|compression| compression.name().to_owned()));
+        sizes.push(format!("model {}{}", judged.model, if judged.model_guessed { ", guessed" } else { "" }));
+        if recorded.fault_events() > 0 {
+            sizes.push(format!("{} of faults left out", pluralize(recorded.fault_events() as u64, "event")));
+        }
+        if recorded.log_messages() > 0 {
+            sizes.push(format!("{} left out", pluralize(recorded.log_messages() as u64, "log message")));
+        }
+        let first = outcome.violations.first();
+        let check = first.map_or(String::new(), |first| complaint(judged.model.name(), first));
+        let name = recorded.name();
+        let mut text = format!("{}: {}{check}, {name} ({})", outcome.verdict, judged.model, sizes.join(", "));
+        if recorded.lacks_invocations() {
+            text += "\n  assumed: each operation began after the one before of its process, because no invocation is recorded";
+        }
+        if recorded.lacks_times() {
+            text += "\n  assumed: only the order of each session counts, because no times are recorded";
+        }
+        text += &remarks(recorded);
+        if let Some(initial) = &judged.initial {
+            text += &initial_value(initial);
+        }
+        if let Some(reason) = &outcome.reason {
+            text += &format!("\n  {reason}");
+        }
+        for violation in outcome.violations.iter().take(VIOLATIONS_MAX) {
+            let sentence = format!("{}{}", violation.message, self.line_numbers(&violation.operations));
+            // A key with a capital letter would be another key.
+            let begins_with_key =
+                violation.key.as_ref().is_some_and(|key| sentence.starts_with(&format!("{key} ")));
+            text += &format!("\n  {}", if begins_with_key { sentence + "." } else { capitalized(&sentence) });
+            if explain {
+                for line in judged.history.render(violation).lines() {
+                    text += &format!("\n{}{line}", if line.is_empty() { "" } else { "  " });
+                }
+            }
+        }
+        if outcome.violations.len() > VIOLATIONS_MAX {
+            text += &format!("\n  and {} more", outcome.violations.len() - VIOLATIONS_MAX);
+        }
+        if explain || verbose || outcome.verdict == Verdict::Invalid {
+            text += &super::appends::text(recorded);
+        }
+        text + &table(&outcome.partitions, verbose)
+    }
+
+    fn line_numbers(&self, operations: &[OpId]) -> String {
+        let lines: Vec<String> =
+            operations.iter().take(12).map(|id| self.recorded.line(*id).to_string()).collect();
+        match lines.as_slice() {
+            [] => String::new(),
+            [line] => format!(" (line {line})"),
+            _ => format!(" (lines {})", lines.join(", ")),
+        }
+    }
+
+    /// Returns the JSON object that `squall check --json` prints for the history.
+    pub(super) fn json(&self) -> CheckJson<'_> {
+        let RecordingVerdict { model, model_guessed, operations, outcome, .. } = self.judged;
+        CheckJson {
+            schema: 1,
+            verdict: outcome.verdict,
+            model: model.name(),
+            format: self.recorded.format().name(),
+            operations: operations.total(),
+            partitions: outcome.partitions.iter().map(PartitionJson::from).collect(),
+            violations: outcome.violations.iter().map(ViolationLine::from).collect(),
+            elapsed_us: saturated(self.elapsed.as_micros()),
+            file: self.recorded.name(),
+            packing: self.compression.map(Compression::name),
+            model_guessed: *model_guessed,
+            outcomes: OutcomesJson { ok: operations.ok, fail: operations.fail, info: operations.info },
+            fault_events: self.recorded.fault_events(),
+            log_messages: self.recorded.log_messages(),
+            reason: outcome.reason.as_deref(),
+            assumed_initial: self.judged.initial.as_ref().filter(|it| it.is_assumed).map(|it| &it.value),
+            assumptions: self.recorded.assumptions(),
+            unused_fields: self.recorded.unused_fields(),
+        }
+    }
+}
+
+/// Returns the lines about what the reader has assumed and has not used, each after a line break.
+pub(super) fn remarks(recorded: &Recording<'_>) -> String {
+    let mut text: String =
+        recorded.assumptions().iter().flat_map(|assumption| ["\n  assumed: ", assumption]).collect();
+    let unused = recorded.unused_fields();
+    if !unused.is_empty() {
+        text += &format!("\n  unused fields: {}", unused[..unused.len().min(FIELDS_MAX)].join(", "));
+    }
+    if unused.len() > FIELDS_MAX {
+        text += &format!(" and {} more", unused.len() - FIELDS_MAX);
+    }
+    text
+}
+
+/// Returns the line about the initial value that the first reads show, after a line break.
+fn initial_value(LikelyInitial { value, is_assumed }: &LikelyInitial) -> String {
+    if *is_assumed {
+        format!(
+            "\n  assumed: every register held {value} at first, because the first reads returned it; --initial nil decides otherwise"
+        )
+    } else {
+        format!("\n  if the register held {value} before the first operation, add --initial '{value}'")
+    }
+}
+
+/// Returns a table of the keys that are not valid, the worst first, and counts the others. It is empty if there is only one
+/// key. A verbose table also lists valid keys.
+fn table(partitions: &[PartitionOutcome], verbose: bool) -> String {
+    let worth_telling = |partition: &&PartitionOutcome| verbose || partition.verdict != Verdict::Valid;
+    if partitions.len() < 2 || !partitions.iter().any(|partition| worth_telling(&partition)) {
+        return String::new();
+    }
+    let mut rows: Vec<&PartitionOutcome> = partitions.iter().filter(worth_telling).collect();
+    rows.sort_by_key(|partition| {
+        (std::cmp::Reverse(partition.verdict), std::cmp::Reverse(partition.operations))
+    });
+    rows.truncate(if verbose { KEYS_VERBOSE_MAX } else { KEYS_MAX });
+    let key = |partition: &PartitionOutcome| {
+        let key: String = partition.key.chars().take(KEY_CHARS_MAX).flat_map(char::escape_debug).collect();
+        if partition.key.chars().count() > KEY_CHARS_MAX { key + "…" } else { key }
+    };
+    let width = rows.iter().map(|row| key(row).chars().count()).max().unwrap_or(0).max("key".len());
+    let mut text = format!("\n  {:<width$}  operations  verdict", "key");
+    for row in &rows {
+        text += &format!("\n  {:<width$}  {:>10}  {}", key(row), row.operations, row.verdict);
+    }
+    if rows.len() < partitions.len() {
+        let counts: Vec<String> = [Verdict::Invalid, Verdict::Unknown, Verdict::Vacuous, Verdict::Valid]
+            .into_iter()
+            .filter_map(|verdict| {
+                let of = |partition: &&PartitionOutcome| partition.verdict == verdict;
+                let shown = rows.iter().filter(|row| row.verdict == verdict).count();
+                let more = partitions.iter().filter(of).count() - shown;
+                (more > 0).then(|| format!("{more} {verdict}"))
+            })
+            .collect();
+        text += &format!("\n  more keys: {}", counts.join(", "));
+    }
+    text
+}
+
+/// The JSON output for a history. The order of the fields is the order of the keys.
+#[derive(Serialize)]
+pub(super) struct CheckJson<'a> {
+    schema: u32,
+    verdict: Verdict,
+    model: &'a str,
+    format: &'a str,
+    operations: usize,
+    partitions: Vec<PartitionJson<'a>>,
+    violations: Vec<ViolationLine>,
+    elapsed_us: u64,
+    file: &'a str,
+    packing: Option<&'static str>,
+    model_guessed: bool,
+    outcomes: OutcomesJson,
+    fault_events: usize,
+    log_messages: usize,
+    reason: Option<&'a str>,
+    /// The initial value of all registers, if it was not given but assumed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    assumed_initial: Option<&'a Value>,
+    /// What the reader has assumed about the file.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    assumptions: &'a [String],
+    /// The fields of the file that the verdict does not cover.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    unused_fields: &'a [String],
+}
+
+#[derive(Serialize)]
+struct PartitionJson<'a> {
+    key: &'a str,
+    operations: usize,
+    verdict: Verdict,
+}
+
+impl<'a> From<&'a PartitionOutcome> for PartitionJson<'a> {
+    fn from(partition: &'a PartitionOutcome) -> Self {
+        let PartitionOutcome { key, operations, verdict, .. } = partition;
+        Self { key, operations: *operations, verdict: *verdict }
+    }
+}
+
+#[derive(Serialize)]
+struct OutcomesJson {
+    ok: usize,
+    fail: usize,
+    info: usize,
+}
+
+/// The JSON output for a history whose check ended at a limit.
+#[derive(Serialize)]
+pub(super) struct UndecidedJson<'a> {
+    pub(super) schema: u32,
+    pub(super) verdict: Verdict,
+    pub(super) file: &'a str,
+    pub(super) reason: &'a str,
+}
+
+/// The JSON output for an unreadable history among several.
+#[derive(Serialize)]
+pub(super) struct UnreadableJson<'a> {
+    pub(super) schema: u32,
+    pub(super) verdict: Option<Verdict>,
+    pub(super) file: &'a str,
+    pub(super) error: &'a str,
+}
+
+/// The number of histories by verdict: the last line of the JSON output for several histories.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct CheckTotals {
+    pub(super) schema: u32,
+    /// The worst verdict; absent if no history was readable.
+    pub(super) verdict: Option<Verdict>,
+    pub(super) files: usize,
+    pub(super) operations: usize,
+    pub(super) valid: usize,
+    pub(super) vacuous: usize,
+    pub(super) unknown: usize,
+    pub(super) invalid: usize,
+    pub(super) unreadable: usize,
+}
+
+impl CheckTotals {
+    /// Counts a history by its verdict and number of operations; `None` for an unreadable one.
+    pub(super) fn count(&mut self, judged: Option<(Verdict, usize)>) {
+        self.files += 1;
+        let Some((verdict, operations)) = judged else {
+            self.unreadable += 1;
+            return;
+        };
+        self.operations += operations;
+        self.verdict = self.verdict.max(Some(verdict));
+        *match verdict {
+            Verdict::Valid => &mut self.valid,
+            Verdict::Vacuous => &mut self.vacuous,
+            Verdict::Unknown => &mut self.unknown,
+            Verdict::Invalid => &mut self.invalid,
+        } += 1;
+    }
+
+    /// Formats the number of histories and operations, and the number of histories by verdict.
+    pub(super) fn text(&self) -> String {
+        let counts = [
+            (self.invalid, "invalid"),
+            (self.unreadable, "unreadable"),
+            (self.unknown, "unknown"),
+            (self.vacuous, "vacuous"),
+            (self.valid, "valid"),
+        ];
+        let counts: Vec<String> = counts
+            .into_iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, verdict)| format!("{count} {verdict}"))
+            .collect();
+        let files = if self.files == 1 { "history" } else { "histories" };
+        let operations = pluralize(self.operations as u64, "operation");
+        format!("{} {files}, {operations}: {}", self.files, counts.join(", "))
+    }
+}

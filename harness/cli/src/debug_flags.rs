@@ -1,0 +1,80 @@
+//! `squall replay --debug`: stops a run of programs at a time, and starts a debugger on the process of a node.
+
+use std::process::Command;
+use std::sync::mpsc;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use clap::Args;
+use squall_programs::with_debugger;
+
+use squall_engine::trial::{MAELSTROM_MODE, SERVERS_MODE};
+use squall_pipeline::replay::StoredPlan;
+
+use super::console::print_line;
+use super::exit::Exit;
+use super::flags;
+
+/// The programs see the files of the host at their own paths, so gdb need not read them through the process.
+const GDB: &str = "gdb -q -iex 'set sysroot /'";
+
+/// The flags that stop a replay for a debugger.
+#[derive(Args, Debug)]
+#[command(next_help_heading = "Debugger")]
+pub(super) struct DebugFlags {
+    /// Stop the run, and open the program of this node in gdb, to look at its stacks and variables
+    #[arg(long, value_name = "NODE", requires = "at", conflicts_with_all = ["build", "save", "real_time"])]
+    debug: Option<String>,
+    /// The simulated time at which --debug stops, as the story and the log show it, such as 1.25s or 1250ms
+    #[arg(long, value_name = "TIME", requires = "debug", value_parser = flags::duration)]
+    at: Option<Duration>,
+    /// The command of another debugger; it gets -p and the number of the process
+    #[arg(long, value_name = "COMMAND", requires = "debug")]
+    debugger: Option<String>,
+}
+
+impl DebugFlags {
+    /// Runs a plan until the debugger has ended. Returns `None` if none was requested.
+    pub(super) fn execute(&self, stored: &StoredPlan) -> anyhow::Result<Option<Exit>> {
+        let (Some(name), Some(at)) = (self.debug.clone(), self.at) else { return Ok(None) };
+        let (mode, nodes) = (&stored.plan.config.mode, u64::from(stored.plan.config.nodes));
+        ensure!(
+            [SERVERS_MODE, MAELSTROM_MODE].contains(&mode.as_str()),
+            "--debug is for programs, and this run is of mode {mode}; start the whole replay in a debugger instead"
+        );
+        let number = name.strip_prefix('n').and_then(|number| number.parse().ok());
+        // Maelstrom's first node is the last one of the simulated world.
+        let number = number.map(|number| if number == 0 && mode == MAELSTROM_MODE { nodes } else { number });
+        let number = number.filter(|number| (1..=nodes).contains(number));
+        let number = number
+            .with_context(|| format!("--debug {name}: the run has {nodes} nodes; name one, such as n1"))?;
+        let text = self.debugger.as_deref().unwrap_or(GDB);
+        let words = shlex::split(text).filter(|words| !words.is_empty());
+        let words = words.with_context(|| {
+            format!("--debugger {text:?} is not a command: quotes are missing, or it is empty")
+        })?;
+        let (program, (send, ended)) = (words[0].clone(), mpsc::channel());
+        let node = name.clone();
+        let debugger = move |now: Duration, processes: &[u32]| {
+            let all: Vec<String> = processes.iter().map(u32::to_string).collect();
+            print_line(&format!(
+                "{node} is stopped at {} ms, and cannot continue; its processes: {}",
+                now.as_millis(),
+                all.join(", ")
+            ));
+            let _ = send.send(Command::new(&words[0]).args(&words[1..]).args(["-p", &all[0]]).status());
+        };
+        let outcome = with_debugger(number, at, Box::new(debugger), || stored.experiment.run(&stored.plan));
+        match ended.try_recv() {
+            Ok(Ok(_)) => Ok(Some(Exit::Valid)),
+            Ok(Err(error)) => {
+                bail!("cannot start {program}: {error}; install it, or name another one with --debugger")
+            }
+            Err(_) => bail!(
+                "{name} does not run at {} ms or later: the run ends at {} ms; give an earlier time",
+                at.as_millis(),
+                outcome.simulated_us / 1_000
+            ),
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! `squall` without a subcommand: a demonstration of less than a minute.
+//!
+//! It finds a planted bug and tells its story. Without the bug, the same cluster survives a soak under all faults.
+
+use std::path::PathBuf;
+
+use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug};
+use squall_pipeline::pipeline::FinishedRun;
+use squall_pipeline::report::soak::duration;
+use squall_pipeline::shrink::ShrinkLimit;
+use squall_pipeline::soak::{KnownCauses, Seeds, SoakSummary, processors};
+use squall_pipeline::store::Store;
+
+use super::console::{Console, print_error};
+use super::exit::Exit;
+use super::run::print_not_deterministic;
+use super::run_output::print_kept_run;
+use super::shrunk_run::with_shrink_budget;
+use super::soak::{SoakJob, exit_code};
+
+/// The number of seeds that the demonstration runs without a bug.
+const SEEDS: u64 = 40;
+/// The number of seeds within which the planted bug must be found.
+const BUG_SEEDS: u64 = 200;
+/// The planted bug: a common mistake of real systems, which only clients can notice.
+const BUG: &str = "local-reads";
+/// The tolerated share of vacuous seeds in the demonstration, in percent.
+const VACUOUS_PERCENT_MAX: f64 = 5.0;
+
+const NEXT_STEPS: &str = "  \
+  squall open              see this failure as a picture, with every message
+  squall maelstrom         test a program of your own, in any language
+  squall check HISTORY     check a history that you have recorded";
+
+/// Runs the demonstration: the search for a planted bug, and a soak without it.
+pub(super) fn run_demo() -> anyhow::Result<Exit> {
+    let console = Console::new(false, false);
+    let results = std::env::var_os("SQUALL_RESULTS").map_or_else(|| "results".into(), PathBuf::from);
+    let store = Store::open(&results)?;
+    // The soak runs first, so that the failure is the latest result.
+    let summary = soak(&store)?;
+    let is_found = find_bug(&console, &store)?;
+    console.say("");
+    console.heading("2. Run the same cluster without the bug, under all faults");
+    let SoakSummary { verdict, seeds, mode, operations, faults, .. } = &summary;
+    let faults: u64 = faults.values().map(|counts| counts.injected).sum();
+    let simulated = duration(summary.simulated_ms);
+    console.verdict(
+        *verdict,
+        &format!(
+            "{verdict}: {seeds} seeds of {mode}, {} operations, {faults} faults, {simulated} simulated",
+            operations.ok + operations.fail + operations.info
+        ),
+    );
+    console.say("");
+    console.heading("Next steps");
+    console.say(NEXT_STEPS);
+    Ok(if exit_code(&summary) == Exit::Valid && is_found { Exit::Valid } else { Exit::Invalid })
+}
+
+/// Runs seeds of the cluster without bugs under all faults. Prints only failures.
+fn soak(store: &Store) -> anyhow::Result<SoakSummary> {
+    let job = SoakJob {
+        console: &Console::new(true, false),
+        system: &TestedSystem::built_in(),
+        requested: ExperimentConfig::default(),
+        known: KnownCauses::default(),
+        seeds: Seeds::all(0..SEEDS),
+        upload: None,
+        anew: true,
+        jobs: processors(),
+        budget: None,
+        check_determinism: false,
+        vacuous_max: VACUOUS_PERCENT_MAX,
+        requires_assertions: false,
+        json: false,
+        shrink: Some(ShrinkLimit::Runs(0)),
+    };
+    Ok(job.run(store)?.0)
+}
+
+/// Searches for the planted bug, explains it and stores the run. Returns true if the bug was found.
+fn find_bug(console: &Console, store: &Store) -> anyhow::Result<bool> {
+    let requested = ExperimentConfig {
+        workload: Some("register".into()),
+        bugs: vec![BUG.into()],
+        ..ExperimentConfig::default()
+    };
+    let experiment = TestedSystem::built_in().experiment(&requested)?;
+    console.heading(&format!("1. Find a planted bug, {BUG}: {}", parse_bug(BUG)?.summary()));
+    for seed in 0..BUG_SEEDS {
+        let run = FinishedRun::execute(&experiment, experiment.plan(seed), false);
+        // Monitors inside the cluster name no operations. The demonstration shows a violation that clients notice.
+        if run.outcome.violations.first().is_none_or(|first| first.operations.is_empty()) {
+            continue;
+        }
+        let kept = with_shrink_budget(console, processors(), None, |budget| run.keep(store, budget))?;
+        print_kept_run(console, &run, &kept);
+        return Ok(print_not_deterministic(&run).is_none());
+    }
+    print_error(&format!(
+        "the demonstration has not found its deliberate bug in {BUG_SEEDS} seeds. This is a bug of squall; please report it"
+    ));
+    Ok(false)
+}

@@ -1,0 +1,38 @@
+//! `squall doctor`: says whether this machine can test programs.
+
+use clap::Args;
+
+use squall_pipeline::programs::examine_machine;
+
+use super::console::Console;
+use super::exit::Exit;
+
+/// The settings that let a machine run programs in simulated time.
+const ADVICE: &str = "\
+Programs need Linux 5.12 on x86-64, with ptrace, seccomp and user namespaces.
+In Docker, the default profiles refuse them. Start the container with:
+  --cap-add SYS_PTRACE --cap-add SYS_ADMIN --security-opt seccomp=unconfined --security-opt apparmor=unconfined
+  (for a user other than root also: --security-opt systempaths=unconfined)
+On Ubuntu 24.04 and later, and on GitHub's runners, allow user namespaces:
+  sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+Elsewhere, check that user.max_user_namespaces is above 0 and kernel.yama.ptrace_scope is below 2.
+Without them, --real-time runs the programs under the same faults, but a failure may not be reproducible.
+";
+
+/// Say whether this machine can test unmodified programs and servers
+#[derive(Args, Debug)]
+pub(super) struct DoctorCommand {}
+
+impl DoctorCommand {
+    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+        let findings = examine_machine();
+        let lines = findings.iter().map(|(ability, result)| match result {
+            Ok(()) => format!("yes  {ability}\n"),
+            Err(error) => format!("no   {ability}: {error}\n"),
+        });
+        let is_able = findings.iter().all(|(_, result)| result.is_ok());
+        let advice = if is_able { "" } else { ADVICE };
+        Console::new(false, false).data(&(lines.collect::<String>() + advice))?;
+        Ok(if is_able { Exit::Valid } else { Exit::Usage })
+    }
+}

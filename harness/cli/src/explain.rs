@@ -1,0 +1,62 @@
+//! `squall explain`: says how a failing run came about.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use squall_checker::Verdict;
+
+use squall_pipeline::experiment::TestedSystem;
+
+use super::console::print_error;
+use super::exit::Exit;
+use super::flags::OutputFlags;
+use super::open::shrunk_or_original;
+use super::program_flag::ProgramFlag;
+use super::traced_run::TracedRun;
+
+/// Explain a failing run: the violation, its cause, and the events that led to it
+#[derive(Args, Debug)]
+#[command(
+    after_help = "If the run was shrunk, the story is that of the shrunk run, which fails in the same way.\n\n\
+    Example:\n  squall explain results/latest"
+)]
+pub(super) struct ExplainCommand {
+    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
+    #[arg(value_name = "PATH")]
+    path: PathBuf,
+    #[command(flatten)]
+    output: OutputFlags,
+    #[command(flatten)]
+    program: ProgramFlag,
+}
+
+impl ExplainCommand {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+        let console = self.output.console();
+        let path = shrunk_or_original(&self.path)?;
+        let system = self.program.system_of(system, &path)?;
+        let run = TracedRun::new(&system, &path)?;
+        // The story of a failure that repeats is worth reading even if bytes differ.
+        let differs = run.print_difference();
+        let still_fails =
+            |exit: &Exit| *exit == Exit::NotDeterministic && run.outcome.verdict == Verdict::Invalid;
+        if let Some(exit) = differs.filter(|exit| !still_fails(exit)) {
+            return Ok(exit);
+        }
+        let Some(story) = run.story() else {
+            print_error(&format!(
+                "there is nothing to explain in {}, because the run did not fail: the verdict is {}",
+                path.display(),
+                run.outcome.verdict
+            ));
+            return Ok(Exit::Usage);
+        };
+        if self.output.json {
+            console.json(&serde_json::json!({ "schema": 1, "story": story }))?;
+        } else {
+            let variations = story.variations.as_ref().map(ToString::to_string).unwrap_or_default();
+            console.text(&format!("{story}\n{variations}"))?;
+        }
+        Ok(differs.unwrap_or(Exit::Valid))
+    }
+}

@@ -1,0 +1,65 @@
+//! `squall export`: writes the events of a run for other tools.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+
+use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::report::perfetto;
+use squall_pipeline::store::{ensure_different, write_file};
+
+use super::console::Console;
+use super::exit::Exit;
+use super::program_flag::ProgramFlag;
+use super::traced_run::TracedRun;
+
+/// Write all events of a stored run for other tools, such as a trace viewer
+#[derive(Args, Debug)]
+#[command(after_help = "Example:\n  squall export results/latest/shrunk --to perfetto -o trace.json")]
+pub(super) struct ExportCommand {
+    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
+    #[arg(value_name = "PATH")]
+    path: PathBuf,
+    /// The format to write
+    #[arg(long, value_enum, value_name = "FORMAT")]
+    to: ExportFormat,
+    /// The file to write [default: stdout]
+    #[arg(long, short, value_name = "FILE")]
+    output_file: Option<PathBuf>,
+    #[command(flatten)]
+    program: ProgramFlag,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum ExportFormat {
+    /// The JSON trace that Perfetto opens: a track per node, an arrow per message
+    Perfetto,
+    /// One JSON object per event and line
+    Jsonl,
+}
+
+impl ExportCommand {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+        let system = self.program.system_of(system, &self.path)?;
+        let run = TracedRun::new(&system, &self.path)?;
+        if let Some(exit) = run.print_difference() {
+            return Ok(exit);
+        }
+        let (console, events) = (Console::new(false, false), run.events());
+        // These say if the trace has reached its bound.
+        run.outcome.remarks.iter().for_each(|remark| console.say(remark));
+        let text = match self.to {
+            ExportFormat::Perfetto => perfetto(&events),
+            ExportFormat::Jsonl => {
+                events.iter().map(|event| serde_json::to_string(event).expect("plain data") + "\n").collect()
+            }
+        };
+        match &self.output_file {
+            Some(path) => {
+                ensure_different(path, &run.stored.path).and_then(|()| write_file(path, text.as_bytes()))?
+            }
+            None => console.data(&text)?,
+        }
+        Ok(Exit::Valid)
+    }
+}

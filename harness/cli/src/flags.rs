@@ -1,0 +1,255 @@
+//! Flags that several subcommands share, and the parsers of their values.
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+
+use squall_engine::trial::Simulator;
+use squall_pipeline::experiment::{ExperimentConfig, PlanText, UnknownName, parse_simulator};
+use squall_pipeline::replay;
+use squall_pipeline::soak::{JOBS_MAX, parse_seed, parse_seeds, processors};
+use squall_pipeline::store::Store;
+
+use super::console::Console;
+
+/// The flags that select an experiment. Together the defaults make a good run.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "What to run")]
+pub(crate) struct ExperimentFlags {
+    /// The kind of cluster, such as paxos or sharded; `squall list modes` shows all modes [default: paxos]
+    #[arg(long, value_name = "NAME")]
+    mode: Option<String>,
+    /// The operations that clients issue; `squall list workloads` shows all workloads [default: append]
+    #[arg(long, value_name = "NAME")]
+    pub(super) workload: Option<String>,
+    /// The faults to inject: all, none, or a list such as partition,kill,latency; `squall list faults` shows all names [default: all]
+    #[arg(long, value_name = "FAULTS")]
+    pub(super) nemesis: Option<String>,
+    /// A prepared sequence of faults, instead of --nemesis; `squall list scenarios` shows all scenarios
+    #[arg(long, value_name = "NAME", conflicts_with = "nemesis")]
+    scenario: Option<String>,
+    /// A fixed schedule of faults instead of --nemesis: a file with lines such as `at 1s: crash n1 for 300ms`. `squall run`
+    /// also takes the plan.json of a stored run, which replaces all other flags of this section
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["nemesis", "scenario"], value_parser = plan_text)]
+    plan: Option<PlanText>,
+    /// The number of servers [default: 5; 1 in mode single, 7 in mode sharded]
+    #[arg(long, value_name = "N")]
+    pub(super) nodes: Option<u32>,
+    /// The number of concurrent clients [default: 10]
+    #[arg(long, value_name = "N")]
+    pub(super) clients: Option<u32>,
+    /// The number of keys in use at the same time [default: 5]
+    #[arg(long, value_name = "N")]
+    keys: Option<u32>,
+    /// The number of operations of all clients together, instead of --duration
+    #[arg(long, value_name = "N")]
+    ops: Option<u64>,
+    /// The time during which clients and faults are active, in simulated time [default: 10s]
+    #[arg(long, value_name = "TIME", value_parser = duration_ms)]
+    pub(super) duration: Option<u64>,
+    /// How the built-in Paxos serves reads: through the log, by read-index, or by lease [default: log]
+    #[arg(long, value_name = "NAME")]
+    reads: Option<String>,
+    /// The time within which the cluster must serve again after all faults have ended; a run that takes longer is invalid
+    /// [default: 2s; 5s in mode sharded; 10s for servers]
+    #[arg(long, value_name = "TIME", value_parser = duration_ms)]
+    recovery: Option<u64>,
+    /// A deliberate bug of the built-in cluster to switch on, to see it found; repeat the flag for several; `squall list bugs`
+    /// shows all bugs
+    #[arg(long = "bug", value_name = "NAME")]
+    bugs: Vec<String>,
+    #[command(flatten)]
+    simulator: SimulatorFlag,
+    /// End each run as soon as an internal invariant of the built-in cluster is broken; faster, but the history ends before
+    /// clients see the effect
+    #[arg(long)]
+    until_breach: bool,
+}
+
+impl ExperimentFlags {
+    /// Returns the name of the workload, if one was given.
+    pub(crate) fn workload(&self) -> Option<&str> {
+        self.workload.as_deref()
+    }
+
+    /// Returns the requested configuration.
+    pub(crate) fn requested(&self) -> ExperimentConfig {
+        let flags = self.clone();
+        ExperimentConfig {
+            mode: flags.mode,
+            workload: flags.workload,
+            nemesis: flags.nemesis,
+            nodes: flags.nodes,
+            clients: flags.clients,
+            keys: flags.keys,
+            operations: flags.ops,
+            duration_ms: flags.duration,
+            reads: flags.reads,
+            recovery_ms: flags.recovery,
+            bugs: flags.bugs,
+            scenario: flags.scenario,
+            plan: flags.plan,
+            simulator: flags.simulator.simulator,
+            until_breach: flags.until_breach,
+        }
+    }
+}
+
+/// The flag that selects the simulator.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct SimulatorFlag {
+    /// The simulator that runs the built-in cluster: Squall's own (event-loop), or the crate turmoil, which gives the same runs
+    /// more slowly [default: event-loop]
+    #[arg(long, value_name = "NAME")]
+    simulator: Option<String>,
+}
+
+impl SimulatorFlag {
+    /// Returns the selected simulator, if the flag is given.
+    pub(crate) fn simulator(&self) -> Result<Option<Simulator>, UnknownName> {
+        self.simulator.as_deref().map(parse_simulator).transpose()
+    }
+}
+
+/// The flags that select many seeds.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Seeds")]
+pub(crate) struct SeedsFlags {
+    /// The seeds from A to B, without B
+    #[arg(long, value_name = "A..B", env = "SQUALL_SEEDS", hide_env_values = true, value_parser = seeds)]
+    pub(crate) seeds: Option<Range<u64>>,
+    /// A single seed, instead of --seeds
+    #[arg(long, value_name = "SEED", value_parser = seed, conflicts_with = "seeds")]
+    seed: Option<u64>,
+    #[command(flatten)]
+    pub(crate) jobs: JobsFlag,
+}
+
+impl SeedsFlags {
+    /// Requests these seeds instead.
+    pub(super) fn select(&mut self, seeds: Range<u64>) {
+        (self.seeds, self.seed) = (Some(seeds), None);
+    }
+
+    /// Returns the requested seeds, or the default.
+    pub(crate) fn seeds(&self, default: Range<u64>) -> Range<u64> {
+        let one = self.seed.map(|seed| seed..seed + 1);
+        one.or_else(|| self.seeds.clone()).unwrap_or(default)
+    }
+}
+
+/// The flag that sets the number of worker threads.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct JobsFlag {
+    /// The number of worker threads [default: one per CPU]
+    #[arg(long, value_name = "N", env = "SQUALL_JOBS", hide_env_values = true, value_parser = jobs)]
+    jobs: Option<usize>,
+}
+
+impl JobsFlag {
+    /// Returns the number of worker threads.
+    pub(crate) fn threads(&self) -> usize {
+        self.jobs.unwrap_or_else(processors)
+    }
+}
+
+/// The flag that sets the folder of the results.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Output")]
+pub(crate) struct ResultsFlag {
+    /// The directory for results
+    #[arg(
+        long,
+        value_name = "DIR",
+        env = "SQUALL_RESULTS",
+        hide_env_values = true,
+        default_value = "results"
+    )]
+    results: PathBuf,
+}
+
+impl ResultsFlag {
+    /// Opens the store in the folder.
+    pub(crate) fn store(&self) -> anyhow::Result<Store> {
+        Ok(Store::open(&self.results)?)
+    }
+}
+
+/// The flags that set the amount and format of the output.
+#[derive(Args, Clone, Copy, Debug)]
+#[command(next_help_heading = "Output")]
+pub(crate) struct OutputFlags {
+    /// Write the result as JSON to stdout
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// Print only failures
+    #[arg(long, short, conflicts_with = "verbose")]
+    pub(crate) quiet: bool,
+    /// Print details
+    #[arg(long, short)]
+    pub(crate) verbose: bool,
+}
+
+impl OutputFlags {
+    /// Returns a console with this amount of output.
+    pub(crate) fn console(self) -> Console {
+        Console::new(self.quiet, self.verbose)
+    }
+}
+
+fn plan_text(path: &str) -> Result<PlanText, String> {
+    let unreadable =
+        |error: std::io::Error| format!("{error}; give a file with one fault per line, or a plan.json");
+    let path = path.to_owned();
+    let bytes = std::fs::metadata(&path).map_err(unreadable)?.len();
+    if bytes > replay::BYTES_MAX {
+        return Err(format!("the file has {bytes} bytes, more than the limit of {}", replay::BYTES_MAX));
+    }
+    let text = std::fs::read_to_string(&path).map_err(unreadable)?;
+    Ok(PlanText { path, text })
+}
+
+pub(super) fn seed(text: &str) -> Result<u64, String> {
+    let seed = parse_seed(text).ok_or("expected a number such as 7 or 0x3f2a")?;
+    if seed == u64::MAX { Err("the largest seed is 0xfffffffffffffffe".into()) } else { Ok(seed) }
+}
+
+pub(super) fn seeds(text: &str) -> Result<Range<u64>, String> {
+    let range = parse_seeds(text).ok_or("expected a range such as 0..100")?;
+    if range.is_empty() {
+        return Err("the range is empty, because its end is not included; try 0..100".into());
+    }
+    Ok(range)
+}
+
+fn jobs(text: &str) -> Result<usize, String> {
+    let jobs: usize = text.parse().map_err(|_| "expected a number of threads")?;
+    if (1..=JOBS_MAX).contains(&jobs) { Ok(jobs) } else { Err(format!("expected 1 to {JOBS_MAX} threads")) }
+}
+
+/// Parses a time such as `10s` or `500ms` to milliseconds.
+fn duration_ms(text: &str) -> Result<u64, String> {
+    let duration = duration(text)?;
+    let ms = u64::try_from(duration.as_millis()).map_err(|_| "the time is too long".to_owned())?;
+    if ms == 0 { Err("the time must be at least 1ms".into()) } else { Ok(ms) }
+}
+
+/// Parses a time such as `10s` or `500ms`.
+pub(super) fn duration(text: &str) -> Result<Duration, String> {
+    humantime::parse_duration(text).map_err(|error| format!("{error}; expected a time such as 10s or 500ms"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seeds_are_decimal_or_hexadecimal_and_times_have_units() {
+        assert_eq!(seeds("0..0x10"), Ok(0..16));
+        assert!(seeds("5..5").is_err() && seeds("7").is_err() && seeds("1..x").is_err());
+        assert_eq!((seed("0x3f2a"), seed("7")), (Ok(0x3f2a), Ok(7)));
+        assert_eq!((duration_ms("1s 500ms"), duration_ms("0s").is_err()), (Ok(1_500), true));
+    }
+}

@@ -1,0 +1,193 @@
+//! The command line, with one module per subcommand. No other crate prints.
+//!
+//! Text for people goes to stderr and data to stdout; the command never asks questions. A panic of Squall is caught here,
+//! so that it has its own exit code and is never taken for a verdict.
+//!
+//! A new subcommand is a module with a struct of flags and `execute`, and a line each in `Command` and `main`.
+//!
+//! This is an internal crate of Squall. Depend on `squall`, which offers it as `squall::cli`.
+
+mod bench;
+mod bench_check;
+mod check;
+mod completions;
+mod console;
+mod debug_flags;
+mod demo;
+mod diff;
+mod doctor;
+mod exit;
+mod explain;
+mod explore;
+mod export;
+mod flags;
+mod list;
+mod maelstrom;
+mod manual;
+mod merge;
+mod mutants;
+mod open;
+mod patched_tokio;
+mod program_flag;
+mod progress;
+mod replay;
+mod report;
+mod run;
+mod run_output;
+mod shrink;
+mod shrunk_run;
+mod signals;
+mod soak;
+mod test;
+mod traced_run;
+mod verify;
+
+use std::ffi::OsString;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use clap::{Parser, Subcommand};
+
+use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::soak::{Panicked, panic_message};
+
+pub use check::watchdog::report_refused_memory;
+pub use exit::Exit;
+
+/// Fault injection, deterministic simulation and linearizability checking for distributed systems.
+///
+/// Without a command, squall runs a demonstration of less than a minute: it finds and explains a bug that is planted in the
+/// built-in cluster, and tests the cluster without the bug under all faults.
+#[derive(Debug, Parser)]
+#[command(name = "squall", version, max_term_width = 100, subcommand_help_heading = "Commands")]
+#[command(after_help = "Examples:\n  \
+    squall run --workload register --bug local-reads --seed 11 --open\n  \
+    squall soak --mode all --budget 10m\n  \
+    squall maelstrom --workload broadcast -- python3 node.py\n  \
+    squall check history.edn --explain\n\n\
+    Exit codes:\n  \
+    0   valid: no violation was found\n  \
+    1   invalid: a violation was found\n  \
+    2   the command line is wrong, or a file cannot be read or written\n  \
+    3   unknown: squall could not decide, for example at a time or memory limit\n  \
+    4   vacuous: too little happened to judge\n  \
+    5   not deterministic: the same plan gave two different runs\n  \
+    6   a replay with another build differs from the stored run\n  \
+    70  squall itself failed\n  \
+    130 SIGINT ended a soak; the same command resumes it\n  \
+    143 SIGTERM ended a soak; the same command resumes it")]
+struct Cli {
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Run(run::RunCommand),
+    Soak(soak::SoakCommand),
+    Test(test::TestCommand),
+    Maelstrom(Box<maelstrom::MaelstromCommand>),
+    Explore(explore::ExploreCommand),
+    Merge(merge::MergeCommand),
+    Check(check::CheckCommand),
+    Verify(verify::VerifyCommand),
+    Replay(replay::ReplayCommand),
+    Shrink(shrink::ShrinkCommand),
+    Explain(explain::ExplainCommand),
+    Report(report::ReportCommand),
+    Open(open::OpenCommand),
+    Diff(diff::DiffCommand),
+    Export(export::ExportCommand),
+    Mutants(mutants::MutantsCommand),
+    #[command(hide = true)]
+    Bench(bench::BenchCommand),
+    #[command(hide = true)]
+    BenchCheck(bench_check::BenchCheckCommand),
+    Doctor(doctor::DoctorCommand),
+    List(list::ListCommand),
+    Completions(completions::CompletionsCommand),
+    Manual(manual::ManualCommand),
+}
+
+/// Runs the command and returns its exit code. The first argument is the name of the program.
+pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
+    main_for(&TestedSystem::implied(), arguments)
+}
+
+/// Runs the command on a system, unless the arguments name programs to test.
+#[doc(hidden)]
+pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsString>) -> Exit {
+    let line: Vec<OsString> = arguments.into_iter().collect();
+    let cli = match Cli::try_parse_from(&line) {
+        Ok(cli) => cli,
+        Err(error) => {
+            // A closed pipe is not an error: its reader has seen enough.
+            let _ = error.print();
+            return if error.use_stderr() { Exit::Usage } else { Exit::Valid };
+        }
+    };
+    exit_code(|| match cli.command {
+        None => demo::run_demo(),
+        Some(Command::Run(command)) => command.execute(system),
+        Some(Command::Soak(command)) => command.execute(system),
+        Some(Command::Test(command)) => command.execute(&line),
+        Some(Command::Maelstrom(command)) => command.execute(system),
+        Some(Command::Explore(command)) => command.execute(),
+        Some(Command::Merge(command)) => command.execute(system),
+        Some(Command::Check(command)) => command.execute(),
+        Some(Command::Verify(command)) => command.execute(),
+        Some(Command::Replay(command)) => command.execute(system),
+        Some(Command::Shrink(command)) => command.execute(system),
+        Some(Command::Explain(command)) => command.execute(system),
+        Some(Command::Report(command)) => command.execute(system),
+        Some(Command::Open(command)) => command.execute(),
+        Some(Command::Diff(command)) => command.execute(system),
+        Some(Command::Export(command)) => command.execute(system),
+        Some(Command::Mutants(command)) => command.execute(system),
+        Some(Command::Bench(command)) => command.execute(system),
+        Some(Command::BenchCheck(command)) => command.execute(),
+        Some(Command::Doctor(command)) => command.execute(),
+        Some(Command::List(command)) => command.execute(),
+        Some(Command::Completions(command)) => command.execute(),
+        Some(Command::Manual(command)) => command.execute(),
+    })
+}
+
+/// Runs a subcommand. Prints its error or panic, and returns an exit code that no verdict has.
+fn exit_code(execute: impl FnOnce() -> anyhow::Result<Exit>) -> Exit {
+    let message = match catch_unwind(AssertUnwindSafe(execute)) {
+        Ok(Ok(exit)) => return exit,
+        Ok(Err(error)) => match error.downcast::<Panicked>() {
+            Ok(panicked) => panicked.to_string(),
+            Err(error) => {
+                console::print_error(&console::error_text(&error));
+                return Exit::Usage;
+            }
+        },
+        Err(panic) => panic_message(&*panic),
+    };
+    console::print_error(&format!(
+        "squall itself failed: {message}. This is a bug of squall, not of the tested system; please report it with the \
+         command and the seed"
+    ));
+    Exit::Internal
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_definition_of_the_command_line_is_consistent() {
+        use clap::CommandFactory;
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn a_panic_has_its_own_exit_code() {
+        assert_eq!(exit_code(|| panic!("on purpose")), Exit::Internal);
+        let elsewhere = || Panicked { task: "seed 0x1".into(), message: "elsewhere".into() };
+        assert_eq!(exit_code(|| Err(elsewhere().into())), Exit::Internal);
+        assert_eq!(exit_code(|| anyhow::bail!("no such file")), Exit::Usage);
+        assert_eq!(exit_code(|| Ok(Exit::Vacuous)), Exit::Vacuous);
+    }
+}

@@ -1,0 +1,200 @@
+//! `squall list`: prints all names that the command line accepts, each with a short description.
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use clap::{Args, ValueEnum};
+use serde_json::{Value, json};
+use squall_checker::format::Format;
+use squall_checker::judge::Model;
+use squall_checker::transactions::ConsistencyLevel;
+use squall_cluster::bugs::Bug;
+use squall_workloads::MaelstromWorkload;
+
+use squall_engine::nemesis;
+use squall_pipeline::experiment::{MODES, SCENARIOS, cluster_workloads, parse_bug};
+use squall_pipeline::mutants::Lesson;
+use squall_pipeline::report::bugs_page;
+use squall_pipeline::store::write_file;
+
+use super::console::{Console, table};
+use super::exit::Exit;
+
+/// List the names that options take, such as workloads, faults and history formats
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:\n  squall list bugs local-reads\n  squall list bugs --report bugs.html")]
+pub(super) struct ListCommand {
+    /// The category: kinds of clusters (modes), client workloads, faults, deliberate bugs, data types to check (models),
+    /// history formats, consistency levels, or prepared fault sequences (scenarios) [default: all]
+    #[arg(value_enum, value_name = "KIND")]
+    topic: Option<Topic>,
+    /// The name of a planted bug: show the mistake, a command that finds it, and how the failure comes about
+    #[arg(value_name = "NAME")]
+    bug: Option<String>,
+    /// Write an HTML page that explains every planted bug of the built-in cluster
+    #[arg(long, value_name = "FILE", conflicts_with = "json")]
+    report: Option<PathBuf>,
+    /// Write the list as JSON to stdout
+    #[arg(long)]
+    json: bool,
+}
+
+/// A kind of names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Topic {
+    Modes,
+    Workloads,
+    #[value(alias = "nemeses")]
+    Faults,
+    Bugs,
+    Models,
+    Formats,
+    Levels,
+    Scenarios,
+}
+
+impl Topic {
+    /// Returns the heading of the topic.
+    fn name(self) -> String {
+        self.to_possible_value().expect("no topic is hidden").get_name().to_owned()
+    }
+
+    /// Returns the names with their descriptions.
+    fn entries(self) -> Vec<(&'static str, &'static str)> {
+        match self {
+            Self::Modes => MODES.iter().map(|(_, name, about)| (*name, *about)).collect(),
+            Self::Workloads => cluster_workloads().iter().map(|(_, name, about)| (*name, *about)).collect(),
+            Self::Faults => nemesis::list(),
+            Self::Bugs => Bug::ALL.iter().map(|bug| (bug.name(), bug.summary())).collect(),
+            Self::Models => Model::all().iter().map(|model| (model.name(), model.description())).collect(),
+            Self::Formats => Format::ALL.iter().map(|format| (format.name(), format.description())).collect(),
+            Self::Levels => {
+                ConsistencyLevel::all().map(|level| (level.name(), level.description())).collect()
+            }
+            Self::Scenarios => SCENARIOS.iter().map(|scenario| (scenario.name, scenario.about)).collect(),
+        }
+    }
+
+    fn text(self) -> String {
+        if self == Self::Bugs {
+            let row =
+                |bug: BugJson| vec![bug.name.into(), bug.modes.join(","), bug.layer, bug.summary.into()];
+            return table(&[], &mut bugs().into_iter().map(row));
+        }
+        let row = |(name, about): (&str, &str)| match nemesis::aliases(name) {
+            aliases @ [_, ..] if self == Self::Faults => {
+                vec![name.to_owned(), format!("{about} (also: {})", aliases.join(", "))]
+            }
+            _ => vec![name.to_owned(), about.to_owned()],
+        };
+        let mut rows: Vec<Vec<String>> = self.entries().into_iter().map(row).collect();
+        if self == Self::Workloads {
+            let row = |(name, about): (&str, String)| vec![name.to_owned(), about];
+            rows.extend(program_workloads().into_iter().map(row));
+        }
+        table(&[], &mut rows.into_iter())
+    }
+
+    /// Returns the keys that the topic adds to the JSON output, with their values.
+    fn json(self) -> Vec<(String, Value)> {
+        let entry = |name: &str, about: &str| json!({ "name": name, "summary": about });
+        let entries = self.entries().into_iter();
+        let own = match self {
+            Self::Bugs => serde_json::to_value(bugs()).expect("plain data"),
+            Self::Faults => entries
+                .map(|(name, about)| json!({ "name": name, "summary": about, "aliases": nemesis::aliases(name) }))
+                .collect(),
+            _ => entries.map(|(name, about)| entry(name, about)).collect(),
+        };
+        let mut keys = vec![(if self == Self::Faults { "nemeses".to_owned() } else { self.name() }, own)];
+        // These have a key of their own, because scripts run each of `workloads` on the built-in cluster.
+        if self == Self::Workloads {
+            let of_programs = program_workloads().iter().map(|(name, about)| entry(name, about)).collect();
+            keys.push(("program_workloads".to_owned(), of_programs));
+        }
+        keys
+    }
+}
+
+/// Returns the workloads that only programs and servers can run, with their descriptions.
+fn program_workloads() -> Vec<(&'static str, String)> {
+    let of_maelstrom = |workload: MaelstromWorkload| {
+        let (operations, promise) = workload.summary();
+        (workload.name(), format!("for -- PROGRAM: {operations}; {promise}"))
+    };
+    let commands = ("commands", "for --programs FILE: the test commands of a project; none fails".to_owned());
+    MaelstromWorkload::ALL.into_iter().map(of_maelstrom).chain([commands]).collect()
+}
+
+/// A planted bug in the JSON output. The order of the fields is the order of the keys.
+#[derive(serde::Serialize)]
+struct BugJson {
+    name: &'static str,
+    id: &'static str,
+    modes: Vec<&'static str>,
+    layer: String,
+    summary: &'static str,
+}
+
+fn bugs() -> Vec<BugJson> {
+    let entry = |bug: &Bug| BugJson {
+        name: bug.name(),
+        id: bug.id(),
+        modes: bug.modes().iter().map(|mode| mode.name()).collect(),
+        layer: format!("{:?}", bug.layer()).to_lowercase(),
+        summary: bug.summary(),
+    };
+    Bug::ALL.iter().map(entry).collect()
+}
+
+/// The JSON output of `squall list bugs`.
+#[derive(serde::Serialize)]
+struct BugsJson {
+    schema: u32,
+    bugs: Vec<BugJson>,
+}
+
+impl ListCommand {
+    /// Explains the named bug, or all of them.
+    fn explain_bugs(&self, console: &Console) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.topic == Some(Topic::Bugs),
+            "only planted bugs are explained; use `squall list bugs`"
+        );
+        let named = self.bug.as_deref().map(parse_bug).transpose()?;
+        let lesson = |bug: Bug| {
+            Lesson::new(bug).with_context(|| format!("no example run is stored for the bug {}", bug.name()))
+        };
+        let bugs = named.map_or(Bug::ALL.to_vec(), |bug| vec![bug]);
+        let lessons: Vec<Lesson> = bugs.into_iter().map(lesson).collect::<Result<_, _>>()?;
+        match &self.report {
+            Some(path) => Ok(write_file(path, bugs_page(&lessons).as_bytes())?),
+            None if self.json => console.json(&json!({ "schema": 1, "bug": lessons[0] })),
+            None => console.data(&lessons[0].to_string()),
+        }
+    }
+
+    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+        let console = Console::new(false, false);
+        match (self.topic, self.json) {
+            _ if self.bug.is_some() || self.report.is_some() => self.explain_bugs(&console)?,
+            (Some(Topic::Bugs), true) => console.json(&BugsJson { schema: 1, bugs: bugs() })?,
+            (topic, true) => {
+                let topics = topic.map_or(Topic::value_variants().to_vec(), |topic| vec![topic]);
+                let mut all = serde_json::Map::from_iter([("schema".to_owned(), json!(1))]);
+                all.extend(topics.into_iter().flat_map(Topic::json));
+                console.json(&all)?;
+            }
+            (Some(topic), false) => console.data(&topic.text())?,
+            (None, false) => {
+                let section = |topic: &Topic| {
+                    let indented: String = topic.text().lines().map(|line| format!("  {line}\n")).collect();
+                    format!("{}\n{indented}", topic.name())
+                };
+                let sections: Vec<String> = Topic::value_variants().iter().map(section).collect();
+                console.data(&sections.join("\n"))?;
+            }
+        }
+        Ok(Exit::Valid)
+    }
+}

@@ -1,0 +1,157 @@
+//! `squall maelstrom`: tests programs that speak Maelstrom's protocol, by `squall run` or `squall soak`.
+//!
+//! The word `test`, or any flag that only Maelstrom has, selects Maelstrom's defaults and waiting times.
+
+mod flags;
+
+use std::fmt::Write as _;
+
+use clap::Args;
+use squall_workloads::MaelstromWorkload;
+
+use squall_engine::trial::record::RunLine;
+use squall_engine::trial::{MAELSTROM_MODE, Outcome};
+use squall_pipeline::experiment::{ClusterPlan, TestedSystem};
+use squall_pipeline::programs::{Figures, figures};
+
+use super::console::Console;
+use super::exit::Exit;
+use super::open::OpenCommand;
+use super::soak::SoakCommand;
+use flags::MaelstromFlags;
+
+/// Test a program in any language that speaks Maelstrom's protocol
+#[derive(Args, Debug)]
+#[command(
+    override_usage = "squall maelstrom test -w NAME --bin FILE [OPTIONS] [ARGUMENTS]\n       \
+    squall maelstrom --workload NAME [OPTIONS] -- PROGRAM [ARGUMENTS]",
+    after_help = "Without --seeds, --budget and --test-count, it runs one seed, like `squall run`.\n\n\
+    Examples:\n  \
+    squall maelstrom test -w broadcast --bin ./node --node-count 25 --time-limit 20 --rate 100\n  \
+    squall maelstrom --workload broadcast --nodes 5 --nemesis partition -- python3 broadcast.py\n  \
+    squall maelstrom --workload lin-kv --nemesis partition,pause --seeds 0..100 -- node raft.js",
+    mut_arg("workload", |flag| flag.short('w')),
+    mut_arg("nodes", |flag| flag.value_parser(flags::nodes))
+)]
+pub(super) struct MaelstromCommand {
+    /// `test` with the arguments of the program, or `serve`, which shows the latest report
+    #[arg(value_name = "COMMAND")]
+    words: Vec<String>,
+    /// List Maelstrom's exercises, each with a command to copy; the default if no workload is given
+    #[arg(long)]
+    tutorial: bool,
+    #[command(flatten)]
+    soak: SoakCommand,
+    #[command(flatten)]
+    maelstrom: MaelstromFlags,
+}
+
+impl MaelstromCommand {
+    pub(super) fn execute(mut self, system: &TestedSystem) -> anyhow::Result<Exit> {
+        let (command, arguments) =
+            self.words.split_first().map_or((None, &[][..]), |(first, rest)| (Some(first.as_str()), rest));
+        match command {
+            Some("serve") => return OpenCommand::default().execute(),
+            Some("test") | None => {}
+            Some(other) => anyhow::bail!(
+                "squall maelstrom has no command {other:?}: use test or serve, or name the program after --"
+            ),
+        }
+        let is_test = command.is_some() || self.maelstrom.is_any_given();
+        if self.tutorial || (!is_test && self.soak.workload().is_none()) {
+            Console::new(false, false).data(&exercises())?;
+            return Ok(Exit::Valid);
+        }
+        if is_test {
+            self.maelstrom.translate(arguments, &mut self.soak)?;
+        }
+        if !self.soak.has_program() {
+            let workload = self.soak.workload().unwrap_or_default();
+            anyhow::bail!(
+                "name the program after --, as in: squall maelstrom --workload {workload} -- ./node"
+            );
+        }
+        match self.soak.into_run() {
+            Ok(run) => run.execute(system),
+            Err(soak) => soak.execute(system),
+        }
+    }
+}
+
+/// Returns the flags with which an exercise is tested.
+fn flags_of(workload: MaelstromWorkload) -> &'static str {
+    use MaelstromWorkload as W;
+    match workload {
+        W::Echo => "--node-count 1 --time-limit 10",
+        W::UniqueIds => "--node-count 3 --time-limit 30 --rate 1000 --availability total --nemesis partition",
+        W::Broadcast | W::GSet => "--node-count 5 --time-limit 20 --rate 10 --nemesis partition",
+        W::GCounter | W::PnCounter => "--node-count 3 --time-limit 20 --rate 100 --nemesis partition",
+        W::Kafka => "--node-count 2 --concurrency 2n --time-limit 20 --rate 1000",
+        W::TxnRwRegister => {
+            "--node-count 2 --concurrency 2n --time-limit 20 --rate 1000 --consistency-models read-committed \
+             --availability total --nemesis partition"
+        }
+        W::TxnListAppend => "--node-count 2 --time-limit 10 --rate 100",
+        W::LinKv => "--node-count 3 --concurrency 4n --time-limit 60 --rate 30 --nemesis partition",
+    }
+}
+
+/// Lists the exercises, each with a command.
+fn exercises() -> String {
+    let mut text =
+        String::from("The exercises, each with its command. Replace ./node by the file of your program.\n");
+    for workload in MaelstromWorkload::ALL {
+        let ((operations, promise), name, flags) = (workload.summary(), workload.name(), flags_of(workload));
+        write!(text, "\n{name}: clients {operations}; {promise}.\n  squall maelstrom test -w {name} --bin ./node {flags}\n")
+            .expect("writing to a text does not fail");
+    }
+    text + "\nIf a run is valid, try many seeds under all faults: --nemesis all --seeds 0..100\n"
+}
+
+/// Prints what the nodes of a run have logged, if the user has asked for that.
+pub(super) fn print_log(console: &Console, plan: &ClusterPlan, outcome: &Outcome) {
+    // Verbose output has the whole log of the run.
+    if plan.config.mode != MAELSTROM_MODE || console.is_verbose() {
+        return;
+    }
+    for event in outcome.node_events.iter().filter(|event| event.kind == "log") {
+        console.say(format!(
+            "{:>7} ms  {} {}",
+            event.time.0 / 1_000,
+            outcome.nodes[event.server],
+            event.detail
+        ));
+    }
+}
+
+/// Prints the figures by which Maelstrom's exercises are graded, if the run has them.
+pub(super) fn print_figures(console: &Console, plan: &ClusterPlan, outcome: &Outcome) {
+    let Some(figures) = figures(&plan.config, outcome) else { return };
+    let Figures { messages_per_operation, server_messages, operations, .. } = figures;
+    console.say(format!(
+        "  messages:  {messages_per_operation:.2} per operation between servers ({server_messages} in all)"
+    ));
+    if let Some(latency) = figures.stable_latency_ms {
+        console.say(format!("  stable:    median latency {} ms, largest {} ms", latency.median, latency.max));
+    }
+    console.say(format!(
+        "  available: {} of {operations} operations succeeded (an availability of {})",
+        outcome.operations.ok,
+        figures.availability_in_words()
+    ));
+}
+
+/// The JSON of a run, with its figures if it has any.
+#[derive(serde::Serialize)]
+pub(super) struct GradedLine<'a> {
+    #[serde(flatten)]
+    line: &'a RunLine,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    figures: Option<Figures>,
+}
+
+impl<'a> GradedLine<'a> {
+    pub(super) fn new(line: &'a RunLine, plan: &ClusterPlan, outcome: &Outcome) -> Self {
+        Self { line, figures: figures(&plan.config, outcome) }
+    }
+}

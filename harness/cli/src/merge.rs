@@ -1,0 +1,102 @@
+//! `squall merge`: combines the results of several soaks, or of the shares of one, in a new folder.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use squall_engine::trial::run_summary::pluralize;
+use squall_pipeline::clocks::Timestamp;
+use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::soak::{KnownCauses, common_config, merge_for};
+use squall_pipeline::store::{DownloadedSoaks, MergedFolder, SoakSource};
+
+use super::exit::Exit;
+use super::flags::{OutputFlags, ResultsFlag};
+use super::soak::output::{pages, print_summary, publish};
+use super::soak::{exit_code, guided, known_causes};
+
+/// Merge results of `squall soak`, such as those of several CI machines
+#[derive(Args, Debug)]
+pub(super) struct MergeCommand {
+    /// Directories that `squall soak` or `squall merge` wrote, or addresses that `squall soak --upload` wrote to
+    #[arg(value_name = "DIR", required = true)]
+    folders: Vec<PathBuf>,
+    /// The directory for the merged results; earlier results of `squall soak` or `squall merge` there are replaced [default: a
+    /// new directory below --results]
+    #[arg(long, value_name = "DIR")]
+    into: Option<PathBuf>,
+    /// A file of known failures, which then do not change the exit code; each line is a cause as the summary prints it, such as
+    /// `paxos missed-write`
+    #[arg(long, value_name = "FILE", value_parser = known_causes)]
+    known: Option<KnownCauses>,
+    /// Fail if no seed satisfies one of the programs' Antithesis assertions of the kinds "sometimes" and "reachable"
+    #[arg(long)]
+    require_assertions: bool,
+    #[command(flatten)]
+    results: ResultsFlag,
+    #[command(flatten)]
+    output: OutputFlags,
+}
+
+impl MergeCommand {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+        let console = self.output.console();
+        // Downloaded soaks are deleted when this goes out of scope.
+        let mut downloads = Vec::new();
+        let mut sources = Vec::new();
+        for path in &self.folders {
+            match path.to_str().filter(|text| text.contains("://")) {
+                None => sources.push(SoakSource::open(path)?),
+                Some(address) => {
+                    let store = self.results.store()?;
+                    let (download, folders) = DownloadedSoaks::download(&store, address)?;
+                    downloads.push(download);
+                    for folder in folders {
+                        sources.push(SoakSource::open(&folder)?);
+                    }
+                }
+            }
+        }
+        let config = common_config(&sources)?;
+        let into = match self.into {
+            Some(path) => path,
+            None => self.results.store()?.merged_folder(&Timestamp::now().stamp)?,
+        };
+        let mut folder = MergedFolder::begin(&into, &config.text())?;
+        if config.guided {
+            anyhow::ensure!(
+                self.known.is_none() && !self.require_assertions,
+                "guided soaks know neither --known nor --require-assertions; remove the flag"
+            );
+            return guided::merge((&console, self.output.json), system, &sources, &config, (folder, &into));
+        }
+        let merged = merge_for(system, &sources, &config, &mut folder)?;
+        for path in &merged.torn {
+            console.say(format!("{}: the last line is incomplete and was left out", path.display()));
+        }
+        let mut summary = merged.tally.summary(&config, merged.tally.elapsed(), &merged.stored, &into);
+        let known = self.known.unwrap_or_default();
+        known.mark(&mut summary.groups);
+        if self.require_assertions {
+            summary.require_assertions();
+        }
+        folder.finish(&pages(system.invocation(), &summary)?)?;
+        print_summary(&console, &summary);
+        known.warnings(&summary.groups).iter().for_each(|warning| console.say(warning));
+        if merged.repeated > 0 {
+            console.say(format!(
+                "  {} for seeds that were in several directories",
+                pluralize(merged.repeated, "additional line")
+            ));
+        }
+        let missing = config.seeds.count().saturating_sub(summary.seeds);
+        if missing > 0 && !config.seeds.is_endless() {
+            console.say(format!("  {} of the range missing in all directories", pluralize(missing, "seed")));
+        }
+        publish(system.invocation(), &summary)?;
+        if self.output.json {
+            console.json(&summary)?;
+        }
+        Ok(exit_code(&summary))
+    }
+}

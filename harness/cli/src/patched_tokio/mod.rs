@@ -1,0 +1,289 @@
+//! A copy of a project's tokio that can be simulated completely, so that the project is tested without a change.
+//!
+//! In the copy, an unbiased `select!` is reproducible and `block_in_place` works on a host. On Linux its sockets and files are
+//! tokio's own, which are simulated below it and real outside a trial. On other platforms they are those of `squall-host`.
+//!
+//! The copy is made from the sources that cargo has already fetched. So it has the project's version and features, and needs no
+//! git host. The sources of `squall-host` become a module of the copy, and a second small package exports this module as
+//! `squall-host`. Neither package has a new dependency, so cargo can use them as path overrides, which leave `Cargo.lock` alone.
+
+use std::hash::{Hash, Hasher};
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use siphasher::sip::SipHasher13;
+
+use squall_pipeline::store::{SourceFiles, StoreError, read_sources, write_sources};
+
+/// The place of `squall-durability` in the copy.
+const RULES_FILE: &str = "src/squall_durability.rs";
+
+/// A file, a text in it, and the replacement.
+type Change = (&'static str, &'static str, &'static str);
+
+/// The changes without which tokio cannot be simulated.
+const CHANGES: [Change; 3] = [
+    ("src/lib.rs", "pub mod net;", "#[path = \"net/mod.rs\"] pub mod squall_net;"),
+    ("src/lib.rs", "pub mod fs;", "#[path = \"fs/mod.rs\"] pub mod squall_fs;"),
+    // `select!` and `watch` draw from a seed. Without this counter of the whole process, the seed follows from the run.
+    ("src/loom/std/mod.rs", "COUNTER.fetch_add(1, Relaxed)", "0_u32"),
+];
+
+/// The changes by which idle hosts are skipped. If one of the texts is missing, none of them is made, and runs are only slower.
+const SKIPPING: [Change; 3] = [
+    (
+        "src/runtime/time/source.rs",
+        "fn deadline_to_tick(&self, t: Instant) -> u64 {",
+        concat!(
+            r#"fn deadline_to_tick(&self, t: Instant) -> u64 { #[cfg(feature = "test-util")] "#,
+            "crate::squall_host::wakeups::report_deadline(t);"
+        ),
+    ),
+    // This changes nothing. It requires a function that came with tokio 1.41.
+    ("src/runtime/metrics/runtime.rs", "pub fn global_queue_depth(", "pub fn global_queue_depth("),
+    (
+        "src/squall_host/wakeups.rs",
+        "-> Option<usize> {\n    None",
+        "-> Option<usize> {\n    Some(_runtime.metrics().global_queue_depth())",
+    ),
+];
+
+/// The changes by which `block_in_place` works on a host. If one of the texts is missing, none is made, and it panics there.
+const IN_PLACE: [Change; 5] = [
+    (
+        "src/task/blocking.rs",
+        "crate::runtime::scheduler::block_in_place(f)",
+        concat!(
+            r#"#[cfg(feature = "test-util")] return "#,
+            "crate::runtime::scheduler::current_thread::in_place::block_in_place(f); ",
+            "crate::runtime::scheduler::block_in_place(f)"
+        ),
+    ),
+    (
+        "src/runtime/scheduler/current_thread/mod.rs",
+        "/// Executes tasks on the current thread",
+        r#"#[cfg(all(feature = "test-util", feature = "rt-multi-thread"))] pub(crate) mod in_place;"#,
+    ),
+    // This changes nothing. It requires the fields that `in_place.rs` fills.
+    ("src/runtime/scheduler/current_thread/mod.rs", SCHEDULER_LITERAL, SCHEDULER_LITERAL),
+    (
+        "src/runtime/context.rs",
+        "pub(crate) fn set_scheduler<",
+        "pub(crate) fn without_scheduler<R>(f: impl FnOnce() -> R) -> R { CONTEXT.with(|c| c.scheduler.without(f)) }
+        pub(crate) fn set_scheduler<",
+    ),
+    (
+        "src/runtime/context/scoped.rs",
+        "impl<T> Scoped<T> {",
+        "impl<T> Scoped<T> { pub(crate) fn without<R>(&self, f: impl FnOnce() -> R) -> R {
+            struct Reset<'a, T>(&'a Cell<*const T>, *const T);
+            impl<T> Drop for Reset<'_, T> { fn drop(&mut self) { self.0.set(self.1) } }
+            let _reset = Reset(&self.inner, self.inner.replace(ptr::null()));
+            f()
+        }",
+    ),
+];
+
+const SCHEDULER_LITERAL: &str =
+    "CurrentThread {\n            core,\n            notify: Notify::new(),\n        }";
+
+/// The condition under which system calls are simulated, so that tokio's own sockets and files stay.
+const SYSTEM_IS_SIMULATED: &str = r#"all(target_os = "linux", target_env = "gnu", target_pointer_width = "64",
+    any(target_arch = "x86_64", target_arch = "aarch64"), not(target_feature = "crt-static"))"#;
+
+/// The package `squall-host`. Its files and TCP sockets are the same types as tokio's on every platform. Its `UdpSocket` stays, because
+/// `Hosts` outside a trial need a socket.
+const HOST_EXPORTS: &str = r"pub use tokio::squall_host::*;
+#[cfg(KEEPS_MODULES)] pub use tokio::fs;
+#[cfg(KEEPS_MODULES)] pub mod net {
+    pub use tokio::net::{TcpListener, TcpSocket, TcpStream, ToSocketAddrs, lookup_host, tcp};
+    pub use tokio::squall_host::net::*;
+}
+";
+
+/// The new end of tokio's `lib.rs`.
+const EXPORTS: &str = r#"
+#[cfg(feature = "test-util")] pub mod squall_host;
+#[cfg(feature = "test-util")] mod squall_durability;
+#[cfg(not(KEEPS_MODULES))] mod squall_modules;
+#[cfg(not(KEEPS_MODULES))] pub use squall_modules::{fs, net};
+#[cfg(KEEPS_MODULES)] pub use squall_net as net;
+#[cfg(all(feature = "fs", KEEPS_MODULES))] pub use squall_fs as fs;
+"#;
+
+/// The reason why a project's tokio cannot be patched.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PatchError {
+    #[error("this project does not depend on Squall; add it with `cargo add squall --dev`")]
+    WithoutSquall,
+    #[error(
+        "this project has several versions of {0}; `cargo tree --duplicates` shows which packages need them"
+    )]
+    SeveralVersions(&'static str),
+    #[error(
+        "cannot patch tokio {version}, because its {file} does not contain `{text}`; update Squall, or choose another tokio \
+         with `cargo update tokio --precise VERSION`"
+    )]
+    UnknownTokio { version: String, file: &'static str, text: &'static str },
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+/// A project, as `cargo metadata` describes it.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Project {
+    packages: Vec<Package>,
+    target_directory: PathBuf,
+}
+
+#[derive(Debug, Deserialize)]
+struct Package {
+    name: String,
+    version: String,
+    manifest_path: PathBuf,
+    dependencies: Vec<Dependency>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Dependency {
+    name: String,
+    req: String,
+    features: Vec<String>,
+    path: Option<PathBuf>,
+}
+
+impl Project {
+    /// Returns the folder for builds with the patched tokio. It keeps them apart from programs that may be shipped.
+    pub(crate) fn build_folder(&self) -> PathBuf {
+        self.target_directory.join("simulation")
+    }
+
+    /// Writes the patched packages, unless they exist. Returns the folder that holds both.
+    pub(crate) fn patch(&self) -> Result<PathBuf, PatchError> {
+        let (host, tokio) = (self.package("squall-host")?, self.package("tokio")?);
+        let host_sources = host.sources()?;
+        let mut patched = patched_tokio(&tokio.version, tokio.sources()?, &host_sources)?;
+        let keeps_modules = if has_threads(&host_sources) { SYSTEM_IS_SIMULATED } else { "any()" };
+        // Earlier releases have no such package.
+        if let Ok(durability) = self.package("squall-durability") {
+            patched.extend(
+                durability.sources()?.remove(Path::new("src/lib.rs")).map(|rules| (RULES_FILE.into(), rules)),
+            );
+        }
+        let mut files: SourceFiles =
+            patched.into_iter().map(|(path, text)| (Path::new("tokio").join(path), text)).collect();
+        files.insert("host/Cargo.toml".into(), host.plain_manifest());
+        files.insert("host/src/lib.rs".into(), HOST_EXPORTS.replace("KEEPS_MODULES", keeps_modules));
+        let mut hasher = SipHasher13::new();
+        files.hash(&mut hasher);
+        let folder = self.build_folder().join(format!("patched-{:016x}", hasher.finish()));
+        write_sources(&folder, &files)?;
+        Ok(folder)
+    }
+
+    fn package(&self, name: &'static str) -> Result<&Package, PatchError> {
+        match self.packages.iter().filter(|package| package.name == name).collect::<Vec<_>>()[..] {
+            [] => Err(PatchError::WithoutSquall),
+            [package] => Ok(package),
+            _ => Err(PatchError::SeveralVersions(name)),
+        }
+    }
+}
+
+impl Package {
+    fn sources(&self) -> Result<SourceFiles, StoreError> {
+        read_sources(self.manifest_path.parent().expect("a manifest is in a folder"))
+    }
+
+    /// Returns a manifest with the same name, version and dependencies, which belongs to no workspace.
+    fn plain_manifest(&self) -> String {
+        let Self { name, version, dependencies, .. } = self;
+        let line = |Dependency { name, req, features, path }: &Dependency| {
+            let path =
+                path.as_ref().map(|path| format!(", path = {}", serde_json::json!(path))).unwrap_or_default();
+            format!("{name} = {{ version = {req:?}, features = {features:?}{path} }}\n")
+        };
+        let lines: String = dependencies.iter().map(line).collect();
+        format!(
+            "[package]\nname = {name:?}\nversion = {version:?}\nedition = \"2021\"\n[workspace]\n[dependencies]\n{lines}"
+        )
+    }
+}
+
+/// Returns the files of tokio with the changes, and with those of `squall-host`.
+fn patched_tokio(
+    version: &str,
+    mut tokio: SourceFiles,
+    host: &SourceFiles,
+) -> Result<SourceFiles, PatchError> {
+    replace_all(&mut tokio, &CHANGES).map_err(|(file, text, _)| PatchError::UnknownTokio {
+        version: version.into(),
+        file,
+        text,
+    })?;
+    for (path, source) in host {
+        let Ok(path) = path.strip_prefix("src") else { continue };
+        let path = if path == Path::new("lib.rs") { Path::new("mod.rs") } else { path };
+        let source = source.replace("crate::", "crate::squall_host::").replace("tokio::", "crate::");
+        let source = source.replace("squall_durability::", "crate::squall_durability::");
+        tokio.insert(Path::new("src/squall_host").join(path), source);
+    }
+    let _ = replace_all(&mut tokio, &SKIPPING);
+    if has_threads(host) && replace_all(&mut tokio, &IN_PLACE).is_ok() {
+        tokio.insert(
+            "src/runtime/scheduler/current_thread/in_place.rs".into(),
+            include_str!("in_place.rs").into(),
+        );
+    }
+    // Tokio's own code keeps using the real modules.
+    for source in tokio.values_mut() {
+        for (before, module) in
+            [("crate::", "net"), ("crate::", "fs"), ("crate::{", "net"), ("crate::{", "fs")]
+        {
+            *source = source.replace(&format!("{before}{module}"), &format!("{before}squall_{module}"));
+        }
+    }
+    tokio.insert("src/squall_modules.rs".into(), include_str!("modules.rs").into());
+    tokio.insert(RULES_FILE.into(), String::new());
+    // The tokio of a build script lacks the feature.
+    let platforms = if has_threads(host) { SYSTEM_IS_SIMULATED } else { "any()" };
+    let exports =
+        EXPORTS.replace("KEEPS_MODULES", &format!(r#"any(not(feature = "test-util"), {platforms})"#));
+    let root = tokio.entry("src/lib.rs".into()).or_default();
+    *root = format!("#![allow(warnings)] {root}{exports}");
+    Ok(tokio)
+}
+
+/// Returns false for the sources of an earlier `squall-host`, which has no threads, and whose sockets and files are always needed.
+fn has_threads(host: &SourceFiles) -> bool {
+    host.contains_key(Path::new("src/process.rs"))
+}
+
+/// Makes all changes, or none. The error is the first change whose text is missing.
+fn replace_all(files: &mut SourceFiles, changes: &[Change]) -> Result<(), Change> {
+    let is_missing =
+        |(file, text, _): &&Change| !files.get(Path::new(file)).is_some_and(|source| source.contains(text));
+    if let Some(change) = changes.iter().find(is_missing) {
+        return Err(*change);
+    }
+    for (file, text, replacement) in changes {
+        files.entry(file.into()).and_modify(|source| *source = source.replace(text, replacement));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tokio_that_has_changed_is_refused() {
+        let tokio = SourceFiles::from([("src/lib.rs".into(), "pub mod net;".into())]);
+        let error = patched_tokio("1.999.0", tokio, &SourceFiles::new()).expect_err("a text is missing");
+        assert!(
+            error
+                .to_string()
+                .contains("tokio 1.999.0, because its src/lib.rs does not contain `pub mod fs;`")
+        );
+    }
+}

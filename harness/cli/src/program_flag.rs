@@ -1,0 +1,90 @@
+//! The program under test, which stands behind `--`.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use squall_engine::trial::{MAELSTROM_MODE, SERVERS_MODE};
+use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::model_program::ModelCommand;
+use squall_pipeline::programs::{Programs, tested_system};
+use squall_pipeline::replay;
+
+/// The program under test, if it is none of squall's own clusters.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "What to run")]
+pub(super) struct ProgramFlag {
+    /// A program that speaks Maelstrom's protocol, with its arguments; every node runs it
+    #[arg(last = true, value_name = "PROGRAM")]
+    program: Vec<String>,
+    /// A cluster file (TOML) that says how to start your servers, such as etcd, and how clients talk to them
+    #[arg(long, value_name = "FILE", conflicts_with = "program")]
+    programs: Option<PathBuf>,
+    /// Run the programs in real time, if this machine cannot simulate time; failures may not be reproducible
+    #[arg(long)]
+    real_time: bool,
+    /// With --programs: check the history against a model of your own, such as 'python3 model.py'
+    #[arg(long, value_name = "COMMAND", requires = "programs")]
+    model_command: Option<ModelCommand>,
+}
+
+impl ProgramFlag {
+    /// Returns true if a program was given.
+    pub(super) fn is_given(&self) -> bool {
+        !self.program.is_empty()
+    }
+
+    /// Puts words before those of the program.
+    pub(super) fn prepend(&mut self, words: impl Iterator<Item = String>) {
+        self.program.splice(..0, words);
+    }
+
+    /// Returns the given programs under a workload, or else the `default` system.
+    pub(super) fn system(
+        &self,
+        default: &TestedSystem,
+        workload: Option<&str>,
+    ) -> anyhow::Result<TestedSystem> {
+        if let Some(servers) = &self.programs {
+            self.model_command.iter().try_for_each(ModelCommand::try_out)?;
+            let model = self.model_command.as_ref();
+            return Ok(tested_system(Programs::Servers(servers), workload, model, self.real_time)?);
+        }
+        if self.program.is_empty() {
+            anyhow::ensure!(
+                !self.real_time,
+                "--real-time is for programs: name one behind --, or servers by --programs"
+            );
+            return Ok(default.clone());
+        }
+        let Some(workload) = workload else {
+            anyhow::bail!(
+                "a program needs a workload, such as --workload lin-kv; `squall maelstrom` lists them"
+            );
+        };
+        Ok(tested_system(Programs::Maelstrom(&self.program), Some(workload), None, self.real_time)?)
+    }
+
+    /// Returns the given programs under the workload of a stored run, or else the `default` system.
+    pub(super) fn system_of(&self, default: &TestedSystem, path: &Path) -> anyhow::Result<TestedSystem> {
+        let (mode, workload) = replay::read_mode(path)?;
+        let (is_program, are_servers) = (mode == MAELSTROM_MODE, mode == SERVERS_MODE);
+        let path = path.display();
+        if is_program && self.program.is_empty() {
+            anyhow::bail!(
+                "{path} tested your own program, and a stored run does not say how to start it: add -- and the program with its arguments"
+            );
+        }
+        if are_servers && self.programs.is_none() {
+            anyhow::bail!(
+                "{path} tested your own servers, and a stored run does not say how to start them: add --programs with their cluster file (TOML)"
+            );
+        }
+        if (!is_program && self.is_given()) || (!are_servers && self.programs.is_some()) {
+            anyhow::bail!(
+                "{path} is a run of mode {mode}, which starts no such program; remove the program from the command"
+            );
+        }
+        self.system(default, Some(&workload))
+    }
+}

@@ -1,0 +1,86 @@
+//! Shows the progress of long work: a bar on a terminal, and now and then a line elsewhere.
+
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+
+use squall_pipeline::clocks::Stopwatch;
+
+use super::console::Console;
+
+/// The number of progress lines that are printed for a known total, if there is no terminal.
+const LINES: u64 = 10;
+/// The longest time between two progress lines, if there is no terminal.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+
+/// Counts the finished steps of long work, and shows them as a bar or in lines.
+pub(crate) struct ProgressMeter<'a> {
+    console: &'a Console,
+    bar: Option<ProgressBar>,
+    noun: &'static str,
+    total: u64,
+    done: u64,
+    /// The last tenth of the total for which a line was printed.
+    tenths_printed: u64,
+    since_line: Stopwatch,
+}
+
+impl<'a> ProgressMeter<'a> {
+    /// Starts the count at 0. A `total` of 0 means that the number of steps is unknown.
+    pub(crate) fn new(console: &'a Console, noun: &'static str, total: u64) -> Self {
+        let bar = console.has_progress_bar().then(|| {
+            let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr());
+            let template = match total {
+                0 => format!("{{spinner}} {{pos}} {noun} ({{per_sec}}, {{elapsed}}) {{msg}}"),
+                _ => format!("{{bar:30}} {{pos}} of {{len}} {noun} ({{per_sec}}, {{eta}} left) {{msg}}"),
+            };
+            bar.set_style(ProgressStyle::with_template(&template).expect("a fixed template"));
+            bar
+        });
+        Self { console, bar, noun, total, done: 0, tenths_printed: 0, since_line: Stopwatch::start() }
+    }
+
+    /// Counts a finished step. `note` returns the text that is shown beside the count.
+    pub(crate) fn step(&mut self, note: impl FnOnce() -> String) {
+        self.done += 1;
+        if let Some(bar) = &self.bar {
+            bar.set_message(note());
+            bar.inc(1);
+            return;
+        }
+        let tenths = (self.done * LINES).checked_div(self.total).unwrap_or(0);
+        if tenths > self.tenths_printed || self.since_line.wall() >= SILENCE_MAX {
+            self.tenths_printed = tenths;
+            self.since_line = Stopwatch::start();
+            let total = if self.total > 0 { format!(" of {}", self.total) } else { String::new() };
+            self.console.say(format!("{}{total} {}, {}", self.done, self.noun, note()));
+        }
+    }
+
+    /// Sets the number of finished steps. `note` returns the text that is shown beside the count.
+    pub(crate) fn advance_to(&mut self, done: u64, note: impl FnOnce() -> String) {
+        self.done = done;
+        if let Some(bar) = &self.bar {
+            bar.set_message(note());
+            bar.set_position(done);
+        } else if self.since_line.wall() >= SILENCE_MAX {
+            self.since_line = Stopwatch::start();
+            self.console.say(format!("{done} {}; {}", self.noun, note()));
+        }
+    }
+
+    /// Runs `print` while the bar is hidden, so that the two do not mix.
+    pub(crate) fn suspend(&self, print: impl FnOnce()) {
+        match &self.bar {
+            Some(bar) => bar.suspend(print),
+            None => print(),
+        }
+    }
+
+    /// Removes the progress bar from the terminal.
+    pub(crate) fn finish(self) {
+        if let Some(bar) = &self.bar {
+            bar.finish_and_clear();
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! `squall replay`: runs a stored plan again and compares the result with the stored one.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use clap::Args;
+use squall_checker::Verdict;
+
+use squall_engine::trial::Outcome;
+use squall_engine::trial::record::RunLine;
+use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::pipeline::FinishedRun;
+use squall_pipeline::programs::experiment_with;
+use squall_pipeline::replay::{self, Comparison, StoredPlan};
+use squall_pipeline::shrink::Cause;
+use squall_pipeline::store::{RunPlace, Store, have_other_files, plan_text};
+
+use super::console::{Console, print_error};
+use super::debug_flags::DebugFlags;
+use super::exit::Exit;
+use super::flags::{OutputFlags, ResultsFlag, SimulatorFlag};
+use super::maelstrom::GradedLine;
+use super::program_flag::ProgramFlag;
+use super::run::print_not_deterministic;
+use super::run_output::print_run;
+
+/// Reproduce a stored run, and compare the result with the stored one
+#[derive(Args, Debug)]
+pub(super) struct ReplayCommand {
+    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
+    #[arg(value_name = "PATH")]
+    path: PathBuf,
+    /// Save the run's plan (its faults and operations) in this directory, so that a regression test can replay it
+    #[arg(long, value_name = "DIR")]
+    save: Option<PathBuf>,
+    /// Replay with another build, to see whether it fails in the same way: the command of a program, or a cluster file. Can
+    /// be repeated
+    #[arg(id = "build", long = "program", value_name = "BUILD", conflicts_with_all = ["program", "programs", "save"])]
+    builds: Vec<String>,
+    #[command(flatten)]
+    simulator: SimulatorFlag,
+    #[command(flatten)]
+    results: ResultsFlag,
+    #[command(flatten)]
+    output: OutputFlags,
+    #[command(flatten)]
+    program: ProgramFlag,
+    #[command(flatten)]
+    debug: DebugFlags,
+}
+
+impl ReplayCommand {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+        let console = self.output.console();
+        if !self.builds.is_empty() {
+            return self.compare_builds(&console);
+        }
+        let system = self.program.system_of(system, &self.path)?;
+        let simulator = self.simulator.simulator()?;
+        let stored = replay::read_for(&system, &self.path)?;
+        if let Some(exit) = self.debug.execute(&stored)? {
+            return Ok(exit);
+        }
+        let simulator = simulator.unwrap_or(stored.experiment.options().simulator);
+        let experiment = stored.experiment.clone().with_simulator(simulator);
+        let run = FinishedRun::execute(&experiment, stored.plan.clone(), false);
+        let line = self.line(&stored, &run)?;
+        print_run(&console, &run, line.results.as_deref(), None);
+        if self.output.json {
+            console.json(&GradedLine::new(&line, &run.plan, &run.outcome))?;
+        }
+        if let Some(folder) = &self.save {
+            save(&console, folder, &stored, &run.outcome)?;
+        }
+        if let Some(exit) = print_not_deterministic(&run) {
+            return Ok(exit);
+        }
+        if stored.record.as_ref().is_some_and(|record| have_other_files(&record.build, &run.system.build())) {
+            console.say("  the files of the tested program have changed since the run was stored, so the replay may differ");
+        }
+        let comparison = stored.compare(&run.outcome);
+        if comparison == Comparison::Same {
+            console.say(format!("  same run as stored: digest {}", run.outcome.digest));
+        }
+        Ok(print_difference(comparison).unwrap_or(run.outcome.verdict.into()))
+    }
+
+    /// Runs the plan with other builds of the program, and prints for each whether it fails like the stored run.
+    fn compare_builds(&self, console: &Console) -> anyhow::Result<Exit> {
+        let (path, plan, record) = replay::read_files(&self.path)?;
+        let cause = record.and_then(|record| Cause::from_line(&record.run));
+        let Some(cause) = cause else {
+            anyhow::bail!(
+                "{} is not a stored failing run, so there is no failure to compare other builds with",
+                path.display()
+            )
+        };
+        let mut exit = Exit::Valid;
+        for build in &self.builds {
+            let experiment = experiment_with(build, &plan.config.mode, &plan.config.workload)?;
+            let outcome = experiment.for_plan(&plan)?.run(&plan);
+            let result = match Cause::from_outcome(&outcome) {
+                Some(_) if cause.occurs_in(&outcome) => "fails in the same way".to_owned(),
+                Some(other) => format!("fails in another way: {} {}", other.check, other.kind),
+                None => outcome.verdict.to_string(),
+            };
+            if outcome.verdict == Verdict::Invalid {
+                exit = Exit::Invalid;
+            }
+            console.data(&format!("{build}: {result}\n"))?;
+        }
+        Ok(exit)
+    }
+
+    /// Returns the line of the run. A plan without stored results gets its own folder.
+    fn line(&self, stored: &StoredPlan, run: &FinishedRun) -> anyhow::Result<RunLine> {
+        if let Some(folder) = &stored.folder {
+            let folder = folder.display().to_string();
+            let line = run.line(run.system.invocation().replay(&folder));
+            return Ok(RunLine { results: Some(folder), ..line });
+        }
+        let (_, record) = run.store(RunPlace::Results(&self.results.store()?))?;
+        Ok(record.run)
+    }
+}
+
+/// Prints the difference between a run and the stored one. Returns its exit code, or `None` if there is no difference.
+pub(super) fn print_difference(comparison: Comparison) -> Option<Exit> {
+    let (exit, text) = match comparison {
+        Comparison::NothingStored | Comparison::Same => return None,
+        Comparison::NotDeterministic(text) => (Exit::NotDeterministic, text),
+        Comparison::OtherBuild(text) => (Exit::OtherBuild, text),
+    };
+    print_error(&text);
+    Some(exit)
+}
+
+/// Saves the plan without its minimum of operations and faults, which only serve to judge drawn plans.
+fn save(console: &Console, folder: &Path, stored: &StoredPlan, outcome: &Outcome) -> anyhow::Result<()> {
+    let mut plan = stored.plan.clone();
+    plan.minima = None;
+    let check = outcome.violations.first().map_or(String::new(), |first| format!("-{}", first.check));
+    let name = format!("{}{check}-{}-{:#x}", plan.config.workload_name(), plan.config.mode, plan.seed);
+    let path = Store::save_plan(folder, &name, &plan_text(&plan))
+        .context("cannot save the run's plan in the directory of --save")?;
+    console.say(format!("  saved as   {}", path.display()));
+    Ok(())
+}

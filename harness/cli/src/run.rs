@@ -1,0 +1,125 @@
+//! `squall run`: runs one plan and stores the result.
+
+use std::path::Path;
+
+use clap::Args;
+use squall_checker::Verdict;
+
+use squall_pipeline::experiment::{ClusterPlan, Experiment, ExperimentConfig, PlanText, TestedSystem};
+use squall_pipeline::pipeline::FinishedRun;
+use squall_pipeline::replay;
+use squall_pipeline::soak::processors;
+
+use super::console::print_error;
+use super::exit::Exit;
+use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag};
+use super::maelstrom::GradedLine;
+use super::open::OpenFlag;
+use super::program_flag::ProgramFlag;
+use super::run_output::{print_kept_run, print_run};
+use super::shrunk_run::{ShrinkFlag, with_shrink_budget};
+
+/// Run one seed with fault injection, and check what the clients saw
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:\n  \
+    squall run --mode sharded --workload bank --nemesis partition,crash --seed 7\n  \
+    squall run --workload register --bug local-reads --seed 11 --open\n  \
+    squall run --programs examples/servers/etcd.toml")]
+pub(super) struct RunCommand {
+    #[command(flatten)]
+    experiment: ExperimentFlags,
+    /// The seed that decides the run, decimal or hexadecimal, such as 7 or 0x3f2a
+    #[arg(
+        long,
+        value_name = "SEED",
+        env = "SQUALL_SEED",
+        hide_env_values = true,
+        default_value = "0",
+        value_parser = flags::seed
+    )]
+    seed: u64,
+    /// Run the seed twice, and fail if the two runs differ
+    #[arg(long)]
+    check_determinism: bool,
+    #[command(flatten)]
+    shrink: ShrinkFlag,
+    #[command(flatten)]
+    results: ResultsFlag,
+    #[command(flatten)]
+    output: OutputFlags,
+    #[command(flatten)]
+    open: OpenFlag,
+    #[command(flatten)]
+    program: ProgramFlag,
+}
+
+impl RunCommand {
+    /// Returns the command that runs one seed of a program.
+    pub(super) fn of_program(
+        (experiment, program): (ExperimentFlags, ProgramFlag),
+        seed: u64,
+        check_determinism: bool,
+        shrink: ShrinkFlag,
+        (results, output, open): (ResultsFlag, OutputFlags, OpenFlag),
+    ) -> Self {
+        Self { experiment, seed, check_determinism, shrink, results, output, open, program }
+    }
+
+    /// Returns the plan of the seed, or the plan that `--plan` gives completely.
+    fn plan(&self, system: &TestedSystem) -> anyhow::Result<(Experiment, ClusterPlan)> {
+        let requested = self.experiment.requested();
+        if let Some(plan) = requested.plan.clone().filter(PlanText::is_whole) {
+            let options = ExperimentConfig {
+                simulator: requested.simulator.clone(),
+                until_breach: requested.until_breach,
+                ..ExperimentConfig::default()
+            };
+            if requested != (ExperimentConfig { plan: requested.plan.clone(), ..options.clone() }) {
+                let PlanText { path, .. } = plan;
+                anyhow::bail!(
+                    "{path} is the complete plan of a run, with its settings, and cannot be combined with flags that change them; remove them, or change the file"
+                );
+            }
+            let stored = replay::read_for(system, Path::new(&plan.path))?;
+            let options = stored.experiment.system().experiment(&options)?.options();
+            let experiment = stored.experiment.with_options(options);
+            return Ok((experiment, stored.plan));
+        }
+        let experiment = system.experiment(&requested)?;
+        let plan = experiment.plan(self.seed);
+        Ok((experiment, plan))
+    }
+
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+        let console = self.output.console();
+        let (experiment, plan) = self.plan(&self.program.system(system, self.experiment.workload())?)?;
+        let store = self.results.store()?;
+        let run = FinishedRun::execute(&experiment, plan, self.check_determinism);
+        match with_shrink_budget(&console, processors(), self.shrink.shrink, |budget| {
+            run.keep(&store, budget)
+        }) {
+            Ok(kept) => {
+                print_kept_run(&console, &run, &kept);
+                kept.record.run.results.iter().for_each(|folder| self.open.show(folder));
+                if self.output.json {
+                    console.json(&GradedLine::new(&kept.record.run, &run.plan, &run.outcome))?;
+                }
+            }
+            Err(error) => {
+                print_run(&console, &run, None, None);
+                // A violation decides the exit code even if the run cannot be stored.
+                if run.outcome.verdict != Verdict::Invalid {
+                    return Err(error.into());
+                }
+                print_error(&error.to_string());
+            }
+        }
+        Ok(print_not_deterministic(&run).unwrap_or(run.outcome.verdict.into()))
+    }
+}
+
+/// Prints the difference between two runs of a plan. Returns its exit code, or `None` if there is no difference.
+pub(super) fn print_not_deterministic(run: &FinishedRun) -> Option<Exit> {
+    print_error(&run.difference.as_ref()?.to_string());
+    Some(Exit::NotDeterministic)
+}

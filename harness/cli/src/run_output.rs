@@ -1,0 +1,81 @@
+//! Prints the result of a run for people: the verdict, the stored files and, in verbose output, all details.
+
+use squall_checker::{Verdict, Violation};
+
+use squall_engine::trial::Outcome;
+use squall_engine::trial::run_summary::shell_quote;
+use squall_pipeline::experiment::ClusterPlan;
+use squall_pipeline::pipeline::{FinishedRun, KeptRun, ShrunkRun};
+use squall_pipeline::story::{fault_in_words, log_text};
+
+use super::console::Console;
+use super::maelstrom::{print_figures, print_log};
+use super::shrunk_run::{print_not_stored, print_shrunk_run};
+
+/// Prints the result of a run that is stored in the results.
+pub(super) fn print_kept_run(console: &Console, run: &FinishedRun, kept: &KeptRun) {
+    kept.shrunk.as_ref().err().into_iter().for_each(print_not_stored);
+    print_run(console, run, Some(kept.shown_folder()), kept.shrunk());
+}
+
+/// Prints the result of a run, and the shrunk run if there is one. `results` is the folder to look at.
+pub(super) fn print_run(
+    console: &Console,
+    run: &FinishedRun,
+    results: Option<&str>,
+    shrunk: Option<&ShrunkRun>,
+) {
+    let FinishedRun { system, plan, outcome, .. } = run;
+    let mut text = run.summary(shrunk);
+    if let Some(folder) = results.filter(|_| outcome.verdict != Verdict::Valid) {
+        let keep =
+            system.invocation().command(&format!("replay {} --save tests/regressions", shell_quote(folder)));
+        text += &format!("{}\n  keep it:   {keep}", system.invocation().links(folder));
+    }
+    print_log(console, plan, outcome);
+    console.verdict(outcome.verdict, &text);
+    print_figures(console, plan, outcome);
+    if outcome.verdict == Verdict::Valid {
+        if let Some(results) = results {
+            console.say(format!("  report:    {results}/report.html"));
+        }
+        for remark in &outcome.remarks {
+            console.say(format!("  {remark}"));
+        }
+    }
+    if console.is_verbose() {
+        print_details(console, plan, outcome);
+    }
+    if let Some(shrunk) = shrunk {
+        print_shrunk_run(console, shrunk);
+    }
+}
+
+fn print_details(console: &Console, plan: &ClusterPlan, outcome: &Outcome) {
+    for violation in &outcome.violations {
+        print_explanation(console, violation);
+    }
+    if outcome.node_events.iter().any(|event| ["log", "show"].contains(&event.kind)) {
+        console.detail(log_text(&plan.config, outcome).trim_end());
+    }
+    for fault in &outcome.faults {
+        let effect = match &fault.withheld {
+            Some(reason) => format!("withheld: {reason}"),
+            None => format!("messages or steps changed: {}", fault.effective),
+        };
+        let words = if fault.withheld.is_some() { fault.description.clone() } else { fault_in_words(fault) };
+        console.detail(format!("  {:>7} ms  fault {}: {words} ({effect})", fault.start_us / 1_000, fault.id));
+    }
+    let counts = outcome.operations;
+    console.detail(format!(
+        "  operations: {} ok, {} fail, {} info; digest {}; key {:#x}",
+        counts.ok, counts.fail, counts.info, outcome.digest, plan.key
+    ));
+}
+
+/// Prints the numbered steps of the argument that proves a violation.
+pub(super) fn print_explanation(console: &Console, violation: &Violation) {
+    for (number, step) in violation.steps.iter().enumerate() {
+        console.say(format!("  {:>3}. {step}", number + 1));
+    }
+}

@@ -1,0 +1,76 @@
+//! `squall shrink`: finds the smallest plan that fails in the same way as a stored one.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use squall_checker::Verdict;
+
+use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::pipeline::{FinishedRun, ShrinkBudget, ShrunkRun};
+use squall_pipeline::replay;
+use squall_pipeline::shrink::ShrinkLimit;
+use squall_pipeline::store::RunPlace;
+
+use super::console::print_error;
+use super::exit::Exit;
+use super::flags::{JobsFlag, OutputFlags, ResultsFlag};
+use super::program_flag::ProgramFlag;
+use super::replay::print_difference;
+use super::run::print_not_deterministic;
+use super::run_output::print_run;
+use super::shrunk_run::with_shrink_budget;
+
+/// Minimize a failing run: remove faults and operations while it still fails
+#[derive(Args, Debug)]
+pub(super) struct ShrinkCommand {
+    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
+    #[arg(value_name = "PATH")]
+    path: PathBuf,
+    /// The limit: a time such as 5m, CPU time such as 5m-cpu, or runs such as 500runs; the smallest failing run found until then
+    /// is stored
+    #[arg(long, value_name = "LIMIT", default_value = "5m")]
+    budget: ShrinkLimit,
+    #[command(flatten)]
+    jobs: JobsFlag,
+    #[command(flatten)]
+    results: ResultsFlag,
+    #[command(flatten)]
+    output: OutputFlags,
+    #[command(flatten)]
+    program: ProgramFlag,
+}
+
+impl ShrinkCommand {
+    pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+        let console = self.output.console();
+        let stored = replay::read_for(&self.program.system_of(system, &self.path)?, &self.path)?;
+        let run = FinishedRun::execute(&stored.experiment, stored.plan.clone(), false);
+        let (outcome, differs) = (&run.outcome, print_not_deterministic(&run));
+        if outcome.verdict != Verdict::Invalid {
+            if let Some(exit) = differs.or_else(|| print_difference(stored.compare(outcome))) {
+                return Ok(exit);
+            }
+            print_error(&format!(
+                "cannot shrink {}, because it does not fail: the verdict is {}; give a plan that fails",
+                self.path.display(),
+                outcome.verdict
+            ));
+            return Ok(Exit::Usage);
+        }
+        // The shrunk plan is stored below the original run, so a plan without stored results is stored first.
+        let folder = match &stored.folder {
+            Some(folder) => folder.clone(),
+            None => run.store(RunPlace::Results(&self.results.store()?))?.0,
+        };
+        let line = run.line(String::new());
+        let shrink =
+            |budget: ShrinkBudget<'_>| ShrunkRun::new(&run.system, &run.plan, &line, &folder, budget);
+        let shrunk = with_shrink_budget(&console, self.jobs.threads(), Some(self.budget), shrink)?;
+        let shown = shrunk.as_ref().map_or(&folder, |shrunk| &shrunk.folder).display().to_string();
+        print_run(&console, &run, Some(&shown), shrunk.as_ref());
+        if let Some(shrunk) = shrunk.filter(|_| self.output.json) {
+            console.json(&shrunk.record.run)?;
+        }
+        Ok(differs.unwrap_or(Exit::Invalid))
+    }
+}

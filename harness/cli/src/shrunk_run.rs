@@ -1,0 +1,67 @@
+//! Shrinks failures with a progress bar, until a limit or a signal, and prints the shrunk run.
+
+use std::cell::RefCell;
+
+use squall_pipeline::pipeline::{ShrinkBudget, ShrunkRun};
+use squall_pipeline::shrink::ShrinkLimit;
+use squall_pipeline::store::StoreError;
+
+use super::console::{Console, print_error};
+use super::progress::ProgressMeter;
+use super::signals;
+
+/// The flag that limits automatic shrinking.
+#[derive(clap::Args, Clone, Copy, Debug)]
+pub(super) struct ShrinkFlag {
+    /// The limit for shrinking (minimizing) failures: a time such as 20s, CPU time such as 40s-cpu, or runs such as 100runs; 0s
+    /// switches it off [default: 20s; for programs, 40s-cpu]
+    #[arg(long, value_name = "LIMIT")]
+    pub(super) shrink: Option<ShrinkLimit>,
+}
+
+/// Calls `work` with a budget for shrinking, and shows the progress.
+pub(super) fn with_shrink_budget<T>(
+    console: &Console,
+    jobs: usize,
+    limit: Option<ShrinkLimit>,
+    work: impl FnOnce(ShrinkBudget<'_>) -> T,
+) -> T {
+    let progress = RefCell::new(None);
+    let result = work(ShrinkBudget {
+        jobs,
+        limit,
+        is_interrupted: &|| signals::caught().is_some(),
+        on_progress: &|size, runs, percent| {
+            let mut progress = progress.borrow_mut();
+            let progress = progress
+                .get_or_insert_with(|| ProgressMeter::new(console, "% of the limit for shrinking", 100));
+            progress.advance_to(percent, || format!("{size} after {runs} runs"));
+        },
+    });
+    progress.into_inner().into_iter().for_each(ProgressMeter::finish);
+    result
+}
+
+/// Prints why a shrunk run is not stored. The verdict of the original run stays.
+pub(super) fn print_not_stored(error: &StoreError) {
+    print_error(&format!("cannot store the shrunk failure: {error}"));
+}
+
+/// Says if a limit ended the shrinking; in verbose output also prints the test, the faults and the history.
+pub(super) fn print_shrunk_run(console: &Console, run: &ShrunkRun) {
+    let runs = run.shrunk.runs;
+    if !run.shrunk.is_minimal {
+        console.say(format!(
+            "  shrinking reached its limit after {runs} runs; `squall shrink` may find a smaller plan"
+        ));
+    }
+    if run.has_test {
+        console.detail(format!("  as a test: {}/replay.rs", run.folder.display()));
+    }
+    for fault in &run.shrunk.plan.faults {
+        console.detail(format!("    {fault}"));
+    }
+    for line in run.shrunk.outcome.history_text().lines() {
+        console.detail(format!("    {line}"));
+    }
+}

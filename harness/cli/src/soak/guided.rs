@@ -1,0 +1,262 @@
+//! `squall soak --guided`: a search that changes plans which reached new coverage.
+//!
+//! The search is reproduced by its first seed and the number of its runs. One line stores what the search learned from a
+//! run. A resumed search reads these lines instead of running the plans again. Each shard is a search of its own.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use squall_checker::Verdict;
+
+use squall_engine::trial::record::SCHEMA;
+use squall_pipeline::clocks::{Stopwatch, Timestamp};
+use squall_pipeline::experiment::{ClusterPlan, Experiment, TestedSystem};
+use squall_pipeline::guided::{GuidedRun, GuidedSearch};
+use squall_pipeline::pipeline::FinishedRun;
+use squall_pipeline::soak::{CoverageTable, FAILURES_MAX, Seeds, SoakConfig, config_of};
+use squall_pipeline::store::{
+    MergedFolder, RunPlace, SoakFolder, SoakPages, SoakSource, Store, read_failures,
+};
+
+use super::SoakJob;
+use super::upload::PeriodicUpload;
+use crate::console::Console;
+use crate::exit::Exit;
+use crate::run_output::print_run;
+use crate::signals;
+
+/// The distance between the first seeds of two shards, which no search covers.
+const SEEDS_PER_SHARD: u64 = 1 << 40;
+
+/// The summary of a guided search. The order of the fields is the order of the JSON keys.
+#[derive(Serialize)]
+struct GuidedSummary<'a> {
+    schema: u32,
+    verdict: Verdict,
+    seed_first: u64,
+    runs: u64,
+    corpus: usize,
+    states: usize,
+    #[serde(flatten)]
+    covered: Option<&'a CoverageTable>,
+    failures: &'a [String],
+}
+
+impl GuidedSummary<'_> {
+    /// Prints the summary, and returns it as the text of `summary.json`.
+    fn print(&self, console: &Console, folder: &Path) -> String {
+        let Self { verdict, runs, corpus, states, .. } = *self;
+        let text = format!(
+            "{verdict}: {runs} runs reached {states} states of the cluster; {corpus} plans were kept for mutation"
+        );
+        console.verdict(verdict, &text);
+        if let Some(table) = self.covered {
+            console.say(table.text().trim_end());
+        }
+        console.say(format!("  results:   {}", folder.display()));
+        serde_json::to_string_pretty(self).expect("a summary is plain data") + "\n"
+    }
+}
+
+/// The verdicts and failures of the runs of a guided search.
+#[derive(Default)]
+struct GuidedTally {
+    runs: u64,
+    worst: Option<Verdict>,
+    vacuous: u64,
+    failures: Vec<String>,
+}
+
+impl GuidedTally {
+    fn add(&mut self, verdict: Verdict) {
+        self.runs += 1;
+        match verdict {
+            Verdict::Vacuous => self.vacuous += 1,
+            other => self.worst = self.worst.max(Some(other)),
+        }
+    }
+
+    /// Returns the worst verdict. Changed plans are often vacuous, so up to a quarter of all runs may be.
+    fn verdict(&self) -> Verdict {
+        let is_vacuous = self.runs == 0 || self.vacuous * 4 > self.runs;
+        self.worst.unwrap_or(Verdict::Valid).max(if is_vacuous { Verdict::Vacuous } else { Verdict::Valid })
+    }
+}
+
+/// Returns the number that a run of a shard has among the runs of all shards.
+fn number_among_all(seeds: &Seeds, number: u64) -> u64 {
+    let first = seeds.nth(0).map_or(0, |first| first - seeds.range.start);
+    number.saturating_mul(seeds.shard.count).saturating_add(first)
+}
+
+/// Runs the search until it has made as many runs as there are seeds, or its time is over.
+pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
+    let experiment = job.system.experiment(&job.requested)?;
+    let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
+    let config = SoakConfig { guided: true, vacuous_percent_max: 0.0, ..job.config() };
+    let (mut known, mut elapsed_ms) = (BTreeMap::new(), 0_u64);
+    let mut folder = job.open(store, &began, &config, "runs", &mut |text| {
+        let run: GuidedRun = serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
+        elapsed_ms = elapsed_ms.saturating_add(run.elapsed_ms);
+        // A copy in an object store repeats lines that the disk had lost. A repeated run is identical.
+        Ok(known.insert(run.number, run).is_none().into())
+    })?;
+    let mut upload = PeriodicUpload::begin(job.console, job.upload, &folder)?;
+    let earlier = Duration::from_millis(elapsed_ms) / u32::try_from(job.jobs).expect("bounded");
+    let is_over = || job.budget.is_some_and(|budget| earlier + stopwatch.wall() >= budget);
+    let is_interrupted = || signals::caught().is_some();
+    let seed_first = job.seeds.range.start.wrapping_add(job.seeds.shard.index.wrapping_mul(SEEDS_PER_SHARD));
+    let mut search = GuidedSearch::new(experiment.clone(), seed_first);
+    let (mut tally, runs_max) = (GuidedTally::default(), job.seeds.count());
+    while tally.runs < runs_max && (known.contains_key(&tally.runs) || !is_over()) {
+        let mut take = |run: &GuidedRun| -> anyhow::Result<()> {
+            folder.add_line(&serde_json::to_string(run).expect("a line is plain data"))?;
+            upload.update(stopwatch.wall());
+            Ok(())
+        };
+        let batch = search.step(job.jobs, &mut known, &is_interrupted, &mut take)?;
+        if batch.is_empty() {
+            break;
+        }
+        for (candidate, run) in batch {
+            tally.add(run.verdict);
+            let is_stored = run.verdict == Verdict::Invalid && tally.failures.len() < FAILURES_MAX;
+            if is_stored && !is_interrupted() {
+                let failure = store_failure(&job, &experiment, &folder, run.number, candidate.plan)?;
+                tally.failures.push(failure);
+            }
+        }
+    }
+    finish(&job, folder, upload, &search, &tally)
+}
+
+/// Runs a failing plan again with full recording, stores and prints it, and returns its folder. An earlier process may have
+/// done so already.
+fn store_failure(
+    job: &SoakJob<'_>,
+    experiment: &Experiment,
+    folder: &SoakFolder,
+    number: u64,
+    plan: ClusterPlan,
+) -> anyhow::Result<String> {
+    let name = format!("run-{}", number_among_all(&job.seeds, number));
+    if let Some(stored) = folder.failure(&name)? {
+        return Ok(stored.display().to_string());
+    }
+    let outcome = experiment.run_traced(&plan);
+    let run = FinishedRun::new(job.system, plan, (outcome, None), 0);
+    let stored = run.store(RunPlace::Soak(folder, &name))?.0.display().to_string();
+    print_run(job.console, &run, Some(&stored), None);
+    Ok(stored)
+}
+
+/// Prints the summary of a guided search and writes it to `summary.json`.
+fn finish(
+    job: &SoakJob<'_>,
+    folder: SoakFolder,
+    upload: PeriodicUpload<'_>,
+    search: &GuidedSearch,
+    tally: &GuidedTally,
+) -> anyhow::Result<Exit> {
+    let verdict = tally.verdict();
+    let summary = GuidedSummary {
+        schema: SCHEMA,
+        verdict,
+        seed_first: job.seeds.range.start,
+        runs: tally.runs,
+        corpus: search.corpus(),
+        states: search.states(),
+        // The table has the events of the built-in protocols.
+        covered: job.system.traits().is_in_squall.then(|| search.covered()),
+        failures: &tally.failures,
+    };
+    let text = summary.print(job.console, folder.path());
+    let caught = job.finish(folder, upload, SoakPages { summary: Some(text), others: Vec::new() })?;
+    if job.json {
+        job.console.json(&summary)?;
+    }
+    Ok(caught.unwrap_or(verdict.into()))
+}
+
+/// Reads a line of a guided soak. Release 9e9413f wrote a whole batch into one.
+fn runs_in_line(line: &[u8]) -> serde_json::Result<Vec<GuidedRun>> {
+    #[derive(Deserialize)]
+    struct Batch {
+        runs_before: u64,
+        runs: Vec<Map<String, Value>>,
+    }
+    let Ok(Batch { runs_before, runs }) = serde_json::from_slice(line) else {
+        return Ok(vec![serde_json::from_slice(line)?]);
+    };
+    let numbered = |(number, mut run): (u64, Map<String, Value>)| {
+        run.extend([("number".into(), number.into()), ("elapsed_ms".into(), 0.into())]);
+        serde_json::from_value(run.into())
+    };
+    (runs_before..=u64::MAX).zip(runs).map(numbered).collect()
+}
+
+/// Combines the shards of a guided search in a folder, which gets this path. `output` has true if the summary is also wanted as JSON.
+pub(crate) fn merge(
+    (console, is_json): (&Console, bool),
+    system: &TestedSystem,
+    sources: &[SoakSource],
+    config: &SoakConfig,
+    (mut folder, path): (MergedFolder, &Path),
+) -> anyhow::Result<Exit> {
+    let (mut runs, mut failures) = (BTreeMap::new(), BTreeMap::new());
+    let (mut divisions, mut differing) = (BTreeSet::new(), None);
+    for source in sources {
+        let seeds = config_of(source)?.seeds;
+        divisions.insert((seeds.range.start, seeds.shard.count));
+        source.lines(&mut |_, text| {
+            for run in runs_in_line(text.as_bytes()).map_err(|error| error.to_string())? {
+                let number = number_among_all(&seeds, run.number);
+                let known = runs.entry(number).or_insert_with(|| GuidedRun { number, ..run.clone() });
+                differing = differing.or((known.digest != run.digest).then_some(number));
+            }
+            Ok(())
+        })?;
+        let named = |(from, record): (std::path::PathBuf, _)| {
+            Some((from.file_name()?.to_str()?.to_owned(), (from, record)))
+        };
+        failures.extend(read_failures(source.path())?.into_iter().filter_map(named));
+    }
+    anyhow::ensure!(
+        divisions.len() == 1,
+        "these guided soaks differ in their first seed or their number of shards; merge the shards of one soak"
+    );
+    let (mut tally, mut states, mut corpus) = (GuidedTally::default(), BTreeSet::new(), 0);
+    for run in runs.values() {
+        tally.add(run.verdict);
+        corpus += usize::from(!run.coverage.states.is_empty());
+        states.extend(&run.coverage.states);
+        folder.add_line(&serde_json::to_string(run).expect("a line is plain data"))?;
+    }
+    for (name, (from, record)) in failures.iter().take(FAILURES_MAX) {
+        let copy = folder.copy_failure_as(name, system.invocation(), from, record)?.display().to_string();
+        console.say(format!("  failure:   {copy}"));
+        tally.failures.push(copy);
+    }
+    let (verdict, states): (_, BTreeSet<&u64>) = (tally.verdict(), states);
+    let (seed_first, failures) = (config.seeds.range.start, &tally.failures[..]);
+    let summary = GuidedSummary {
+        schema: SCHEMA,
+        verdict,
+        seed_first,
+        runs: tally.runs,
+        corpus,
+        states: states.len(),
+        covered: None,
+        failures,
+    };
+    folder.finish(&SoakPages { summary: Some(summary.print(console, path)), others: Vec::new() })?;
+    if is_json {
+        console.json(&summary)?;
+    }
+    let Some(number) = differing.filter(|_| verdict != Verdict::Invalid) else { return Ok(verdict.into()) };
+    console.say(format!("  not deterministic: two directories differ in run {number}"));
+    Ok(Exit::NotDeterministic)
+}

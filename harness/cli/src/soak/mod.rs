@@ -1,0 +1,456 @@
+//! `squall soak`: runs many seeds, stores a line for each and all details of failures, and prints a summary.
+//!
+//! A soak that was killed is resumed by the same command. Its seeds can be divided into shares, which `squall merge`
+//! combines.
+
+pub(crate) mod guided;
+pub(crate) mod output;
+mod upload;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Args;
+use squall_checker::Verdict;
+
+use squall_engine::trial::record::SCHEMA;
+use squall_pipeline::clocks::{Stopwatch, Timestamp};
+use squall_pipeline::experiment::{ExperimentConfig, TestedSystem};
+use squall_pipeline::pipeline::{FinishedRun, ShrinkBudget, ShrunkRun};
+use squall_pipeline::report::soak::{duration, junit_with_error};
+use squall_pipeline::shrink::{Effort, ShrinkLimit};
+use squall_pipeline::soak::{
+    Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedLine, SeedReport, Seeds, Shard, SoakConfig,
+    SoakSettings, SoakSummary, SoakTally, StoredFailure, run_seeds, stored_failures,
+};
+use squall_pipeline::store::{RunPlace, SoakFolder, SoakPages, Store, StoreError, write_file};
+
+use super::console::{Console, print_line};
+use super::exit::Exit;
+use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag, SeedsFlags};
+use super::open::OpenFlag;
+use super::program_flag::ProgramFlag;
+use super::progress::ProgressMeter;
+use super::run::RunCommand;
+use super::shrunk_run::print_shrunk_run;
+use super::shrunk_run::{ShrinkFlag, print_not_stored, with_shrink_budget};
+use super::signals;
+use output::{JUNIT, pages, print_seed, print_summary, publish};
+use upload::{PeriodicUpload, answering_store};
+
+/// The seeds of a soak without a time budget, if the command line names none.
+const SEEDS: Range<u64> = 0..100;
+/// The environment variable in which Kubernetes numbers the pods of an Indexed Job.
+const INDEX_VARIABLE: &str = "JOB_COMPLETION_INDEX";
+
+/// Run many seeds and summarize the results
+#[derive(Args, Debug)]
+#[command(
+    after_help = "With --mode all or --workload all, each seed picks one of them. If a soak is killed, the same command \
+    resumes it.\n\n\
+    Examples:\n  \
+    squall soak --seeds 0..1000\n  \
+    squall soak --mode all --workload all --budget 30m --known known-causes.txt"
+)]
+pub(crate) struct SoakCommand {
+    #[command(flatten)]
+    experiment: ExperimentFlags,
+    #[command(flatten)]
+    seeds: SeedsFlags,
+    /// Start no further seeds after this time; without --seeds, the number of seeds is then unlimited
+    #[arg(long, value_name = "TIME", value_parser = flags::duration)]
+    budget: Option<Duration>,
+    /// Split the seeds into N shards and run only shard I, counted from 0; with N alone, I is read from JOB_COMPLETION_INDEX
+    #[arg(long, value_name = "I/N", value_parser = shard)]
+    shard: Option<ShardFlag>,
+    /// Start again with the first seed, even if an interrupted command with the same seeds could be resumed
+    #[arg(long)]
+    anew: bool,
+    /// Run every seed twice, and fail if the two runs differ
+    #[arg(long)]
+    check_determinism: bool,
+    /// Coverage-guided search: mutate the runs that reached new states, instead of drawing each run at random
+    #[arg(long, conflicts_with = "check_determinism")]
+    guided: bool,
+    /// A file of known failures, which then do not change the exit code; each line is a cause as the summary of the seeds
+    /// prints it, such as `paxos missed-write`
+    #[arg(long, value_name = "FILE", value_parser = known_causes, conflicts_with = "guided")]
+    known: Option<KnownCauses>,
+    /// The percentage of seeds that may be vacuous, which means that too little happened to judge
+    #[arg(long, value_name = "PERCENT", default_value = "5", value_parser = percent)]
+    vacuous_max: f64,
+    /// Fail if no seed satisfies one of the programs' Antithesis assertions of the kinds "sometimes" and "reachable"
+    #[arg(long, conflicts_with = "guided")]
+    require_assertions: bool,
+    #[command(flatten)]
+    shrink: ShrinkFlag,
+    #[command(flatten)]
+    results: ResultsFlag,
+    /// While many seeds run, copy their results to an object store, such as s3://bucket/prefix; if the local directory is lost,
+    /// the same command resumes from there
+    #[arg(long, value_name = "URL")]
+    upload: Option<String>,
+    #[command(flatten)]
+    output: OutputFlags,
+    #[command(flatten)]
+    open: OpenFlag,
+    #[command(flatten)]
+    program: ProgramFlag,
+}
+
+/// The value of `--shard`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ShardFlag {
+    /// A complete share, `I/N`.
+    Given(Shard),
+    /// Only the number of shares. The environment gives the index.
+    FromEnvironment(u64),
+}
+
+fn shard(text: &str) -> Result<ShardFlag, String> {
+    match text.parse() {
+        Ok(0) => Err("the number of shards must be at least 1".into()),
+        Ok(count) => Ok(ShardFlag::FromEnvironment(count)),
+        Err(_) => text.parse().map(ShardFlag::Given),
+    }
+}
+
+impl ShardFlag {
+    fn shard(self) -> anyhow::Result<Shard> {
+        let count = match self {
+            Self::Given(shard) => return Ok(shard),
+            Self::FromEnvironment(count) => count,
+        };
+        let index = std::env::var(INDEX_VARIABLE).with_context(|| {
+            format!("--shard {count} needs the variable {INDEX_VARIABLE}; without it, give --shard I/{count}")
+        })?;
+        let shard = format!("{index}/{count}").parse::<Shard>();
+        shard.map_err(|error| anyhow::anyhow!("{INDEX_VARIABLE} is {index:?}: {error}"))
+    }
+}
+
+pub(crate) fn known_causes(path: &str) -> Result<KnownCauses, String> {
+    std::fs::read_to_string(path)
+        .map_err(|error| format!("{error}; give a file with one cause per line"))?
+        .parse()
+}
+
+fn percent(text: &str) -> Result<f64, String> {
+    let number: f64 = text.parse().map_err(|_| "expected a percentage such as 5")?;
+    if (0.0..=100.0).contains(&number) { Ok(number) } else { Err("expected 0 to 100 percent".into()) }
+}
+
+impl SoakCommand {
+    /// Returns the name of the workload, if one was given.
+    pub(crate) fn workload(&self) -> Option<&str> {
+        self.experiment.workload()
+    }
+
+    /// Returns the flags to which those of Maelstrom are translated.
+    pub(crate) fn flags_mut(&mut self) -> (&mut ExperimentFlags, &mut SeedsFlags, &mut ProgramFlag) {
+        (&mut self.experiment, &mut self.seeds, &mut self.program)
+    }
+
+    /// Returns true if a program under test was given.
+    pub(crate) fn has_program(&self) -> bool {
+        self.program.is_given()
+    }
+
+    /// Returns the command that runs one seed, unless many were requested.
+    pub(crate) fn into_run(self) -> Result<RunCommand, Box<Self>> {
+        if self.seeds.seeds.is_some()
+            || self.budget.is_some()
+            || self.known.is_some()
+            || self.require_assertions
+        {
+            return Err(Box::new(self));
+        }
+        Ok(RunCommand::of_program(
+            (self.experiment, self.program),
+            self.seeds.seeds(0..1).start,
+            self.check_determinism,
+            self.shrink,
+            (self.results, self.output, self.open),
+        ))
+    }
+
+    pub(crate) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
+        let console = self.output.console();
+        let system = &self.program.system(system, self.experiment.workload())?;
+        let default = if self.budget.is_some() { 0..u64::MAX } else { SEEDS };
+        let shard = self.shard.map(ShardFlag::shard).transpose()?.unwrap_or(Shard::WHOLE);
+        let job = SoakJob {
+            console: &console,
+            system,
+            requested: self.experiment.requested(),
+            seeds: Seeds { range: self.seeds.seeds(default), shard },
+            known: self.known.unwrap_or_default(),
+            upload: self.upload.as_deref(),
+            anew: self.anew,
+            jobs: self.seeds.jobs.threads(),
+            budget: self.budget,
+            check_determinism: self.check_determinism,
+            vacuous_max: self.vacuous_max,
+            requires_assertions: self.require_assertions,
+            json: self.output.json,
+            shrink: self.shrink.shrink,
+        };
+        signals::catch()?;
+        let store = self.results.store()?;
+        if self.guided {
+            return guided::run(job, &store);
+        }
+        let (summary, caught) = job.run(&store)?;
+        publish(system.invocation(), &summary)?;
+        self.open.show(&summary.results);
+        if self.output.json {
+            console.json(&summary)?;
+        }
+        Ok(caught.unwrap_or_else(|| exit_code(&summary)))
+    }
+}
+
+/// Returns the exit code of a soak: a violation comes before a difference between two runs, and both before all others.
+/// Violations with known causes do not count.
+pub(crate) fn exit_code(summary: &SoakSummary) -> Exit {
+    let are_all_known = !summary.groups.is_empty() && summary.groups.iter().all(|group| group.is_known);
+    match summary.verdict {
+        Verdict::Invalid if !are_all_known || summary.fails_for_assertions() => Exit::Invalid,
+        _ if !summary.not_deterministic.is_empty() => Exit::NotDeterministic,
+        Verdict::Invalid if summary.verdicts.unknown > 0 => Verdict::Unknown.into(),
+        Verdict::Invalid => Exit::Valid,
+        other => other.into(),
+    }
+}
+
+/// The settings of a soak, as requested on the command line.
+pub(crate) struct SoakJob<'a> {
+    pub(crate) console: &'a Console,
+    pub(crate) system: &'a TestedSystem,
+    pub(crate) requested: ExperimentConfig,
+    pub(crate) seeds: Seeds,
+    /// The causes that do not fail the soak.
+    pub(crate) known: KnownCauses,
+    /// The address of the object store to which results are copied.
+    pub(crate) upload: Option<&'a str>,
+    /// True if an unfinished soak must not be resumed.
+    pub(crate) anew: bool,
+    pub(crate) jobs: usize,
+    pub(crate) budget: Option<Duration>,
+    pub(crate) check_determinism: bool,
+    /// The tolerated share of vacuous seeds, in percent.
+    pub(crate) vacuous_max: f64,
+    /// True if the soak fails for assertions that no seed has met.
+    pub(crate) requires_assertions: bool,
+    pub(crate) json: bool,
+    /// The limit for shrinking all failures; `None` for the usual one.
+    pub(crate) shrink: Option<ShrinkLimit>,
+}
+
+impl SoakJob<'_> {
+    /// Runs all seeds that are not finished, shrinks the failures, and stores and prints the results. Returns them with the
+    /// exit code for a signal that ended the soak early.
+    pub(crate) fn run(self, store: &Store) -> anyhow::Result<(SoakSummary, Option<Exit>)> {
+        let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
+        let (stopwatch, began) = (Stopwatch::start(), Timestamp::now());
+        let (mut tally, mut finished) = (SoakTally::default(), FinishedSeeds::default());
+        let mut folder = self.open(store, &began, &config, "seeds", &mut |text| {
+            let line: SeedLine =
+                serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
+            let seed = line.run.seed;
+            let position = self.seeds.position(seed);
+            let position = position.ok_or_else(|| format!("seed {seed:#x} does not belong to this soak"))?;
+            let is_new = finished.insert(position);
+            if is_new {
+                tally.add(&line);
+            }
+            Ok(u64::from(is_new))
+        })?;
+        let mut upload = PeriodicUpload::begin(self.console, self.upload, &folder)?;
+        let earlier = tally.elapsed() / u32::try_from(self.jobs).expect("bounded");
+        let stored = stored_failures(folder.path())?;
+        let settings = SoakSettings {
+            campaign,
+            seeds: self.seeds.clone(),
+            finished,
+            jobs: self.jobs,
+            check_determinism: self.check_determinism,
+            quota: FailureQuota::with_stored(stored.iter().map(|failure| failure.cause.as_str())),
+        };
+        let budget = self.budget;
+        let is_over = move || budget.is_some_and(|budget| earlier + stopwatch.wall() >= budget);
+        let left = if self.seeds.is_endless() { 0 } else { self.seeds.count() - tally.verdicts().all() };
+        let mut progress = ProgressMeter::new(self.console, "seeds", left);
+        let mut take = |mut report: SeedReport| -> anyhow::Result<()> {
+            let failure = store_failure(self.system, &mut report, &folder)?;
+            let text = serde_json::to_string(&report.line).expect("a line is plain data");
+            folder.add_line(&text)?;
+            upload.update(stopwatch.wall());
+            progress.suspend(|| print_seed(self.console, &report.line, failure.as_ref()));
+            if self.json {
+                self.console.json_line(&text)?;
+            }
+            tally.add(&report.line);
+            progress.step(|| {
+                format!("{} failed, {} simulated", tally.verdicts().invalid, duration(tally.simulated_ms()))
+            });
+            Ok(())
+        };
+        let result = run_seeds(settings, is_over, &|| signals::caught().is_some(), &mut take);
+        progress.finish();
+        result?;
+        self.shrink_failures(&folder)?;
+        let stored = stored_failures(folder.path())?;
+        let mut summary = tally.summary(&config, earlier + stopwatch.wall(), &stored, folder.path());
+        self.known.mark(&mut summary.groups);
+        if self.requires_assertions {
+            summary.require_assertions();
+        }
+        print_summary(self.console, &summary);
+        self.known.warnings(&summary.groups).iter().for_each(|warning| self.console.say(warning));
+        let caught = self.finish(folder, upload, pages(self.system.invocation(), &summary)?)?;
+        Ok((summary, caught))
+    }
+
+    /// Ends the soak with these pages. After a signal, the soak stays unfinished: prints how to resume it, and returns the exit
+    /// code.
+    fn finish(
+        &self,
+        folder: SoakFolder,
+        upload: PeriodicUpload<'_>,
+        pages: SoakPages,
+    ) -> anyhow::Result<Option<Exit>> {
+        let caught = signals::caught();
+        let summary = pages.summary.filter(|_| caught.is_none());
+        let (mut others, junit_path) = (pages.others, folder.path().join(JUNIT));
+        let junit = others.iter_mut().find(|(name, _)| *name == JUNIT).map(|(_, xml)| {
+            if caught.is_some() {
+                *xml = junit_with_error(xml, "a signal ended the soak early");
+            }
+            xml.clone()
+        });
+        folder.finish(&SoakPages { summary, others })?;
+        if let Err(error) = upload.finish() {
+            junit
+                .map(|xml| write_file(&junit_path, junit_with_error(&xml, &error.to_string()).as_bytes()))
+                .transpose()?;
+            return Err(error.into());
+        }
+        if caught.is_some() {
+            let anew = if self.anew { " without --anew" } else { "" };
+            print_line(&format!("interrupted: the same command{anew} resumes this soak"));
+        }
+        Ok(caught)
+    }
+
+    /// Returns the configuration by which the soak is resumed, unless it is guided.
+    fn config(&self) -> SoakConfig {
+        SoakConfig {
+            schema: SCHEMA,
+            build: self.system.build(),
+            requested: self.requested.clone(),
+            check_determinism: self.check_determinism,
+            vacuous_percent_max: self.vacuous_max,
+            seeds: self.seeds.clone(),
+            guided: false,
+        }
+    }
+
+    /// Opens the unfinished soak with this configuration, here or in the object store, or else a new one.
+    ///
+    /// The lines of an unfinished soak are passed to `recover`, which returns the number of runs that a line adds. `noun`
+    /// names these runs.
+    fn open(
+        &self,
+        store: &Store,
+        began: &Timestamp,
+        config: &SoakConfig,
+        noun: &str,
+        recover: &mut dyn FnMut(&str) -> Result<u64, String>,
+    ) -> anyhow::Result<SoakFolder> {
+        let config = config.text();
+        let _lock = store.lock_choice()?;
+        let mut unfinished = if self.anew { None } else { store.resume_soak(&config)? };
+        if let (None, false, Some(address)) = (&unfinished, self.anew, self.upload)
+            && let Some(remote) = answering_store(self.console, address)?
+        {
+            store.download_soak(&remote, &config)?;
+            unfinished = store.resume_soak(&config)?;
+        }
+        let Some(mut folder) = unfinished else { return Ok(store.begin_soak(&began.stamp, &config)?) };
+        let mut count = 0;
+        let is_torn = folder.recover_lines(&mut |line| {
+            count += recover(line)?;
+            Ok(())
+        })?;
+        let path = folder.path().display();
+        self.console.say(format!("resuming the soak in {path}: {count} {noun} are finished"));
+        if is_torn {
+            self.console.say("  the last line of the stored results is incomplete, so its seed runs again");
+        }
+        Ok(folder)
+    }
+
+    /// Shrinks the stored failures until the limit. Every cause gets its first turn before any gets a second one.
+    fn shrink_failures(&self, folder: &SoakFolder) -> Result<(), StoreError> {
+        let (stopwatch, before) = (Stopwatch::start(), self.system.usage());
+        let limit = self.shrink.unwrap_or_else(|| ShrinkLimit::usual(self.system));
+        let mut turns = BTreeMap::new();
+        let mut queue: Vec<_> = stored_failures(folder.path())?
+            .into_iter()
+            .map(|failure| {
+                let turn = turns.entry(failure.cause.clone()).or_insert(0);
+                *turn += 1;
+                (*turn, failure)
+            })
+            .collect();
+        queue.sort_by_key(|(turn, _)| *turn);
+        let is_left = |failure: &StoredFailure| failure.shrunk.is_none() && signals::caught().is_none();
+        for (_, failure) in queue.into_iter().filter(|(_, failure)| is_left(failure)) {
+            let left = Some(limit.after(Effort::since(self.system, before, stopwatch)));
+            let folder = PathBuf::from(&failure.folder);
+            let Ok(stored) = squall_pipeline::replay::read_for(self.system, &folder) else { continue };
+            let Some(record) = &stored.record else { continue };
+            let shrink = |budget: ShrinkBudget<'_>| {
+                ShrunkRun::new(self.system, &stored.plan, &record.run, &folder, budget)
+            };
+            let shrunk = with_shrink_budget(self.console, self.jobs, left, shrink);
+            let Ok(Some(shrunk)) = shrunk.inspect_err(print_not_stored) else { continue };
+            let size = shrunk.size();
+            self.console.say(format!("{}, seed {:#x}: shrunk to {size}", failure.cause, failure.seed));
+            print_shrunk_run(self.console, &shrunk);
+        }
+        Ok(())
+    }
+}
+
+/// Takes the failure out of a report if it was recorded in full, stores it, and adds its folder and replay command to the line.
+fn store_failure(
+    system: &TestedSystem,
+    report: &mut SeedReport,
+    folder: &SoakFolder,
+) -> Result<Option<FinishedRun>, StoreError> {
+    let Some(failure) = report.failure.take() else { return Ok(None) };
+    let ((plan, outcome), line) = (*failure, &mut report.line.run);
+    let run = FinishedRun::new(system, plan, (outcome, None), line.elapsed_ms);
+    let (_, record) = run.store(RunPlace::Soak(folder, &format!("{}-{:#x}", line.mode, line.seed)))?;
+    (line.results, line.replay) = (record.run.results, record.run.replay);
+    Ok(Some(run))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_share_has_an_index_or_takes_it_from_the_environment() {
+        assert_eq!(shard("3/16"), Ok(ShardFlag::Given(Shard { index: 3, count: 16 })));
+        assert_eq!(shard("16"), Ok(ShardFlag::FromEnvironment(16)));
+        for wrong in ["0", "16/16", "x", "1/0"] {
+            assert!(shard(wrong).is_err(), "{wrong}");
+        }
+    }
+}

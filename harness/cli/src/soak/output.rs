@@ -1,0 +1,197 @@
+//! Prints the results of a soak, formats its files, and reports to GitHub Actions.
+
+use std::path::Path;
+
+use squall_checker::Verdict;
+
+use crate::console::{Console, print_error, print_line, print_workflow_command};
+use crate::run_output::print_run;
+use squall_engine::trial::run_summary::pluralize;
+use squall_pipeline::invocation::Invocation;
+use squall_pipeline::pipeline::FinishedRun;
+use squall_pipeline::report::soak::{
+    annotations_for, duration, index_for, junit_for, step_summary_for, two_digits,
+};
+use squall_pipeline::soak::{CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedLine, SoakSummary};
+use squall_pipeline::store::{SoakPages, append_file};
+
+/// The name of the file for test reporters.
+pub(super) const JUNIT: &str = "junit.xml";
+/// The largest number of causes of failure that are printed. The HTML page shows all.
+const GROUPS_MAX: usize = 10;
+/// The largest number of coverage holes that are printed per mode. The HTML page shows all.
+const HOLES_MAX: usize = 6;
+
+/// Prints the result of a seed, unless it is valid and the output is not verbose.
+pub(super) fn print_seed(console: &Console, line: &SeedLine, failure: Option<&FinishedRun>) {
+    let run = &line.run;
+    let seed = run.seed;
+    if let Some(failure) = failure {
+        print_run(console, failure, run.results.as_deref(), None);
+    } else if run.verdict == Verdict::Valid {
+        console.detail(format!("valid: seed {seed:#x}, digest {}", run.digest));
+    } else if run.verdict == Verdict::Unknown || console.is_verbose() {
+        let (verdict, replay) = (run.verdict, &run.replay);
+        let reason = match run.violations.first() {
+            Some(violation) => format!("{}: {}", violation.check, violation.message),
+            None => line.remarks.join("; "),
+        };
+        console.verdict(verdict, &format!("{verdict}: seed {seed:#x}: {reason}\n  replay:    {replay}"));
+    }
+    if let Some(differs) = &line.differs {
+        print_error(&format!("seed {seed:#x}: {differs}"));
+    }
+}
+
+/// Returns the files that are written at the end of a soak. A new output format only needs an entry here.
+pub(crate) fn pages(invocation: &Invocation, summary: &SoakSummary) -> anyhow::Result<SoakPages> {
+    Ok(SoakPages {
+        summary: Some(serde_json::to_string_pretty(summary)? + "\n"),
+        others: vec![(JUNIT, junit_for(invocation, summary)), ("index.html", index_for(invocation, summary))],
+    })
+}
+
+/// Prints annotations and writes the step summary if the command runs in GitHub Actions.
+pub(crate) fn publish(invocation: &Invocation, summary: &SoakSummary) -> anyhow::Result<()> {
+    if std::env::var("GITHUB_ACTIONS").is_ok_and(|value| value == "true") {
+        annotations_for(invocation, summary).lines().for_each(print_workflow_command);
+    }
+    if let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY").filter(|path| !path.is_empty()) {
+        append_file(Path::new(&path), &step_summary_for(invocation, summary))?;
+    }
+    Ok(())
+}
+
+/// Prints the summary of a soak.
+pub(crate) fn print_summary(console: &Console, summary: &SoakSummary) {
+    let SoakSummary { verdict, mode, workload, verdicts, .. } = summary;
+    let seeds = pluralize(summary.seeds, "seed");
+    console.verdict(*verdict, &format!("{verdict}: {seeds} of {mode} {workload}: {verdicts}"));
+    let lines = summary_lines(summary).into_iter().chain(configuration_lines(summary));
+    for (name, text) in lines.chain(failure_lines(summary)) {
+        console.say(format!("  {name:<12} {text}"));
+    }
+    for (family, line) in &summary.recovery {
+        let (first, full) = (line.first_ms, line.full_ms);
+        console.detail(format!(
+            "  {:<12} after {family} faults: median {} ms to the first operation, {} ms to full service; at most {} ms and \
+             {} ms",
+            "recovery", first.p50, full.p50, first.max, full.max
+        ));
+    }
+    for table in &summary.coverage {
+        console.say(format!("  {:<12} {}", "coverage", coverage_text(table)));
+        console.detail(table.text());
+    }
+    console.say(format!("  {:<12} {}/index.html", "results", summary.results));
+    let stored = summary.failures.iter().filter(|failure| failure.results.is_some()).count() as u64;
+    if verdicts.invalid > stored {
+        print_line(&format!(
+            "  {} stored in full; the limit is {FAILURES_PER_CAUSE_MAX} per cause and {FAILURES_MAX} in total. Run the \
+             others again with `squall run --seed`",
+            pluralize(stored, "failure")
+        ));
+    }
+}
+
+/// Returns the lines that the summary of every soak has, each with its name.
+fn summary_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
+    let operations = summary.operations;
+    let (first, all) = (summary.recovery_first_ms, summary.recovery_all_ms);
+    let fault = |(family, counts): (&String, &squall_engine::trial::record::FaultCounts)| {
+        format!("{} {family} ({} effective)", counts.injected, counts.effective)
+    };
+    let faults: Vec<String> = summary.faults.iter().map(fault).collect();
+    let mut lines = vec![
+        (
+            "operations",
+            format!(
+                "{} ok, {} fail, {} info; {} ok per seed (median)",
+                operations.ok, operations.fail, operations.info, summary.completed_operations_per_seed_median
+            ),
+        ),
+        ("faults", if faults.is_empty() { "none".into() } else { faults.join(", ") }),
+        (
+            "recovery",
+            format!(
+                "median {} ms to the first operation, {} ms to all keys; at most {} ms and {} ms",
+                first.p50, all.p50, first.max, all.max
+            ),
+        ),
+        (
+            "time",
+            format!(
+                "{} simulated in {}, with {} of CPU time",
+                duration(summary.simulated_ms),
+                duration(summary.elapsed_ms),
+                duration(summary.cpu_ms)
+            ),
+        ),
+        (
+            "speed",
+            format!(
+                "{:.0} seeds and {:.0} operations per minute of CPU time",
+                summary.seeds_per_cpu_minute, summary.operations_per_cpu_minute
+            ),
+        ),
+    ];
+    if let Some(bound) = summary.failure_probability_max {
+        let percent = two_digits(100.0 * bound);
+        lines.push((
+            "confidence",
+            format!("a seed fails with a probability under {percent} % (95 % confidence)"),
+        ));
+    }
+    lines.extend(summary.common_remarks.iter().map(|remark| ("in all seeds", remark.clone())));
+    if summary.outside_model > 0 {
+        let seeds = pluralize(summary.outside_model, "seed");
+        lines.push(("fault model", format!("{seeds} had faults that the mode does not promise to survive")));
+    }
+    lines
+}
+
+/// Returns a line with the verdicts of each mode and workload, if the soak ran several.
+fn configuration_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
+    if summary.configurations.len() < 2 {
+        return Vec::new();
+    }
+    let line = |line: &squall_pipeline::soak::ConfigurationLine| {
+        let name = format!("{} {}", line.mode, line.workload);
+        ("", format!("{name:<28} {}", line.verdicts))
+    };
+    summary.configurations.iter().map(line).collect()
+}
+
+/// Returns the number of reached pairs of event and fault, and the first holes.
+fn coverage_text(table: &CoverageTable) -> String {
+    let ((reached, possible), holes) = (table.reached_and_possible(), table.holes_summarized());
+    let mode = table.mode().name();
+    let mut text = format!("{mode}: {reached} of {possible} pairs of event and fault family reached");
+    if !holes.is_empty() {
+        text += &format!("; missing: {}", holes[..holes.len().min(HOLES_MAX)].join(", "));
+    }
+    if holes.len() > HOLES_MAX {
+        text += &format!(" and {} more", holes.len() - HOLES_MAX);
+    }
+    if !table.refuted().is_empty() {
+        text += &format!("; listed as impossible, but seen: {}", table.refuted().join(", "));
+    }
+    text
+}
+
+/// Returns some lines for each cause of failure: its name, its story, and the report of its smallest run.
+fn failure_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    for group in summary.groups.iter().take(GROUPS_MAX) {
+        let label = if group.is_known { "known cause" } else { "cause" };
+        lines.push((label, format!("{}: {}", group.title(), pluralize(group.seeds, "seed"))));
+        let Some(example) = group.example.as_ref().filter(|_| !group.is_known) else { continue };
+        lines.extend(group.story().lines().map(|line| ("", line.to_owned())));
+        let shrunk = if example.shrunk.is_some() { "/shrunk" } else { "" };
+        lines.push(("", format!("report: {}{shrunk}/report.html", example.results)));
+    }
+    if summary.groups.len() > GROUPS_MAX {
+        lines.push(("", format!("and {} more causes", summary.groups.len() - GROUPS_MAX)));
+    }
+    lines
+}

@@ -1,0 +1,117 @@
+//! `squall verify`: verifies the proof of a verdict on a recorded history, without judging the history again.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Args;
+use serde_json::{Map, Value};
+use squall_checker::Bounds;
+use squall_checker::format::{Format, Limits, read, read_with_columns};
+use squall_checker::judge::CertifiedVerdict;
+
+use squall_pipeline::clocks::Stopwatch;
+
+use super::check::inputs::find_histories;
+use super::console::print_line;
+use super::exit::Exit;
+use super::flags::{self, OutputFlags};
+
+/// Verify the proof of a verdict, which `squall check --certificate` wrote
+///
+/// The proof is checked by independent code that does not judge the history again. The exit code is 0 if the verdict is
+/// proven, whichever it is, 1 if it is not, and 3 if the proof is missing or too large.
+#[derive(Args, Debug)]
+pub(super) struct VerifyCommand {
+    /// The history: a file, also compressed (.gz, .zst); the directory of a Jepsen test; or - for stdin
+    #[arg(value_name = "HISTORY")]
+    history: PathBuf,
+    /// The file that `squall check --certificate` wrote
+    #[arg(value_name = "CERTIFICATE")]
+    certificate: PathBuf,
+    /// The consistency level with which the history was checked; needed only for a proof file of an early release, which does
+    /// not record it
+    /// [default: strict-serializable]
+    #[arg(long, value_name = "NAME")]
+    level: Option<String>,
+    /// How failed compare-and-sets were treated when the history was checked (see `squall check --help`); needed only for a
+    /// proof file of an early release, which does not record it [default: evidence]
+    #[arg(long, value_name = "NAME")]
+    failed_cas: Option<String>,
+    /// The time limit for verifying; if it is reached, the verdict counts as not proven
+    #[arg(long, value_name = "TIME", value_parser = flags::duration)]
+    timeout: Option<Duration>,
+    #[command(flatten)]
+    output: OutputFlags,
+}
+
+impl VerifyCommand {
+    pub(super) fn execute(self) -> anyhow::Result<Exit> {
+        let (console, stopwatch) = (self.output.console(), Stopwatch::start());
+        let is_over = || self.timeout.is_some_and(|timeout| stopwatch.wall() >= timeout);
+        let bounds = Bounds { should_stop: &is_over, ..Bounds::default() };
+        let certificate = self.certificate.display();
+        let expected = "give the file that `squall check --certificate` wrote";
+        let text = std::fs::read(&self.certificate)
+            .with_context(|| format!("cannot read {certificate}; {expected}"))?;
+        let unreadable = || format!("{certificate} is not a certificate; {expected}");
+        let mut fields: Map<String, Value> = serde_json::from_slice(&text).with_context(unreadable)?;
+        let sources = find_histories(&self.history)?;
+        let [source] = sources.as_slice() else {
+            anyhow::bail!(
+                "{} has {} histories, but a certificate is for one; give the file of that one",
+                self.history.display(),
+                sources.len()
+            )
+        };
+        let (name, (bytes, _)) = (source.name(), source.read()?);
+        let names_settings = fields.contains_key("format");
+        if names_settings {
+            let has_flags = self.level.is_some() || self.failed_cas.is_some();
+            anyhow::ensure!(!has_flags, "{certificate} names its settings; remove --level and --failed-cas");
+        } else {
+            self.add_settings(&mut fields, read(&name, &bytes, None, Limits::default())?.format());
+        }
+        let certified: CertifiedVerdict = serde_json::from_value(fields.into()).with_context(unreadable)?;
+        let (format, model) = certified.format_and_model().with_context(unreadable)?;
+        let recorded =
+            read_with_columns(&name, &bytes, Some(format), Limits::default(), certified.columns())?;
+        let (verdict, proven) = (certified.verdict, certified.verify(&recorded, model, &bounds)?);
+        let exit = match &proven {
+            Ok(()) => Exit::Valid,
+            Err(reason) if reason.is_undecided() => Exit::Unknown,
+            Err(_) => Exit::Invalid,
+        };
+        match &proven {
+            Ok(()) => console.say(format!("proven: {name} is {verdict} (model {model})")),
+            Err(reason) => {
+                print_line(&format!("not proven: {certificate} says that {name} is {verdict}; {reason}"))
+            }
+        }
+        if exit == Exit::Invalid && !names_settings {
+            print_line(
+                "  it does not name the --level and --failed-cas of its check; if these were given, repeat them",
+            );
+        }
+        if self.output.json {
+            console.json(&serde_json::json!({
+                "schema": 1,
+                "file": name,
+                "model": model.name(),
+                "verdict": verdict,
+                "proven": proven.is_ok(),
+                "reason": proven.err().map(|reason| reason.to_string()),
+            }))?;
+        }
+        Ok(exit)
+    }
+
+    /// Adds the fields that the certificates of the first release lack.
+    fn add_settings(&self, fields: &mut Map<String, Value>, format: Format) {
+        let level = self.level.as_deref().unwrap_or("strict-serializable");
+        let failed_cas = self.failed_cas.as_deref().unwrap_or("evidence");
+        for (field, value) in [("format", format.name()), ("level", level), ("failed_cas", failed_cas)] {
+            fields.insert(field.into(), value.into());
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! The clocks of the real world, for the names of results and for figures that people read.
+//!
+//! A run never reads these clocks: it has simulated time only.
+
+use std::cell::Cell;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use cpu_time::{ProcessTime, ThreadTime};
+
+/// The last second of the year 9999. The text formats of a time have four digits for the year.
+const TIME_MAX: Duration = Duration::from_secs(253_402_300_799);
+
+/// Measures the wall time since its creation.
+#[derive(Clone, Copy, Debug)]
+pub struct Stopwatch {
+    started: Instant,
+}
+
+impl Stopwatch {
+    #[expect(clippy::disallowed_methods, reason = "wall time, shown to people and never given to a run")]
+    pub fn start() -> Self {
+        Self { started: Instant::now() }
+    }
+
+    /// Returns the wall time since the stopwatch was started.
+    pub fn wall(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    /// Returns the wall time since the stopwatch was started, in milliseconds.
+    pub fn wall_ms(&self) -> u64 {
+        saturated(self.wall().as_millis())
+    }
+}
+
+/// Converts a count of milliseconds or microseconds; it saturates at the largest `u64`.
+pub fn saturated(count: u128) -> u64 {
+    u64::try_from(count).unwrap_or(u64::MAX)
+}
+
+/// Returns the processor time of this process; zero if the system does not report it.
+pub fn process_cpu_time() -> Duration {
+    ProcessTime::try_now().map(|now| now.as_duration()).unwrap_or_default()
+}
+
+thread_local! {
+    /// The processor time that other threads and programs have used for this thread.
+    static DELEGATED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// Charges the current thread with the processor time of a run that had threads or programs of its own.
+pub(crate) fn charge_thread(time: Duration) {
+    DELEGATED.set(DELEGATED.get() + time);
+}
+
+/// Returns the processor time of the current thread and of its runs; zero if the system does not report it.
+pub(crate) fn thread_cpu_time() -> Duration {
+    ThreadTime::try_now().map(|now| now.as_duration()).unwrap_or_default() + DELEGATED.get()
+}
+
+/// Returns the microseconds of processor time that the current thread has used since `began`.
+pub(crate) fn thread_cpu_us_since(began: Duration) -> u64 {
+    saturated(thread_cpu_time().saturating_sub(began).as_micros())
+}
+
+/// A time in UTC, in two text formats.
+#[derive(Clone, Debug)]
+pub struct Timestamp {
+    /// The time as people read it: `2026-07-12T10:15:00Z`.
+    pub text: String,
+    /// The time as a part of a file name: `20260712T101500Z`.
+    pub stamp: String,
+}
+
+impl Timestamp {
+    #[expect(clippy::disallowed_methods, reason = "the name of a folder of results; never given to a run")]
+    pub fn now() -> Self {
+        Self::at(SystemTime::now())
+    }
+
+    /// Formats a time. One before 1970 or after 9999, from a clock that is wrong, becomes the nearest year between.
+    fn at(time: SystemTime) -> Self {
+        let time = time.clamp(UNIX_EPOCH, UNIX_EPOCH + TIME_MAX);
+        let text = humantime::format_rfc3339_seconds(time).to_string();
+        let stamp = text.chars().filter(|letter| letter.is_ascii_alphanumeric()).collect();
+        Self { text, stamp }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_clock_gives_the_nearest_possible_time() {
+        let (year, stamp) = (Duration::from_secs(366 * 24 * 60 * 60), |time| Timestamp::at(time).stamp);
+        assert_eq!(stamp(UNIX_EPOCH + year), "19710102T000000Z");
+        assert_eq!(stamp(UNIX_EPOCH - year), "19700101T000000Z");
+        assert_eq!(stamp(UNIX_EPOCH + year * 9_000), "99991231T235959Z");
+    }
+}

@@ -1,0 +1,3 @@
+//! The released functions and types that Squall itself does not use.
+
+pub(crate) mod names;

@@ -1,0 +1,172 @@
+//! The built-in cluster as a system under test. The configuration of a run names its mode, its size and its workload.
+
+use std::sync::{Arc, LazyLock};
+
+use squall_cluster::bugs::{Bug, Mode};
+
+use squall_engine::built_in::BuiltInCluster;
+use squall_engine::nemesis::{self, Selection};
+use squall_engine::trial::{
+    InvalidPlan, Outcome, PlanSettings, PlantedBug, RunConfig, RunOptions, Simulator,
+};
+
+use super::config::{ExperimentConfig, steps_per_client};
+use super::error::ExperimentError;
+use super::names::{
+    UnknownName, create_workload, find_scenario, parse_bug, parse_mode, parse_read_path, parse_simulator,
+};
+use super::scenarios::Scenario;
+use super::tested_system::{OwnSystem, Subject, TestedSystem, Traits};
+use super::{ClusterPlan, ClusterWorkload, Experiment, MODES, check_steps};
+
+/// The longest time that a client needs for one operation without faults, with the pause before it, in milliseconds.
+const STEP_MS_MAX: u64 = 400;
+
+#[derive(Debug)]
+pub(super) struct BuiltIn;
+
+impl OwnSystem for BuiltIn {
+    fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan {
+        cluster_and_workload(&settings.config).1.plan(settings, seed)
+    }
+
+    fn check(&self, plan: &ClusterPlan) -> Result<(), ExperimentError> {
+        plan.check()?;
+        let workload = check_config(&plan.config, parse_mode(&plan.config.mode)?)?;
+        check_steps(plan)?;
+        Ok(workload.check(plan)?)
+    }
+
+    fn bugs(&self) -> &[String] {
+        static NAMES: LazyLock<Vec<String>> =
+            LazyLock::new(|| Bug::ALL.iter().map(|bug| bug.name().to_owned()).collect());
+        &NAMES
+    }
+
+    fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
+        let (cluster, workload) = cluster_and_workload(&plan.config);
+        workload.run(&cluster, plan, options)
+    }
+}
+
+impl Subject for BuiltIn {
+    fn runner(&self) -> &dyn OwnSystem {
+        self
+    }
+
+    fn has_mode(&self, mode: &str) -> bool {
+        MODES.iter().any(|(_, name, _)| *name == mode)
+    }
+
+    fn options(&self) -> RunOptions {
+        RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() }
+    }
+
+    fn traits(&self) -> Traits {
+        Traits { second_simulator: Some(Simulator::Turmoil), is_slow: false, is_in_squall: true }
+    }
+
+    fn experiment(
+        &self,
+        system: &TestedSystem,
+        requested: &ExperimentConfig,
+    ) -> Result<Experiment, ExperimentError> {
+        let default = RunConfig::default();
+        let scenario = requested.scenario.as_deref().map(find_scenario).transpose()?;
+        let mode_of_scenario = scenario.map(|scenario| scenario.mode.name().to_owned());
+        let mode_name = requested.mode.clone().or(mode_of_scenario).unwrap_or(default.mode);
+        let mode = parse_mode(&mode_name)?;
+        let workload_name = requested.workload.clone().unwrap_or(default.workload);
+        create_workload(&workload_name, 1)?;
+        let selection =
+            scenario.map(|scenario| scenario.nemesis.to_owned()).or_else(|| requested.nemesis.clone());
+        let selection =
+            selection.unwrap_or(if requested.plan.is_some() { "none".into() } else { default.nemesis });
+        let nemesis: Selection = selection.parse()?;
+        let reads = scenario.map_or(default.reads, |scenario| scenario.reads);
+        let clients = requested.clients.unwrap_or(default.clients);
+        let steps_per_client =
+            requested.operations.map(|total| steps_per_client(total, clients)).transpose()?;
+        let duration_of_steps = steps_per_client.map(|steps| (u64::from(steps) + 1) * STEP_MS_MAX);
+        let recovery_ms = if mode == Mode::Sharded { 5_000 } else { default.recovery_ms };
+        let bugs = requested.bugs.iter().map(|name| Ok(parse_bug(name)?.name().to_owned()));
+        let config = RunConfig {
+            mode: mode_name,
+            workload: workload_name,
+            nemesis: match (&requested.scenario, &requested.plan) {
+                (Some(name), _) => format!("scenario {name}"),
+                (_, Some(plan)) => format!("plan {}", plan.file_name()),
+                _ => selection,
+            },
+            nodes: requested.nodes.unwrap_or(default_nodes(mode)),
+            clients,
+            keys: requested.keys.unwrap_or(default.keys),
+            duration_ms: requested.duration_ms.or(duration_of_steps).unwrap_or(default.duration_ms),
+            gap_max_ms: scenario.map_or(0, |scenario| scenario.gap_max_ms),
+            reads: requested.reads.as_deref().map(parse_read_path).transpose()?.unwrap_or(reads),
+            bugs: bugs.collect::<Result<_, UnknownName>>()?,
+            recovery_ms: requested.recovery_ms.unwrap_or(recovery_ms),
+            ..RunConfig::default()
+        };
+        check_config(&config, mode)?;
+        let mut faults = scenario.and_then(Scenario::faults);
+        if let Some(faults) = &faults {
+            nemesis::validate(faults, &config.topology()).map_err(InvalidPlan::from)?;
+        }
+        if let Some(plan) = &requested.plan {
+            faults = Some(plan.faults(&config)?);
+        }
+        let simulator = requested.simulator.as_deref().map(parse_simulator).transpose()?;
+        let simulator = simulator.unwrap_or(self.options().simulator);
+        Ok(Experiment {
+            system: system.clone(),
+            settings: PlanSettings { config, nemesis, steps_per_client, swarm: true },
+            options: RunOptions { simulator, until_breach: requested.until_breach, ..RunOptions::default() },
+            faults,
+            may_leave_model: requested.plan.is_some(),
+        })
+    }
+}
+
+/// Returns the cluster and the workload that a checked configuration names.
+pub(crate) fn cluster_and_workload(config: &RunConfig) -> (BuiltInCluster, Arc<dyn ClusterWorkload>) {
+    let mode = parse_mode(&config.mode).expect("plans are checked before they are run");
+    let workload =
+        create_workload(&config.workload, config.keys).expect("plans are checked before they are run");
+    (BuiltInCluster::new(mode, config.nodes), workload)
+}
+
+/// Checks that the mode, the workload and the bugs of a configuration fit each other. Returns the workload.
+fn check_config(config: &RunConfig, mode: Mode) -> Result<Arc<dyn ClusterWorkload>, ExperimentError> {
+    config.check()?;
+    for name in &config.bugs {
+        // In a plan, a bug may be switched off on one node.
+        let bug = PlantedBug::parse(name).map_or_else(|| parse_bug(name), |planted| Ok(planted.bug))?;
+        if !bug.modes().contains(&mode) {
+            let possible: Vec<_> = bug.modes().iter().map(|mode| mode.name()).collect();
+            return Err(ExperimentError::BugElsewhere {
+                bug: bug.name(),
+                mode: config.mode.clone(),
+                possible: possible.join(" or "),
+            });
+        }
+    }
+    let workload = create_workload(&config.workload, config.keys)?;
+    if !workload.suits(mode) {
+        let possible = MODES.iter().filter(|(mode, ..)| workload.suits(*mode)).map(|(_, name, _)| *name);
+        return Err(ExperimentError::WorkloadElsewhere {
+            workload: config.workload.clone(),
+            mode: config.mode.clone(),
+            possible: possible.collect::<Vec<_>>().join(" or "),
+        });
+    }
+    Ok(workload)
+}
+
+fn default_nodes(mode: Mode) -> u32 {
+    match mode {
+        Mode::Single => 1,
+        Mode::Paxos | Mode::PrimaryBackup => 5,
+        Mode::Sharded => 7,
+    }
+}

@@ -1,0 +1,138 @@
+//! Looks up what people select by name, and suggests the nearest name for an unknown one.
+
+use std::sync::Arc;
+
+use squall_cluster::bugs::{Bug, Mode};
+use squall_model::protocols::ReadPath;
+
+use squall_engine::built_in::{ClusterWorkload, cluster_workloads};
+use squall_engine::trial::Simulator;
+
+use super::MODES;
+use super::scenarios::{SCENARIOS, Scenario};
+
+/// The lowest similarity of two names at which one is suggested for the other.
+const SIMILARITY_MIN: f64 = 0.7;
+
+/// The error for a name that does not exist, with advice for the user.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("unknown {what} {name:?}; {}", advice(self))]
+pub struct UnknownName {
+    /// The kind of thing that was looked up, for example `workload`.
+    pub what: &'static str,
+    /// The name that does not exist.
+    pub name: String,
+    /// The existing name that is most similar, if one is similar enough.
+    pub suggestion: Option<String>,
+    /// All existing names of this kind.
+    pub known: Vec<String>,
+}
+
+/// The kinds of things whose names `squall list` prints.
+const LISTED: [&str; 7] = ["mode", "workload", "bug", "scenario", "model", "format", "level"];
+
+/// Returns the suggestion, and the command that lists all names. A short list of names is returned directly.
+fn advice(UnknownName { what, suggestion, known, .. }: &UnknownName) -> String {
+    let suggestion = suggestion.as_ref().map_or(String::new(), |name| format!("did you mean {name}? "));
+    let others = if LISTED.contains(what) && known.len() > 3 {
+        format!("`squall list {what}s` shows all {what}s")
+    } else {
+        format!("use {}", known.join(" or "))
+    };
+    suggestion + &others
+}
+
+impl UnknownName {
+    /// Returns the error for a name that is not among `known`.
+    pub fn new(what: &'static str, name: &str, known: &[&str]) -> Self {
+        assert!(!known.contains(&name), "the name is known");
+        let nearest = known
+            .iter()
+            .map(|candidate| (strsim::jaro_winkler(&name.to_lowercase(), candidate), *candidate))
+            .max_by(|(one, _), (other, _)| one.total_cmp(other));
+        let suggestion =
+            nearest.filter(|(similarity, _)| *similarity >= SIMILARITY_MIN).map(|(_, near)| near.to_owned());
+        let known = known.iter().map(|known| (*known).to_owned()).collect();
+        Self { what, name: name.to_owned(), suggestion, known }
+    }
+}
+
+/// Returns the item with this name. `what` is the kind of the items for the error message.
+fn find<T: Copy>(
+    what: &'static str,
+    name: &str,
+    items: &[T],
+    name_of: impl Fn(T) -> &'static str,
+) -> Result<T, UnknownName> {
+    let found = items.iter().copied().find(|item| name_of(*item) == name);
+    found.ok_or_else(|| {
+        UnknownName::new(what, name, &items.iter().map(|item| name_of(*item)).collect::<Vec<_>>())
+    })
+}
+
+/// Returns the cluster's mode with this name.
+///
+/// # Errors
+///
+/// If the name is unknown.
+pub fn parse_mode(name: &str) -> Result<Mode, UnknownName> {
+    find("mode", name, MODES, |(_, name, _)| name).map(|(mode, ..)| mode)
+}
+
+/// Creates the workload with this name and number of keys.
+///
+/// # Errors
+///
+/// If the name is unknown.
+pub fn create_workload(name: &str, keys: u32) -> Result<Arc<dyn ClusterWorkload>, UnknownName> {
+    find("workload", name, cluster_workloads(), |(_, name, _)| name).map(|(create, ..)| create(keys))
+}
+
+/// Returns the planted bug with this name or number.
+///
+/// # Errors
+///
+/// If the name is unknown.
+pub fn parse_bug(name: &str) -> Result<Bug, UnknownName> {
+    Bug::parse(name).map_or_else(|| find("bug", name, Bug::ALL, Bug::name), Ok)
+}
+
+/// Returns the simulator with this name.
+///
+/// # Errors
+///
+/// If the name is unknown.
+pub fn parse_simulator(name: &str) -> Result<Simulator, UnknownName> {
+    find("simulator", name, &Simulator::ALL, Simulator::name)
+}
+
+pub(super) fn parse_read_path(name: &str) -> Result<ReadPath, UnknownName> {
+    find("read path", name, &ReadPath::ALL, ReadPath::name)
+}
+
+/// Returns the scenario with this name.
+///
+/// # Errors
+///
+/// If the name is unknown.
+pub fn find_scenario(name: &str) -> Result<&'static Scenario, UnknownName> {
+    find("scenario", name, &SCENARIOS.iter().collect::<Vec<_>>(), |scenario| scenario.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_similar_name_is_suggested_and_a_different_one_is_not() {
+        let known = ["register", "append", "kv", "set"];
+        insta::assert_snapshot!(
+            UnknownName::new("workload", "apend", &known),
+            @r#"unknown workload "apend"; did you mean append? `squall list workloads` shows all workloads"#
+        );
+        insta::assert_snapshot!(
+            UnknownName::new("workload", "zzz", &known),
+            @r#"unknown workload "zzz"; `squall list workloads` shows all workloads"#
+        );
+    }
+}

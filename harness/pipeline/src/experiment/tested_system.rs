@@ -1,0 +1,171 @@
+//! The system under test, which commands get as an argument: the built-in cluster, a user's Rust system, or programs.
+//!
+//! Runs, soaks, shrinking and searches know a system only through [`TestedSystem`]. Where they treat systems differently,
+//! they ask for one of its [`Traits`].
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use crate::invocation::Invocation;
+use crate::store::{build_id, files_id};
+use squall_engine::nemesis::Selection;
+use squall_engine::trial::{
+    InvalidPlan, MAELSTROM_MODE, Outcome, PlanSettings, RunOptions, SERVERS_MODE, Simulator,
+};
+
+use super::built_in::BuiltIn;
+use super::left_out::LeftOut;
+use super::{ClusterPlan, Experiment, ExperimentConfig, ExperimentError};
+
+/// A system under a workload. The steps of its plans are JSON values, so that all plans have one type.
+pub trait OwnSystem: fmt::Debug + Send + Sync {
+    /// Generates the plan that a seed stands for under these settings.
+    fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan;
+
+    /// Checks that the system can run a plan.
+    ///
+    /// # Errors
+    ///
+    /// The first reason for which it cannot.
+    fn check(&self, plan: &ClusterPlan) -> Result<(), ExperimentError>;
+
+    /// Returns the names of the bugs that plans can switch on.
+    fn bugs(&self) -> &[String];
+
+    /// Runs a plan that has passed [`check`](Self::check).
+    fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome;
+}
+
+/// A kind of system: how it runs plans, and which experiment the flags of a command select.
+pub(super) trait Subject: fmt::Debug + Send + Sync {
+    /// Returns the part that generates, checks and runs plans.
+    fn runner(&self) -> &dyn OwnSystem;
+
+    /// Returns true if the plans of this mode are for this system.
+    fn has_mode(&self, mode: &str) -> bool;
+
+    /// Returns the options of runs for which none are requested.
+    fn options(&self) -> RunOptions;
+
+    fn traits(&self) -> Traits;
+
+    /// Checks a configuration and creates its experiment on `system`, whose subject this is.
+    fn experiment(
+        &self,
+        system: &TestedSystem,
+        requested: &ExperimentConfig,
+    ) -> Result<Experiment, ExperimentError>;
+}
+
+/// The properties in which systems differ for the code that tests them.
+#[derive(Clone, Copy, Debug)]
+pub struct Traits {
+    /// Another simulator that gives the same runs. Shrunk plans are confirmed in it.
+    pub second_simulator: Option<Simulator>,
+    /// True if a run takes long enough that searches must save runs.
+    pub(crate) is_slow: bool,
+    /// True if the crate `squall` has the system's code: a plan alone is then a test, and the catalogues of planted bugs and
+    /// of protocol events apply.
+    pub is_in_squall: bool,
+}
+
+/// A system under test, with the names by which results refer to it.
+#[derive(Clone, Debug)]
+pub struct TestedSystem {
+    pub(super) subject: Arc<dyn Subject>,
+    invocation: Invocation,
+    /// The part of the build's identity that stands for the files of the system.
+    files_id: String,
+    /// True for programs that run in real time.
+    pub(super) is_in_real_time: bool,
+    /// The number of runs of this value and its clones, and their processor time.
+    pub(super) usage: Arc<Mutex<(u64, Duration)>>,
+}
+
+impl TestedSystem {
+    pub(super) fn new(subject: impl Subject + 'static) -> Self {
+        Self {
+            subject: Arc::new(subject),
+            invocation: Invocation::default(),
+            files_id: String::new(),
+            is_in_real_time: false,
+            usage: Arc::default(),
+        }
+    }
+
+    /// Returns the built-in cluster, in all its modes.
+    pub fn built_in() -> Self {
+        Self::new(BuiltIn)
+    }
+
+    /// Returns this system with the way in which commands name it, and the files that make a build of it.
+    pub fn named(self, invocation: Invocation, files: &[PathBuf]) -> Self {
+        Self { invocation, files_id: files_id(files), ..self }
+    }
+
+    /// Returns this system as one whose programs run in real time, or not.
+    pub(crate) fn in_real_time(self, is_in_real_time: bool) -> Self {
+        Self { is_in_real_time, ..self }
+    }
+
+    /// Returns the number of runs so far, and their processor time.
+    pub fn usage(&self) -> (u64, Duration) {
+        *self.usage.lock().expect("no panic while it is held")
+    }
+
+    /// Returns true if the nodes are programs.
+    pub(crate) fn has_programs(&self) -> bool {
+        [SERVERS_MODE, MAELSTROM_MODE].into_iter().any(|mode| self.subject.has_mode(mode))
+    }
+
+    pub fn invocation(&self) -> &Invocation {
+        &self.invocation
+    }
+
+    /// Returns the identity of the build of Squall and of the system.
+    pub fn build(&self) -> String {
+        format!("{}{}", build_id(), self.files_id)
+    }
+
+    pub fn traits(&self) -> Traits {
+        self.subject.traits()
+    }
+
+    /// Returns the simulator of runs for which none is requested.
+    pub fn simulator(&self) -> Simulator {
+        self.subject.options().simulator
+    }
+
+    /// Returns the names of the bugs that plans can switch on.
+    pub fn bugs(&self) -> &[String] {
+        self.subject.runner().bugs()
+    }
+
+    /// Checks a configuration and creates its experiment.
+    pub fn experiment(&self, requested: &ExperimentConfig) -> Result<Experiment, ExperimentError> {
+        let experiment = self.subject.experiment(self, requested)?;
+        match LeftOut::find(experiment.config(), self.is_in_real_time) {
+            Some(LeftOut { remark, is_everything: true }) if self.is_in_real_time => {
+                Err(InvalidPlan::Contradiction(format!("{remark}: select others, or remove --real-time"))
+                    .into())
+            }
+            _ => Ok(experiment),
+        }
+    }
+
+    /// Returns the experiment that can run a plan. A plan names its mode, so one of the built-in cluster always runs there.
+    pub(crate) fn experiment_of(&self, plan: &ClusterPlan) -> Result<Experiment, ExperimentError> {
+        let system = if self.subject.has_mode(&plan.config.mode) {
+            self.clone()
+        } else {
+            Self { usage: Arc::clone(&self.usage), ..Self::built_in() }
+        };
+        system.subject.runner().check(plan)?;
+        let config = plan.config.clone();
+        let settings =
+            PlanSettings { config, nemesis: Selection::None, steps_per_client: None, swarm: false };
+        Ok(Experiment::new(system, settings))
+    }
+}

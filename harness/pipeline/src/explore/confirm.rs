@@ -1,0 +1,114 @@
+//! Turns a schedule that breaks a rule into a plan, and runs the plan in the simulators to confirm it.
+
+use std::collections::BTreeMap;
+
+use squall_checker::Verdict;
+use squall_explore::{Cause, DiskAfterCrash, SentMessage, Story};
+use squall_model::node::NodeId;
+use squall_workloads::ScriptedStep;
+
+use crate::experiment::{ClusterPlan, Experiment};
+use squall_engine::nemesis::{DiskFault, DiskLoss, Fault, PlannedFault, ProcessFault, Target};
+use squall_engine::sim::{PlannedAction, PlannedEvent, PlannedSchedule};
+use squall_engine::trial::{Outcome, Simulator};
+
+use super::origin::{Origin, client_events, set_schedule};
+use super::timing::{impossible_timers, time_steps};
+
+/// The number of plans that are tried for a story. A schedule leaves two things to chance, and each plan draws them anew: the
+/// record that is damaged, and the timers after the last step, on which a hang can depend.
+const ATTEMPTS: u32 = 60;
+/// The time by which each of these plans ends its schedule later than the one before, in milliseconds.
+const ATTEMPT_MS: u64 = 7;
+
+/// A schedule that breaks the same rule in a simulated run.
+#[derive(Clone, Debug)]
+pub struct Confirmed {
+    /// The plan of the run.
+    pub plan: ClusterPlan,
+    /// The outcome of the run, with every message recorded.
+    pub outcome: Outcome,
+    /// The timers that fire too early or too late for ordinary clocks; empty if the schedule can happen by itself.
+    pub impossible_timers: Vec<String>,
+}
+
+/// Returns true if a run breaks the rule.
+fn shows(outcome: &Outcome, rule: &str) -> bool {
+    outcome.violations.iter().any(|violation| match rule {
+        "not linearizable" => outcome.checks.iter().any(|check| check.verdict == Verdict::Invalid),
+        "panic" => violation.check == "panic",
+        _ => violation.kind == rule,
+    })
+}
+
+/// Runs the schedule of a story in both simulators. Returns `None` unless both runs break the same rule.
+pub fn confirm(origin: &Origin, story: &Story) -> Option<Confirmed> {
+    let (experiment, plan, first) = repeat(origin, story)?;
+    let outcome = experiment.with_simulator(Simulator::Turmoil).run_traced(&plan);
+    (outcome.digest == first.digest).then(|| Confirmed {
+        plan,
+        outcome,
+        impossible_timers: impossible_timers(story),
+    })
+}
+
+/// Returns a plan that follows a story and breaks its rule in the event loop, with its experiment and its outcome.
+pub(super) fn repeat(origin: &Origin, story: &Story) -> Option<(Experiment, ClusterPlan, Outcome)> {
+    let has_damage = story.steps.iter().any(|step| step.cause == Cause::Crash(DiskAfterCrash::Damaged));
+    (0..if story.is_hang() || has_damage { ATTEMPTS } else { 1 }).find_map(|attempt| {
+        let plan = plan(origin, story, attempt);
+        let experiment = Experiment::from_plan(&plan).ok()?;
+        let outcome = experiment.run(&plan);
+        shows(&outcome, story.rule()).then_some((experiment, plan, outcome))
+    })
+}
+
+/// Returns the plan of the run up to the origin, which goes on with the steps of a story.
+fn plan(origin: &Origin, story: &Story, attempt: u32) -> ClusterPlan {
+    let mut plan = origin.plan.clone();
+    // A restart, a sync of the disk and a message fit between two steps.
+    let (settled, step_ms) = (plan.scheduled_ms(), plan.config.sync_max_ms + 4);
+    let times: Vec<u64> = time_steps(story, step_ms).into_iter().map(|ms| settled.end + ms).collect();
+    let until_ms = times.last().unwrap_or(&settled.end) + step_ms + u64::from(attempt) * ATTEMPT_MS;
+    let mut events = Vec::new();
+    let mut further: Vec<_> = origin.script.iter().map(|client| client.steps.iter()).collect();
+    // The time of the last answer to each client, from which the pause before its next operation counts.
+    let mut answered: BTreeMap<usize, u64> = client_events(&origin.plan, &origin.outcome, false).collect();
+    for (at_ms, step) in times.into_iter().zip(&story.steps) {
+        let client = step.node.0.checked_sub(NodeId::FIRST_CLIENT).map(|client| client as usize);
+        match &step.cause {
+            Cause::Arrival { message: SentMessage { kind, from, to, nth }, .. } => {
+                let action = PlannedAction::Message { kind: kind.clone(), nth: *nth, from: *from, to: *to };
+                events.push(PlannedEvent { at_ms, action });
+            }
+            Cause::Timer(name) => {
+                let action = PlannedAction::Timer { name: name.clone(), node: step.node };
+                events.push(PlannedEvent { at_ms, action });
+            }
+            Cause::Invocation(_) => {
+                let client = client.expect("only clients begin operations");
+                let pause_ms =
+                    u32::try_from(at_ms - answered.get(&client).unwrap_or(&0)).expect("schedules are short");
+                let next = further[client].next().expect("the story follows the script");
+                plan.script[client].steps.push(ScriptedStep { pause_ms, ..next.clone() });
+            }
+            Cause::Crash(disk) => {
+                let target = Target::Server(step.node.0 - 1);
+                let fault = match disk {
+                    DiskAfterCrash::Intact => {
+                        Fault::Process(ProcessFault::Crash { target, loss: DiskLoss::Unsynced })
+                    }
+                    DiskAfterCrash::Damaged => Fault::Disk(DiskFault::BitFlip { target }),
+                    DiskAfterCrash::Empty => Fault::Disk(DiskFault::Wipe { target }),
+                };
+                let id = (attempt + 1..)
+                    .find(|id| plan.faults.iter().all(|fault| fault.id != *id))
+                    .expect("few faults");
+                plan.faults.push(PlannedFault { id, at_ms, for_ms: 1, on: None, fault });
+            }
+        }
+        answered.extend(client.filter(|_| step.ends_operation).map(|client| (client, at_ms)));
+    }
+    set_schedule(&mut plan, PlannedSchedule { from_ms: settled.start, until_ms, events });
+    plan
+}

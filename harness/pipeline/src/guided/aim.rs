@@ -1,0 +1,113 @@
+//! Faults that fall on steps of the protocol, starting with the steps on which the fewest faults have fallen.
+//!
+//! Most bugs of recovery need a crash between two steps that are one message or one sync apart. Drawn plans rarely hit them.
+//! A search that goes through all events and moments in turn has a fault at each of them after a few dozen plans (Gunawi et
+//! al., "FATE and DESTINI: A framework for cloud recovery testing", NSDI 2011). Some crashes fall while messages are sent,
+//! and some strike another server that takes part in the step.
+
+use std::collections::BTreeSet;
+
+use squall_workloads::decide::Draw;
+
+use squall_engine::nemesis::{
+    ClientSide, DiskLoss, Fault, LinkFault, Links, Mode, Moment, PARTIES, PartitionFault, PlannedFault,
+    ProcessFault, SystemKind, Target, Topology, Trigger,
+};
+
+/// The greatest duration of an aimed fault, in milliseconds.
+const FAULT_MS_MAX: u64 = 600;
+/// An aimed fault lasts at most the chaos phase divided by this number.
+const FAULT_FRACTION: u64 = 16;
+/// The probability that an aimed fault is a single crash, in parts per million.
+const CRASH_PPM: u32 = 600_000;
+/// The probability that a crash follows lost messages of the same server, in parts per million. The remaining faults are
+/// cuts and pauses.
+const HALF_SENT_PPM: u32 = 200_000;
+/// The probability that a fault strikes another server that takes part in the step, in parts per million.
+const OTHER_PPM: u32 = 400_000;
+/// A fault at a rare event strikes at most at its third occurrence.
+const NTH_RARE_MAX: u64 = 3;
+/// A fault at a frequent event strikes at most at its sixtieth occurrence.
+const NTH_FREQUENT_MAX: u64 = 60;
+
+/// The events that every server shows, each with true if it is rare.
+const SERVER_EVENTS: [(&str, bool); 3] =
+    [("sync-begun", false), ("reply-during-sync", true), ("renamed", true)];
+
+/// A step of the protocol: the name of an event, true if the event is rare, and a moment of it.
+type ProtocolStep = (&'static str, bool, Moment);
+
+/// The steps of a protocol at which faults are aimed, each once before any is repeated.
+#[derive(Clone, Debug)]
+pub(super) struct Aims {
+    steps: BTreeSet<ProtocolStep>,
+    /// The steps that have no fault in this round yet, sorted.
+    left: Vec<ProtocolStep>,
+}
+
+impl Aims {
+    /// Lists the steps of the protocol of a cluster. They include the start of a server, where recovery begins. Software
+    /// that reports no events has no steps, but a server has those of its disk.
+    pub(super) fn new(topology: &Topology) -> Self {
+        let moments = [Moment::After, Moment::BeforeSync, Moment::BeforeSend];
+        let start = (!topology.events().is_empty()).then_some(("booted", true));
+        let events = topology.events().iter().copied().chain(start);
+        let steps_of = |(event, is_rare)| moments.map(|moment| (event, is_rare, moment));
+        let of_disks = SERVER_EVENTS.into_iter().filter(|_| topology.system == SystemKind::Server);
+        let of_disks = of_disks.map(|(event, is_rare)| (event, is_rare, Moment::After));
+        Self { steps: events.flat_map(steps_of).chain(of_disks).collect(), left: Vec::new() }
+    }
+
+    /// Draws one or two faults at one of the steps with the fewest faults so far.
+    pub(super) fn faults(&mut self, topology: &Topology, draw: &mut Draw) -> Vec<PlannedFault> {
+        if self.steps.is_empty() {
+            return Vec::new();
+        }
+        if self.left.is_empty() {
+            self.left.extend(&self.steps);
+        }
+        let (event, is_rare, moment) = self.left.remove(draw.index(self.left.len()));
+        let nth_max = if is_rare { NTH_RARE_MAX } else { NTH_FREQUENT_MAX };
+        // The smaller of two draws: an early fault leaves time for its consequences.
+        let nth = u32::try_from(draw.range(1..=nth_max).min(draw.range(1..=nth_max))).expect("below 61");
+        let for_ms = draw.range(1..=FAULT_MS_MAX.min(topology.horizon_ms / FAULT_FRACTION).max(1));
+        let at_ms = draw.range(0..=topology.horizon_ms.saturating_sub(for_ms) / 2);
+        let target = draw_target(topology.mode, draw);
+        let planned = |nth, fault| {
+            let on = Some(Trigger { event: event.to_owned(), moment, of: None, nth });
+            PlannedFault { id: 0, at_ms, for_ms, on, fault }
+        };
+        match draw.below(1_000_000) {
+            choice if choice < CRASH_PPM.into() => vec![planned(nth, draw_crash(target, draw))],
+            // From this step on, some of the server's messages are lost. A few steps later it crashes.
+            choice if choice < (CRASH_PPM + HALF_SENT_PPM).into() => {
+                let ppm = u32::try_from(draw.range(300_000..=900_000)).expect("below a million");
+                let loss = LinkFault::Loss { links: Links::From(target), ppm, kinds: Vec::new() };
+                let later = u32::try_from(draw.range(1..=8)).expect("below 9");
+                vec![planned(nth, loss.into()), planned(nth + later, draw_crash(target, draw))]
+            }
+            _ => vec![planned(nth, draw_cut_or_pause(target, draw))],
+        }
+    }
+}
+
+/// Draws the server that a fault strikes: the one whose event it is or, in a sharded cluster, another one that takes part.
+fn draw_target(mode: Mode, draw: &mut Draw) -> Target {
+    let is_other = mode == Mode::Sharded && draw.chance(OTHER_PPM);
+    if is_other { Target::Role { role: *draw.pick(&PARTIES), group: None } } else { Target::Actor }
+}
+
+fn draw_crash(target: Target, draw: &mut Draw) -> Fault {
+    let loss = *draw.pick(&[DiskLoss::Unsynced, DiskLoss::Unsynced, DiskLoss::Torn, DiskLoss::Nothing]);
+    ProcessFault::Crash { target, loss }.into()
+}
+
+fn draw_cut_or_pause(target: Target, draw: &mut Draw) -> Fault {
+    let clients = ClientSide::Follow;
+    match draw.below(4) {
+        0 => PartitionFault::Isolate { target, clients }.into(),
+        1 => PartitionFault::Mute { target, clients }.into(),
+        2 => PartitionFault::Deaf { target, clients }.into(),
+        _ => ProcessFault::Pause { target }.into(),
+    }
+}

@@ -1,0 +1,261 @@
+//! Guided search for failures: plans that reached new coverage are kept and mutated.
+//!
+//! This is greybox fuzzing (Zalewski, "american fuzzy lop", 2013; Böhme et al., "Coverage-based greybox fuzzing as Markov
+//! chain", 2016) on plans of faults. New coverage is an event that never happened during a fault of the same family, or an
+//! abstract state in which the cluster never was. Mutated plans also get faults at the steps of the protocol in turn. A
+//! quarter of the plans are drawn from seeds without changes, so that the search cannot get stuck. The search depends only
+//! on the experiment and its first seed, not on the number of threads.
+
+mod aim;
+mod mutate;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Mutex;
+
+use serde::{Deserialize, Serialize};
+use squall_checker::Verdict;
+use squall_workloads::Decide;
+use squall_workloads::decide::Draw;
+
+use crate::clocks::Stopwatch;
+use crate::experiment::{ClusterPlan, Experiment};
+use crate::soak::{CoverageTable, Panicked, ReachedEvents, in_parallel_until};
+use squall_engine::nemesis::PlannedFault;
+use squall_engine::sim::Coverage;
+use squall_engine::trial::Outcome;
+
+use aim::Aims;
+
+#[doc(hidden)]
+pub use crate::compat::names::in_guided::*;
+
+/// The number of plans that are made before the coverage of their runs is taken into account.
+pub const BATCH: usize = 8;
+/// The largest number of kept plans. If there are more, the one that was mutated most often is dropped.
+const CORPUS_MAX: usize = 512;
+/// The share of plans that are mutated instead of drawn from a seed, in parts per million.
+const MUTATED_PPM: u32 = 750_000;
+/// The number of steps of the protocol at which faults are added to a mutated plan.
+const AIMED: RangeInclusive<u64> = 4..=16;
+
+/// A kept plan, which reached new coverage.
+#[derive(Clone, Debug)]
+struct CorpusEntry {
+    plan: ClusterPlan,
+    /// The number of events and states that no earlier run had reached.
+    news: usize,
+    /// The number of times that the plan was mutated.
+    children: u64,
+}
+
+/// A plan that the search made and that is to be run.
+#[derive(Clone, Debug)]
+pub struct Candidate {
+    /// The plan to run.
+    pub plan: ClusterPlan,
+    /// True if the plan was mutated, false if it was drawn from a seed.
+    pub is_changed: bool,
+}
+
+/// The coverage of one run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunCoverage {
+    /// The events of the run, by family of the faults during which they happened.
+    pub reached: ReachedEvents,
+    /// Hashes of abstract states that no run of an earlier batch had reached.
+    pub states: Vec<u64>,
+}
+
+/// The result of one run. An interrupted search is restored from these results without running its plans again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GuidedRun {
+    /// The number of runs before this one.
+    pub number: u64,
+    /// The verdict of the run.
+    pub verdict: Verdict,
+    /// The digest of all events in the run.
+    pub digest: String,
+    /// True if the plan was mutated, false if it was drawn from a seed.
+    pub is_changed: bool,
+    /// The wall time of the run, in milliseconds.
+    pub elapsed_ms: u64,
+    /// The coverage of the run.
+    #[serde(flatten)]
+    pub coverage: RunCoverage,
+}
+
+/// A guided search: the kept plans, the coverage of all runs, and the random decisions.
+#[derive(Clone, Debug)]
+pub struct GuidedSearch {
+    experiment: Experiment,
+    decide: Decide,
+    seed_first: u64,
+    /// The number of plans that the search has made so far.
+    made: u64,
+    corpus: Vec<CorpusEntry>,
+    covered: CoverageTable,
+    /// Hashes of the abstract states that were reached.
+    states: BTreeSet<u64>,
+    aims: Aims,
+}
+
+impl GuidedSearch {
+    /// Creates a search without any runs. Plans that are not mutated are drawn from the seeds from `seed_first` on.
+    pub fn new(experiment: Experiment, seed_first: u64) -> Self {
+        Self {
+            covered: CoverageTable::new(experiment.mode()),
+            aims: Aims::new(&experiment.config().topology()),
+            experiment,
+            decide: Decide::new(seed_first).derive("guided", &[]),
+            seed_first,
+            made: 0,
+            corpus: Vec::new(),
+            states: BTreeSet::new(),
+        }
+    }
+
+    /// Makes the next [`BATCH`] plans.
+    pub fn batch(&mut self) -> Vec<Candidate> {
+        (0..BATCH).map(|_| self.candidate()).collect()
+    }
+
+    fn candidate(&mut self) -> Candidate {
+        let number = self.made;
+        self.made += 1;
+        let mut draw = self.decide.at("candidate", &[number]);
+        let drawn = self.experiment.plan(self.seed_first.wrapping_add(number));
+        if !draw.chance(MUTATED_PPM) {
+            return Candidate { plan: drawn, is_changed: false };
+        }
+        let parents = self.parents(&mut draw);
+        let topology = drawn.config.topology();
+        let aimed: Vec<PlannedFault> =
+            (0..draw.range(AIMED)).flat_map(|_| self.aims.faults(&topology, &mut draw)).collect();
+        let parents = parents.map(|(first, second)| (&self.corpus[first].plan, &self.corpus[second].plan));
+        match mutate::mutated(parents, &drawn, &aimed, &self.experiment, &mut draw) {
+            Some(plan) => Candidate { plan, is_changed: true },
+            None => Candidate { plan: drawn, is_changed: false },
+        }
+    }
+
+    /// Picks a kept plan to mutate, and another from which it may take faults. `None` if no plan is kept yet.
+    fn parents(&mut self, draw: &mut Draw) -> Option<(usize, usize)> {
+        if self.corpus.is_empty() {
+            return None;
+        }
+        // Of three random plans, the one that was mutated least; among equals, the one with the most new coverage.
+        let order = |at: &usize| (self.corpus[*at].children, usize::MAX - self.corpus[*at].news, *at);
+        let picks = (0..3).map(|_| draw.index(self.corpus.len()));
+        let first = picks.min_by_key(order).expect("three were picked");
+        self.corpus[first].children += 1;
+        Some((first, draw.index(self.corpus.len())))
+    }
+
+    /// Returns the coverage of a run without the states that are known already.
+    fn coverage(&self, coverage: &Coverage) -> RunCoverage {
+        let states = coverage.states.iter().copied().filter(|state| !self.states.contains(state)).collect();
+        RunCoverage { reached: ReachedEvents::from(coverage), states }
+    }
+
+    /// Adds the coverage of a run, and keeps its plan if the coverage is new. Runs must be added in the order of their plans.
+    fn learn(&mut self, candidate: &Candidate, coverage: &RunCoverage) {
+        let mut news = self.covered.add(coverage.reached);
+        news += coverage.states.iter().filter(|state| self.states.insert(**state)).count();
+        if news == 0 {
+            return;
+        }
+        self.corpus.push(CorpusEntry { plan: candidate.plan.clone(), news, children: 0 });
+        if self.corpus.len() > CORPUS_MAX {
+            let most = (0..self.corpus.len()).max_by_key(|at| (self.corpus[*at].children, *at));
+            self.corpus.swap_remove(most.expect("a full corpus is not empty"));
+        }
+    }
+
+    /// Returns the table of the events that happened in all runs, by family of the faults during which they happened.
+    pub fn covered(&self) -> &CoverageTable {
+        &self.covered
+    }
+
+    /// Returns the number of abstract states that the cluster reached in all runs.
+    pub fn states(&self) -> usize {
+        self.states.len()
+    }
+
+    /// Returns the number of plans that are kept to be mutated.
+    pub fn corpus(&self) -> usize {
+        self.corpus.len()
+    }
+
+    /// Runs the next [`BATCH`] plans on several threads and adds their coverage. Returns each plan with its run, in order, or
+    /// nothing if `is_interrupted` returned true before all of them had ended.
+    ///
+    /// Runs that an earlier process has finished are taken from `known`. All others are passed to `take` as soon as they end.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first error of `take`, or a panic of Squall itself.
+    pub fn step<E: From<Panicked>>(
+        &mut self,
+        jobs: usize,
+        known: &mut BTreeMap<u64, GuidedRun>,
+        is_interrupted: &dyn Fn() -> bool,
+        take: &mut dyn FnMut(&GuidedRun) -> Result<(), E>,
+    ) -> Result<Vec<(Candidate, GuidedRun)>, E> {
+        let batch: Vec<(u64, Candidate)> = (self.made..).zip(self.batch()).collect();
+        let missing: Vec<_> =
+            batch.iter().filter(|(number, _)| !known.contains_key(number)).cloned().collect();
+        let (missing, experiment) = (Mutex::new(missing.into_iter()), self.experiment.clone());
+        let next = move || missing.lock().expect("no panic while it is held").next();
+        let work = move |(_, candidate): &(u64, Candidate)| {
+            let stopwatch = Stopwatch::start();
+            (experiment.run(&candidate.plan), stopwatch.wall_ms())
+        };
+        in_parallel_until::<_, _, E>(
+            is_interrupted,
+            jobs,
+            next,
+            work,
+            &mut |(number, candidate), result| {
+                let panicked = |message| Panicked { task: format!("run {number}"), message };
+                let (outcome, elapsed_ms) = result.map_err(panicked)?;
+                let coverage = self.coverage(&outcome.coverage);
+                let (Outcome { verdict, digest, .. }, is_changed) = (outcome, candidate.is_changed);
+                let run = GuidedRun { number, verdict, digest, is_changed, elapsed_ms, coverage };
+                take(&run)?;
+                known.insert(number, run);
+                Ok(())
+            },
+        )?;
+        let run = |(number, candidate)| Some((candidate, known.remove(&number)?));
+        let runs: Vec<_> = batch.into_iter().map(run).collect::<Option<_>>().unwrap_or_default();
+        runs.iter().for_each(|(candidate, run)| self.learn(candidate, &run.coverage));
+        Ok(runs)
+    }
+}
+
+/// Counts the runs until one is invalid, in a guided search or seed after seed. `None` if it takes more than `runs_max`.
+pub fn runs_to_find(experiment: &Experiment, seed_first: u64, runs_max: u64, is_guided: bool) -> Option<u64> {
+    let is_found = |outcome: &Outcome| outcome.verdict == Verdict::Invalid;
+    if !is_guided {
+        let found = |nth: &u64| is_found(&experiment.run(&experiment.plan(seed_first.wrapping_add(*nth))));
+        return (0..runs_max).find(found).map(|nth| nth + 1);
+    }
+    let mut search = GuidedSearch::new(experiment.clone(), seed_first);
+    let mut runs = 0;
+    while runs < runs_max {
+        for candidate in search.batch() {
+            let outcome = experiment.run(&candidate.plan);
+            runs += 1;
+            if is_found(&outcome) {
+                return Some(runs);
+            }
+            let coverage = search.coverage(&outcome.coverage);
+            search.learn(&candidate, &coverage);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests;

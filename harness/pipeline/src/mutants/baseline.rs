@@ -1,0 +1,166 @@
+//! A stored measurement of how soon planted bugs are found, to notice when that gets clearly worse.
+//!
+//! The number of seeds per find is random, and every change of a protocol or a generator changes it. So a bug counts as
+//! worse only above three times its earlier seeds plus ten, and all bugs together above twice their seeds plus ten. A bug
+//! that is no longer found always counts.
+
+use serde::{Deserialize, Serialize};
+
+use squall_engine::trial::record::SCHEMA;
+
+use super::{HuntResult, MutantResults, cost_per_find};
+
+/// A bug counts as worse only above this multiple of its earlier seeds per find, plus [`ADDITIONAL_MAX`].
+const FACTOR_MAX: u64 = 3;
+/// The number of additional seeds that is always tolerated.
+const ADDITIONAL_MAX: u64 = 10;
+/// All bugs together count as worse only above this multiple of their earlier seeds, plus [`ADDITIONAL_MAX`].
+const FACTOR_ALL_MAX: u64 = 2;
+
+/// A stored measurement: the number of seeds after which each planted bug was found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Baseline {
+    /// The version of the file format.
+    pub schema: u32,
+    /// The results, sorted by the names of bug and mode.
+    pub hunts: Vec<BaselineLine>,
+}
+
+/// The number of seeds after which one planted bug was found in one mode.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct BaselineLine {
+    /// The name of the planted bug.
+    pub bug: String,
+    /// The name of the mode in which the bug was searched for.
+    pub mode: String,
+    /// The median number of seeds per find; absent if the bug was not found.
+    pub seeds_median: Option<u64>,
+}
+
+/// The reason why the file of a baseline cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum BaselineError {
+    /// The text is not JSON of a baseline.
+    #[error("line {line}, column {column}: {message}; create the file with `squall mutants --save-baseline`")]
+    Malformed {
+        /// The line of the error, from 1.
+        line: usize,
+        /// The column of the error, from 1.
+        column: usize,
+        /// The message of the JSON parser.
+        message: String,
+    },
+    /// The file has this other version of the format.
+    #[error("the file has schema {0}, not {SCHEMA}; create it again with `squall mutants --save-baseline`")]
+    Schema(u32),
+}
+
+impl Baseline {
+    /// Creates the baseline of a measurement. If a hunt ran in several simulators, the first one counts.
+    pub fn new(results: &MutantResults) -> Self {
+        let mut hunts: Vec<BaselineLine> = results.bugs.iter().flat_map(|bug| &bug.hunts).map(line).collect();
+        hunts.sort_by(|one, other| (&one.bug, &one.mode).cmp(&(&other.bug, &other.mode)));
+        hunts.dedup_by(|next, first| (&next.bug, &next.mode) == (&first.bug, &first.mode));
+        Self { schema: SCHEMA, hunts }
+    }
+
+    /// Parses the text of a baseline file.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the text is not a baseline of this format.
+    pub fn parse(text: &str) -> Result<Self, BaselineError> {
+        let baseline: Self =
+            serde_json::from_slice(text.as_bytes()).map_err(|error| BaselineError::Malformed {
+                line: error.line(),
+                column: error.column(),
+                message: error.to_string(),
+            })?;
+        if baseline.schema == SCHEMA { Ok(baseline) } else { Err(BaselineError::Schema(baseline.schema)) }
+    }
+
+    /// Returns the text of the baseline file, with one line per hunt to make differences readable.
+    pub fn text(&self) -> String {
+        let line = |line: &BaselineLine| serde_json::to_string(line).expect("plain data");
+        let lines: Vec<String> = self.hunts.iter().map(line).collect();
+        format!(
+            "{{\n  \"schema\": {},\n  \"hunts\": [\n    {}\n  ]\n}}\n",
+            self.schema,
+            lines.join(",\n    ")
+        )
+    }
+
+    /// Compares a newer measurement with this one, and describes every bug that is now found clearly later or not at all.
+    pub fn regressions(&self, now: &Self) -> Vec<String> {
+        let mut regressions = Vec::new();
+        let (mut sum_then, mut sum_now) = (0_u64, 0);
+        // The earlier numbers come from a file.
+        let limit = |factor: u64, then: u64| then.saturating_mul(factor).saturating_add(ADDITIONAL_MAX);
+        for then in &self.hunts {
+            let hunted = |line: &&BaselineLine| line.bug == then.bug && line.mode == then.mode;
+            let (Some(line), Some(seeds)) = (now.hunts.iter().find(hunted), then.seeds_median) else {
+                continue;
+            };
+            let name = format!("{} in {}", then.bug, then.mode);
+            match line.seeds_median {
+                None => regressions.push(format!("{name} is no longer found; it took {seeds} seeds")),
+                Some(more) => {
+                    sum_then = sum_then.saturating_add(seeds);
+                    sum_now += more;
+                    if more > limit(FACTOR_MAX, seeds) {
+                        regressions.push(format!("{name} takes {more} seeds; it took {seeds}"));
+                    }
+                }
+            }
+        }
+        if sum_now > limit(FACTOR_ALL_MAX, sum_then) {
+            regressions.push(format!("all together take {sum_now} seeds; they took {sum_then}"));
+        }
+        regressions
+    }
+}
+
+fn line(result: &HuntResult) -> BaselineLine {
+    let [seeds, _] = cost_per_find(std::slice::from_ref(result));
+    BaselineLine {
+        bug: result.hunt.bug.into(),
+        mode: result.hunt.mode.into(),
+        seeds_median: result.find.as_ref().map(|_| seeds.p50),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn baseline(seeds: &[Option<u64>]) -> Baseline {
+        let line = |(number, seeds): (usize, &Option<u64>)| BaselineLine {
+            bug: format!("bug-{number}"),
+            mode: "paxos".into(),
+            seeds_median: *seeds,
+        };
+        Baseline { schema: SCHEMA, hunts: seeds.iter().enumerate().map(line).collect() }
+    }
+
+    #[test]
+    fn small_changes_are_tolerated_and_clear_regressions_are_listed() {
+        let then = baseline(&[Some(1), Some(4), Some(2), None]);
+        assert_eq!(Baseline::parse(&then.text()).expect("its own text"), then);
+        assert_eq!(then.regressions(&then), [""; 0]);
+        assert_eq!(then.regressions(&baseline(&[Some(9), Some(6), Some(1), Some(40)])), [""; 0]);
+        assert_eq!(
+            then.regressions(&baseline(&[None, Some(23), Some(2), None])),
+            [
+                "bug-0 in paxos is no longer found; it took 1 seeds",
+                "bug-1 in paxos takes 23 seeds; it took 4",
+                "all together take 25 seeds; they took 6",
+            ]
+        );
+        assert_eq!(then.regressions(&baseline(&[])), [""; 0], "bugs that were not hunted are not compared");
+        assert_eq!(baseline(&[Some(u64::MAX); 2]).regressions(&then), [""; 0]);
+        assert!(Baseline::parse("{}").is_err());
+        assert!(Baseline::parse(&then.text().replace(": 1,", ": 9,")).is_err());
+    }
+}

@@ -1,0 +1,70 @@
+//! A lesson for each planted bug: the mistake, a command that finds it, and the story of a small run that it breaks.
+//!
+//! `planted_failures.jsonl` has a shrunk plan for each hunt. This command writes it again:
+//!
+//! ```text
+//! squall mutants --finds 1 --seeds 0..500 --save-plans harness/squall/src/mutants/planted_failures.jsonl
+//! ```
+
+use std::fmt::{self, Display, Formatter};
+
+use serde::Serialize;
+use squall_cluster::bugs::Bug;
+
+use crate::experiment::{ClusterPlan, Experiment, ExperimentConfig};
+use crate::shrink::PlanSize;
+use crate::story::tell;
+use squall_engine::trial::Story;
+
+use super::hunts_of;
+
+/// Returns a shrunk plan that fails for each planted bug and mode.
+pub fn planted_failures() -> Vec<ClusterPlan> {
+    include_str!("planted_failures.jsonl")
+        .lines()
+        .map(|line| serde_json::from_str(line).expect("a plan"))
+        .collect()
+}
+
+/// A planted bug, explained by a run.
+#[derive(Clone, Debug, Serialize)]
+pub struct Lesson {
+    /// The name of the bug.
+    pub name: &'static str,
+    /// The mistake in one line.
+    pub mistake: &'static str,
+    /// A command whose run fails because of the bug.
+    pub command: String,
+    /// The size to which that run shrinks.
+    pub size: PlanSize,
+    /// The story of the shrunk run.
+    pub story: Story,
+}
+
+impl Lesson {
+    /// Runs the stored plan of a bug. Returns `None` if it has none that fails.
+    pub fn new(bug: Bug) -> Option<Self> {
+        let plan = planted_failures().into_iter().find(|plan| plan.config.bugs == [bug.name()])?;
+        let hunt = hunts_of(bug).into_iter().find(|hunt| hunt.mode == plan.config.mode)?;
+        let outcome = Experiment::from_plan(&plan).ok()?.run_traced(&plan);
+        Some(Self {
+            name: bug.name(),
+            mistake: bug.summary(),
+            command: format!(
+                "squall run{} --seed {}",
+                hunt.requested(&ExperimentConfig::default()).flags(),
+                plan.seed
+            ),
+            size: PlanSize::from(&plan),
+            story: tell(&plan.config, &outcome)?,
+        })
+    }
+}
+
+impl Display for Lesson {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let Self { name, mistake, command, size, story } = self;
+        writeln!(f, "{name}: {mistake}\n\nThis command finds it:\n  {command}\n\nShrunk to {size}:")?;
+        story.to_string().lines().try_for_each(|line| writeln!(f, "  {line}"))
+    }
+}

@@ -1,0 +1,380 @@
+//! Measures how soon the harness finds every planted bug, beside a control without bugs.
+//!
+//! A *hunt* searches for one bug in one mode, seed by seed, under the workload that shows the bug best and under all
+//! faults or a named scenario. The bug is found when a run is invalid. The control runs the same seeds without bugs and
+//! must stay valid.
+
+mod baseline;
+mod bug_setups;
+mod lessons;
+
+use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use squall_checker::Verdict;
+use squall_cluster::bugs::{Bug, Mode};
+
+use crate::clocks::{thread_cpu_time, thread_cpu_us_since};
+use crate::experiment::{
+    ClusterPlan, Experiment, ExperimentConfig, ExperimentError, Scenario, TestedSystem, parse_mode,
+};
+use crate::shrink::{Cause, PlanSize, RUNS_MAX, ShrinkOptions, shrink};
+use crate::soak::{Panicked, Percentiles, VerdictCounts, in_parallel};
+use squall_engine::trial::Simulator;
+
+pub use baseline::{Baseline, BaselineError, BaselineLine};
+pub use bug_setups::QUICK;
+pub use lessons::{Lesson, planted_failures};
+
+/// The number of seeds that one task of the control runs.
+const CONTROL_TASK_SEEDS: usize = 10;
+/// The largest number of failing control seeds that are reported.
+const CONTROL_FAILURES_MAX: usize = 10;
+/// The tolerated share of vacuous control seeds, in percent.
+const CONTROL_VACUOUS_PERCENT_MAX: f64 = 5.0;
+
+/// The settings of a measurement: the bugs to search for, the seeds, and the limits.
+#[derive(Clone, Debug)]
+pub struct MutantSettings {
+    /// The configuration that all runs share. A hunt replaces the mode, the workload, the bugs and often the faults.
+    pub base: ExperimentConfig,
+    /// The searches for planted bugs. Those for the same bug stand together.
+    pub hunts: Vec<Hunt>,
+    /// The seeds of every hunt and of the control.
+    pub seeds: Range<u64>,
+    /// True if the seeds also run without any bug.
+    pub has_control: bool,
+    /// The number of runs that must show a bug before its hunt ends.
+    pub finds_max: usize,
+    /// The simulators to measure. Every hunt runs once in each.
+    pub simulators: Vec<Simulator>,
+    /// True if the plan of the first run that shows a bug is shrunk.
+    pub shrink: bool,
+    /// The number of worker threads that run tasks.
+    pub jobs: usize,
+}
+
+/// The search for one planted bug in one mode, under the settings that show the bug best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Hunt {
+    /// The name of the planted bug to search for.
+    pub bug: &'static str,
+    /// The name of the mode in which the bug is searched for.
+    pub mode: &'static str,
+    /// The name of the workload that shows the bug best.
+    pub workload: &'static str,
+    /// The scenario that triggers the bug; `None` if random faults of every kind do.
+    pub scenario: Option<&'static Scenario>,
+    /// The names of the checks that are expected to find the bug; empty if any check may find it.
+    pub expected: &'static [&'static str],
+}
+
+/// The first run that showed a bug.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Find {
+    /// The seed whose run showed the bug.
+    pub seed: u64,
+    /// The check that found the violation, and the kind of anomaly.
+    pub cause: Cause,
+}
+
+/// The result of a hunt in one simulator.
+#[derive(Clone, Debug)]
+pub struct HuntResult {
+    /// The bug and the mode that were searched.
+    pub hunt: Hunt,
+    /// The first run that showed the bug, or `None` if no run did.
+    pub find: Option<Find>,
+    /// The simulator that executed the runs.
+    pub simulator: Simulator,
+    /// For each run that showed the bug, the number of seeds since the previous such run.
+    pub seeds_per_find: Vec<u64>,
+    /// For each run that showed the bug, the processor time since the previous such run, in microseconds.
+    pub cpu_us_per_find: Vec<u64>,
+    /// The number of seeds that the hunt ran.
+    pub seeds: u64,
+    /// The result of shrinking the first run that showed the bug, if that was requested.
+    pub shrunk: Option<ShrunkFind>,
+    /// The shrunk plan itself.
+    pub shrunk_plan: Option<ClusterPlan>,
+}
+
+/// The size of the shrunk plan that shows a bug, and the cost of shrinking.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShrunkFind {
+    /// The number of servers, clients, operations and faults in the shrunk plan.
+    pub size: PlanSize,
+    /// The number of runs that shrinking took.
+    pub runs: u64,
+    /// The processor time that shrinking took, in microseconds.
+    pub cpu_us: u64,
+    /// True if nothing more can be removed from the plan.
+    pub is_minimal: bool,
+    /// True if the plan was shrunk in the event loop and fails in the same way under turmoil.
+    pub holds_under_turmoil: bool,
+}
+
+/// The results of all hunts for one planted bug.
+#[derive(Clone, Debug)]
+pub struct BugResult {
+    /// The name of the planted bug that was searched for.
+    pub bug: &'static str,
+    /// The results of its hunts, sorted by mode and simulator.
+    pub hunts: Vec<HuntResult>,
+}
+
+/// The results of the control: runs of the same seeds and configurations without any bug.
+#[derive(Clone, Debug, Default)]
+pub struct Control {
+    /// The number of control runs by verdict.
+    pub verdicts: VerdictCounts,
+    /// The number of seeds that every configuration ran.
+    pub seeds: u64,
+    /// The first failing runs in words, each with its seed, its command and its violation.
+    pub failures: Vec<String>,
+}
+
+/// The result of a measurement: how soon each planted bug was found, and the control.
+#[derive(Clone, Debug)]
+pub struct MutantResults {
+    /// The results of the runs without bugs.
+    pub control: Control,
+    /// The results by planted bug, in the order of the request.
+    pub bugs: Vec<BugResult>,
+}
+
+impl BugResult {
+    /// Returns true if every hunt found the bug.
+    pub fn is_found(&self) -> bool {
+        !self.hunts.is_empty() && self.hunts.iter().all(|hunt| hunt.find.is_some())
+    }
+}
+
+/// Returns the percentiles of the seeds, and of the processor time in microseconds, that these hunts took per find.
+pub fn cost_per_find(hunts: &[HuntResult]) -> [Percentiles; 2] {
+    let costs: [fn(&HuntResult) -> &Vec<u64>; 2] =
+        [|hunt| &hunt.seeds_per_find, |hunt| &hunt.cpu_us_per_find];
+    costs.map(|cost| Percentiles::from_numbers(&hunts.iter().flat_map(cost).copied().collect::<Vec<_>>()))
+}
+
+impl Control {
+    /// Returns the worst verdict of the control runs. A small share of vacuous runs does not count.
+    pub fn verdict(&self) -> Verdict {
+        self.verdicts.verdict(CONTROL_VACUOUS_PERCENT_MAX)
+    }
+}
+
+impl MutantResults {
+    /// Returns true if every bug was found and the control is valid.
+    pub fn is_good(&self) -> bool {
+        self.control.verdict() == Verdict::Valid && self.bugs.iter().all(BugResult::is_found)
+    }
+}
+
+impl Hunt {
+    /// Returns the bug and the mode of the built-in cluster; `None` for a user's system.
+    pub fn built_in(&self) -> Option<(Bug, Mode)> {
+        Bug::parse(self.bug).zip(parse_mode(self.mode).ok())
+    }
+
+    /// Returns the configuration of the hunt's runs: `base` with the bug, and with the mode, workload and faults that show it.
+    pub fn requested(&self, base: &ExperimentConfig) -> ExperimentConfig {
+        ExperimentConfig {
+            mode: Some(self.mode.into()),
+            workload: Some(self.workload.into()),
+            bugs: vec![self.bug.into()],
+            // A number of Paxos replicas has no meaning in the other modes.
+            nodes: base.nodes.filter(|_| self.built_in().is_none_or(|(_, mode)| mode == Mode::Paxos)),
+            nemesis: base.nemesis.clone().filter(|_| self.scenario.is_none()),
+            scenario: self.scenario.filter(|_| base.plan.is_none()).map(|scenario| scenario.name.into()),
+            ..base.clone()
+        }
+    }
+}
+
+/// Returns the hunts for a planted bug: one for each mode that can show it.
+pub fn hunts_of(bug: Bug) -> Vec<Hunt> {
+    bug.modes().iter().filter_map(|mode| Hunt::new(bug, *mode)).collect()
+}
+
+/// Returns the hunts for the bugs that are planted in a user's system.
+pub fn own_hunts(experiment: &Experiment) -> Vec<Hunt> {
+    // A hunt has static names, and a process measures one system.
+    let lasting = |name: &String| &*name.clone().leak();
+    let (mode, workload) = (lasting(&experiment.config().mode), lasting(&experiment.config().workload));
+    let hunt = |bug| Hunt { bug: lasting(bug), mode, workload, scenario: None, expected: &[] };
+    experiment.system().bugs().iter().map(hunt).collect()
+}
+
+/// A part of a measurement, which runs on one thread.
+#[derive(Debug)]
+pub enum MutantTask {
+    /// A hunt, in the simulator of the experiment.
+    Hunt(Hunt, Experiment),
+    /// A part of the control: the command-line flags of a configuration without bugs, its experiment, and some seeds.
+    Control(String, Experiment, Range<u64>),
+}
+
+enum TaskResult {
+    Hunt(Box<HuntResult>),
+    /// The verdict of each control run, and its violation in words if there is one.
+    Control(Vec<(Verdict, Option<String>)>),
+}
+
+/// Returns the tasks of a measurement, for [`measure`].
+///
+/// # Errors
+///
+/// Returns an error if the configuration is impossible.
+pub fn tasks(settings: &MutantSettings) -> Result<Vec<MutantTask>, ExperimentError> {
+    tasks_on(&TestedSystem::implied(), settings)
+}
+
+/// Does the same as [`tasks`] for this system.
+pub fn tasks_on(
+    system: &TestedSystem,
+    settings: &MutantSettings,
+) -> Result<Vec<MutantTask>, ExperimentError> {
+    let mut tasks = Vec::new();
+    let mut controls: Vec<(String, Experiment)> = Vec::new();
+    for &hunt in &settings.hunts {
+        let requested = hunt.requested(&settings.base);
+        let experiment = system.experiment(&requested)?;
+        let clean = ExperimentConfig { bugs: Vec::new(), ..requested };
+        let flags = clean.flags();
+        if settings.has_control && controls.iter().all(|(known, _)| *known != flags) {
+            controls.push((flags, system.experiment(&clean)?.with_simulator(settings.simulators[0])));
+        }
+        for simulator in &settings.simulators {
+            tasks.push(MutantTask::Hunt(hunt, experiment.clone().with_simulator(*simulator)));
+        }
+    }
+    for (flags, experiment) in controls {
+        for from in settings.seeds.clone().step_by(CONTROL_TASK_SEEDS) {
+            let seeds = from..settings.seeds.end.min(from + CONTROL_TASK_SEEDS as u64);
+            tasks.push(MutantTask::Control(flags.clone(), experiment.clone(), seeds));
+        }
+    }
+    Ok(tasks)
+}
+
+/// Runs all tasks. `on_result` is called when a task ends, with the result if it was a hunt.
+///
+/// # Errors
+///
+/// Returns an error if Squall itself panics.
+pub fn measure(
+    settings: &MutantSettings,
+    tasks: &[MutantTask],
+    on_result: &mut dyn FnMut(Option<&HuntResult>),
+) -> Result<MutantResults, Panicked> {
+    let next = AtomicUsize::new(0);
+    let next_task = || tasks.get(next.fetch_add(1, Ordering::Relaxed));
+    let mut control = Control { seeds: settings.seeds.end - settings.seeds.start, ..Control::default() };
+    let mut bugs: Vec<BugResult> =
+        settings.hunts.iter().map(|hunt| BugResult { bug: hunt.bug, hunts: Vec::new() }).collect();
+    in_parallel(settings.jobs, &next_task, &|task| task.run(settings), &mut |task, result| {
+        match result.map_err(|message| Panicked { task: task.name(), message })? {
+            TaskResult::Hunt(result) => {
+                on_result(Some(&result));
+                let bug = bugs.iter_mut().find(|known| known.bug == result.hunt.bug).expect("requested");
+                bug.hunts.push(*result);
+            }
+            TaskResult::Control(runs) => {
+                on_result(None);
+                for (verdict, failure) in runs {
+                    control.verdicts.add(verdict);
+                    control.failures.extend(failure);
+                }
+            }
+        }
+        Ok(())
+    })?;
+    // The results must not depend on the order in which the tasks ended.
+    for bug in &mut bugs {
+        bug.hunts
+            .sort_by_key(|result| (result.hunt.built_in().map(|(_, mode)| mode), result.simulator.name()));
+    }
+    bugs.retain(|bug| !bug.hunts.is_empty());
+    control.failures.sort();
+    control.failures.truncate(CONTROL_FAILURES_MAX);
+    Ok(MutantResults { control, bugs })
+}
+
+impl MutantTask {
+    /// Describes the task in an error message.
+    fn name(&self) -> String {
+        match self {
+            Self::Hunt(hunt, _) => format!("bug {} in mode {}", hunt.bug, hunt.mode),
+            Self::Control(flags, _, seeds) => format!("squall soak{flags} --seeds {seeds:?}"),
+        }
+    }
+
+    fn run(&self, settings: &MutantSettings) -> TaskResult {
+        match self {
+            Self::Hunt(hunt, experiment) => TaskResult::Hunt(Box::new(run_hunt(*hunt, experiment, settings))),
+            Self::Control(flags, experiment, seeds) => {
+                let run = |seed: u64| {
+                    let outcome = experiment.run(&experiment.plan(seed));
+                    let failure = outcome.violations.first().map(|violation| {
+                        let (check, message) = (&violation.check, &violation.message);
+                        let again =
+                            experiment.system().invocation().command(&format!("run{flags} --seed {seed}"));
+                        format!("seed {seed:#x} ({again}): {check}: {message}")
+                    });
+                    (outcome.verdict, failure)
+                };
+                TaskResult::Control(seeds.clone().map(run).collect())
+            }
+        }
+    }
+}
+
+fn run_hunt(hunt: Hunt, experiment: &Experiment, settings: &MutantSettings) -> HuntResult {
+    let mut result = HuntResult {
+        hunt,
+        find: None,
+        simulator: experiment.options().simulator,
+        seeds_per_find: Vec::new(),
+        cpu_us_per_find: Vec::new(),
+        seeds: 0,
+        shrunk: None,
+        shrunk_plan: None,
+    };
+    let mut seeds_since_find = 0;
+    let mut cpu_began = thread_cpu_time();
+    for seed in settings.seeds.clone() {
+        if result.seeds_per_find.len() >= settings.finds_max {
+            break;
+        }
+        let outcome = experiment.run(&experiment.plan(seed));
+        result.seeds += 1;
+        seeds_since_find += 1;
+        if let (Verdict::Invalid, Some(cause)) = (outcome.verdict, Cause::from_outcome(&outcome)) {
+            result.cpu_us_per_find.push(thread_cpu_us_since(cpu_began));
+            result.seeds_per_find.push(seeds_since_find);
+            (seeds_since_find, cpu_began) = (0, thread_cpu_time());
+            result.find.get_or_insert(Find { seed, cause });
+        }
+    }
+    if let Some(find) = result.find.as_ref().filter(|_| settings.shrink) {
+        (result.shrunk, result.shrunk_plan) = shrunk_find(experiment, find.seed).unzip();
+    }
+    result
+}
+
+/// Shrinks the plan of a failing seed on the calling thread. Returns `None` if the plan does not fail.
+fn shrunk_find(experiment: &Experiment, seed: u64) -> Option<(ShrunkFind, ClusterPlan)> {
+    let cpu_began = thread_cpu_time();
+    let options =
+        ShrinkOptions { jobs: 1, runs_max: RUNS_MAX, should_stop: &|| false, on_progress: &|_, _| {} };
+    let shrunk = shrink(experiment, &experiment.plan(seed), &options)?;
+    let find = ShrunkFind {
+        size: PlanSize::from(&shrunk.plan),
+        runs: shrunk.runs,
+        cpu_us: thread_cpu_us_since(cpu_began),
+        is_minimal: shrunk.is_minimal,
+        holds_under_turmoil: shrunk.simulator == Simulator::EventLoop,
+    };
+    Some((find, shrunk.plan))
+}

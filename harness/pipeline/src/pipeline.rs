@@ -1,0 +1,225 @@
+//! The one way from a plan to a result: run it, run a failure again in full, store it, shrink it, explain it.
+//!
+//! Trials and all commands go this way, for every system. Nothing here prints; the caller gets texts and errors.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use squall_checker::Verdict;
+
+use crate::clocks::{Stopwatch, Timestamp};
+use crate::determinism::{ConfirmedRun, NotDeterministic};
+use crate::experiment::{ClusterPlan, Experiment, TestedSystem};
+use crate::report::{Shrinking, link_to_shrunk_run, report_page};
+use crate::shrink::{Effort, PlanSize, RUNS_MAX, ShrinkLimit, ShrinkOptions, Shrunk, regression, shrink};
+use crate::store::{RunPlace, Store, StoreError, StoredRun, plan_text};
+use crate::story::tell;
+use squall_engine::trial::record::{RunLine, RunRecord};
+use squall_engine::trial::run_summary::{RunSummary, pluralize};
+use squall_engine::trial::{Outcome, Story};
+
+/// The time and the runs for finding what a failure needs, even if shrinking has used up its limit.
+const EXPLAINING_MIN: Duration = Duration::from_secs(1);
+const EXPLAINING_RUNS_MIN: u64 = 4;
+
+/// The folder and the record of a stored run, or the reason why it could not be stored.
+type Stored = Result<(PathBuf, RunRecord), StoreError>;
+
+/// A plan that has been run. A failure has every message and event, unless its second run did not fail alike.
+#[derive(Debug)]
+pub struct FinishedRun {
+    pub system: TestedSystem,
+    pub plan: ClusterPlan,
+    pub outcome: Outcome,
+    /// The difference between two runs of the plan.
+    pub difference: Option<Box<NotDeterministic>>,
+    began: Timestamp,
+    pub elapsed_ms: u64,
+}
+
+/// The limits of shrinking, and the caller's view of its progress.
+#[derive(Clone, Copy)]
+pub struct ShrinkBudget<'a> {
+    pub jobs: usize,
+    /// The effort that shrinking may take; `None` for the usual one. Zero switches it off.
+    pub limit: Option<ShrinkLimit>,
+    pub is_interrupted: &'a (dyn Fn() -> bool + Sync),
+    /// Called with the new size, the number of runs and the per cent of the limit whenever the plan has become smaller.
+    pub on_progress: &'a dyn Fn(PlanSize, u64, u64),
+}
+
+/// A run in the results, with its shrunk run.
+#[derive(Debug)]
+pub struct KeptRun {
+    pub record: RunRecord,
+    /// The shrunk run if there is one, or the reason why it could not be stored.
+    pub shrunk: Result<Option<ShrunkRun>, StoreError>,
+}
+
+/// A shrunk failure that is stored, with its folder and record.
+#[derive(Debug)]
+pub struct ShrunkRun {
+    pub shrunk: Shrunk,
+    pub folder: PathBuf,
+    pub record: RunRecord,
+    /// True if the folder has a test that replays the plan.
+    pub has_test: bool,
+}
+
+/// The files that a shrunk run has beside those of every run.
+#[derive(Default)]
+struct Explanation {
+    story: Option<Story>,
+    shrunk_from: Option<PlanSize>,
+    rust_test: Option<String>,
+    changed_plans: Vec<(String, String)>,
+}
+
+impl FinishedRun {
+    /// Runs a plan; a second time if it fails or `is_repeated`.
+    pub fn execute(experiment: &Experiment, plan: ClusterPlan, is_repeated: bool) -> Self {
+        let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
+        let run = experiment.confirm(&plan, experiment.run(&plan), is_repeated);
+        Self { began, ..Self::new(experiment.system(), plan, run, stopwatch.wall_ms()) }
+    }
+
+    /// Takes a run that the caller has made.
+    pub fn new(system: &TestedSystem, plan: ClusterPlan, run: ConfirmedRun, elapsed_ms: u64) -> Self {
+        let (outcome, difference) = run;
+        Self { system: system.clone(), plan, outcome, difference, began: Timestamp::now(), elapsed_ms }
+    }
+
+    /// Stores the run in the results, and shrinks it if it fails, and does so again.
+    pub fn keep(&self, store: &Store, budget: ShrinkBudget<'_>) -> Result<KeptRun, StoreError> {
+        // The run is stored first, so that nothing is lost if shrinking is killed.
+        let (folder, record) = self.store(RunPlace::Results(store))?;
+        let can_shrink = self.outcome.verdict == Verdict::Invalid;
+        let shrink = || ShrunkRun::new(&self.system, &self.plan, &record.run, &folder, budget);
+        let shrunk = if can_shrink { shrink() } else { Ok(None) };
+        Ok(KeptRun { record, shrunk })
+    }
+
+    /// Stores the run with its story.
+    pub fn store(&self, place: RunPlace<'_>) -> Stored {
+        let story = tell(&self.plan.config, &self.outcome);
+        self.store_explained(place, Explanation { story, ..Explanation::default() })
+    }
+
+    fn store_explained(&self, place: RunPlace<'_>, explanation: Explanation) -> Stored {
+        let Self { system, plan, outcome, began, .. } = self;
+        let Explanation { story, shrunk_from, rust_test, changed_plans } = explanation;
+        let line = self.line(String::new());
+        let record = RunRecord::new(system.build(), began.text.clone(), line, plan.config.clone(), outcome);
+        let shrinking = shrunk_from.map_or(Shrinking::None, Shrinking::Result);
+        let run = StoredRun {
+            record: &RunRecord { story: story.clone(), ..record },
+            plan: &plan_text(plan),
+            outcome,
+            report: &|replay| report_page(plan, outcome, story.clone(), shrinking, replay),
+            rust_test: rust_test.as_deref(),
+            changed_plans: &changed_plans,
+        };
+        place.write(&began.stamp, &run, system.invocation())
+    }
+
+    /// Returns the run as one line of JSON, with the command that repeats it.
+    pub fn line(&self, replay: String) -> RunLine {
+        RunLine::new(&self.plan.config, self.plan.seed, &self.outcome, self.elapsed_ms, replay)
+    }
+
+    /// Returns the verdict and the story in a few lines. The story of the shrunk run is the shorter one.
+    pub fn summary(&self, shrunk: Option<&ShrunkRun>) -> String {
+        let (config, outcome) = (&self.plan.config, &self.outcome);
+        let size = shrunk.map(ShrunkRun::size);
+        let story = shrunk.and_then(|run| run.record.story.clone()).or_else(|| tell(config, outcome));
+        let (seed, shrunk, story) = (self.plan.seed, size.as_deref(), story.as_ref());
+        RunSummary { config, seed, outcome, results: None, shrunk, story }.to_string()
+    }
+}
+
+impl KeptRun {
+    /// Returns the shrunk run, if one is stored.
+    pub fn shrunk(&self) -> Option<&ShrunkRun> {
+        self.shrunk.as_ref().ok()?.as_ref()
+    }
+
+    /// Returns the folder to look at first. The report of a shrunk run links to that of the original one.
+    pub fn shown_folder(&self) -> &str {
+        let record = self.shrunk().map_or(&self.record, |shrunk| &shrunk.record);
+        record.run.results.as_deref().expect("a stored record names its folder")
+    }
+}
+
+impl ShrunkRun {
+    /// Shrinks a failing plan, explains it, and stores the result in the folder of the original run. Returns `None` if the plan
+    /// does not fail, or there is no time, or the caller has interrupted the work.
+    pub fn new(
+        system: &TestedSystem,
+        plan: &ClusterPlan,
+        original: &RunLine,
+        folder: &Path,
+        budget: ShrinkBudget<'_>,
+    ) -> Result<Option<Self>, StoreError> {
+        let ShrinkBudget { jobs, limit, is_interrupted, on_progress } = budget;
+        let limit = limit.unwrap_or_else(|| ShrinkLimit::usual(system));
+        if limit.percent(Effort::default()) == 100 {
+            return Ok(None);
+        }
+        let experiment = system.experiment_of(plan).expect("the plan has been run");
+        let (system, stopwatch, before) = (experiment.system(), Stopwatch::start(), system.usage());
+        let effort = || Effort::since(system, before, stopwatch);
+        let should_stop = || limit.percent(effort()) == 100 || is_interrupted();
+        let on_progress = &|size, runs| on_progress(size, runs, limit.percent(effort()));
+        // The shrinker counts runs as if it had one thread.
+        let (runs_max, should_stop_shrinking): (u64, &(dyn Fn() -> bool + Sync)) = match limit {
+            ShrinkLimit::Runs(runs) => (runs, is_interrupted),
+            _ => (RUNS_MAX, &should_stop),
+        };
+        let options = ShrinkOptions { jobs, runs_max, should_stop: should_stop_shrinking, on_progress };
+        let Some(shrunk) = shrink(&experiment, plan, &options) else { return Ok(None) };
+        let shrinking = effort();
+        let should_stop = || {
+            let Effort { wall, runs, .. } = effort();
+            let has_had_enough =
+                wall >= shrinking.wall + EXPLAINING_MIN && runs >= shrinking.runs + EXPLAINING_RUNS_MIN;
+            should_stop() && has_had_enough || is_interrupted()
+        };
+        let (story, changed) = shrunk.explain(&experiment, &should_stop).unzip();
+        let has_test = system.traits().is_in_squall;
+        let explanation = Explanation {
+            story,
+            shrunk_from: Some(PlanSize::from_run(&plan.config, original)),
+            rust_test: has_test.then(|| regression::rust_test(&shrunk.plan, &shrunk.cause)),
+            changed_plans: changed
+                .into_iter()
+                .flatten()
+                .map(|(name, plan)| (name, plan_text(&plan)))
+                .collect(),
+        };
+        let run = FinishedRun::new(
+            system,
+            shrunk.plan.clone(),
+            (shrunk.outcome.clone(), None),
+            stopwatch.wall_ms(),
+        );
+        let (shrunk_folder, record) = run.store_explained(RunPlace::Shrunk(folder), explanation)?;
+        Store::change_report(folder, &link_to_shrunk_run)?;
+        Ok(Some(Self { shrunk, folder: shrunk_folder, record, has_test }).filter(|_| !is_interrupted()))
+    }
+
+    /// Returns the size in words. It counts as the report does, and says how many operations are those of the plan.
+    pub fn size(&self) -> String {
+        let size = PlanSize::from_run(&self.record.config, &self.record.run);
+        let planned = PlanSize::from(&self.shrunk.plan).operations;
+        size.with_operations(&format!("{} ({planned} planned)", pluralize(size.operations, "operation")))
+    }
+}
+
+impl std::fmt::Debug for ShrinkBudget<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ShrinkBudget")
+            .field("jobs", &self.jobs)
+            .field("limit", &self.limit)
+            .finish_non_exhaustive()
+    }
+}

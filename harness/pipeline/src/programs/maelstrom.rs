@@ -1,0 +1,158 @@
+//! The experiment of programs that speak Maelstrom's protocol. Each plan names its test with all settings.
+
+use std::sync::Arc;
+
+use squall_programs::{MaelstromSystem, MaelstromTestSystem};
+use squall_workloads::decide::Draw;
+use squall_workloads::{Decide, MaelstromTest, MaelstromWorkload};
+
+use crate::experiment::{ClusterPlan, Experiment, ExperimentError, OwnSystem, TrialSubject, with_json_steps};
+use squall_engine::nemesis::{ClientSide, FAULTS_MAX, PartitionFault, PlannedFault, Selection, Target};
+use squall_engine::trial::{
+    InvalidPlan, MAELSTROM_MODE, Outcome, Plan, PlanSettings, RunConfig, RunOptions, Simulator, limits,
+};
+
+/// Maelstrom's defaults: the number of nodes, the duration, and the time for which clients wait, in milliseconds.
+#[doc(hidden)]
+pub const NODES: u32 = 5;
+#[doc(hidden)]
+pub const TIME_LIMIT_MS: u64 = 60_000;
+const TIMEOUT_MS: u64 = 5_000;
+/// The least time for which clients of `lin-kv` wait, in milliseconds, and the number of latencies for which they do.
+const REGISTER_TIMEOUT_MS: u64 = 1_000;
+const REGISTER_TIMEOUT_LATENCIES: u64 = 10;
+/// The only fault that Maelstrom has.
+#[doc(hidden)]
+pub const PARTITION: &str = "partition";
+
+/// Returns the experiment of a test. `system` creates a cluster with this usual number of nodes.
+pub(super) fn experiment(test: MaelstromTest, system: impl FnOnce(u32) -> MaelstromSystem) -> Experiment {
+    let is_alone = test.workload() == MaelstromWorkload::Echo && test.pace().is_none();
+    let nodes = if is_alone { 1 } else { NODES };
+    let usual = super::config(MAELSTROM_MODE, nodes, &test);
+    let settings = match test.pace() {
+        None => PlanSettings { config: usual, nemesis: Selection::All, steps_per_client: None, swarm: true },
+        Some(pace) => {
+            let of_registers = REGISTER_TIMEOUT_MS.max(REGISTER_TIMEOUT_LATENCIES * pace.latency.mean_ms());
+            let config = RunConfig {
+                nemesis: Selection::None.to_string(),
+                clients: nodes,
+                duration_ms: TIME_LIMIT_MS,
+                timeout_ms: if test.workload() == MaelstromWorkload::LinKv {
+                    of_registers
+                } else {
+                    TIMEOUT_MS
+                },
+                // Maelstrom sets no time for a recovery.
+                recovery_ms: limits::WAIT_MS_MAX,
+                // This is the latency of clients. The test has that of nodes.
+                latency_max_ms: 1,
+                ..usual
+            };
+            PlanSettings { config, nemesis: Selection::None, steps_per_client: None, swarm: false }
+        }
+    };
+    let subject = MaelstromSubject { system: Arc::new(system(nodes).for_tests()), test };
+    let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
+    Experiment::own(Arc::new(subject), settings, options)
+}
+
+/// A cluster of programs, with the test for which new plans are generated.
+#[derive(Debug)]
+struct MaelstromSubject {
+    system: Arc<MaelstromTestSystem>,
+    test: MaelstromTest,
+}
+
+impl MaelstromSubject {
+    /// Returns the cluster under the test that a plan names.
+    fn of_plan(
+        &self,
+        plan: &ClusterPlan,
+    ) -> Result<TrialSubject<MaelstromTestSystem, MaelstromTest>, InvalidPlan> {
+        let workload = plan.config.workload.parse().map_err(InvalidPlan::Contradiction)?;
+        Ok(TrialSubject {
+            system: Arc::clone(&self.system),
+            workload,
+            bugs: Vec::new(),
+            rules: Default::default(),
+        })
+    }
+}
+
+impl OwnSystem for MaelstromSubject {
+    fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan {
+        let Some(pace) = self.test.pace() else {
+            return with_json_steps(&Plan::generate(settings, &self.test, seed));
+        };
+        let (config, decide) = (&settings.config, Decide::new(seed));
+        let has_partitions = config.nemesis == PARTITION;
+        let nemesis = if has_partitions { Selection::None } else { settings.nemesis.clone() };
+        let without_steps = PlanSettings { nemesis, steps_per_client: Some(0), ..settings.clone() };
+        let mut plan = Plan::generate(&without_steps, &self.test, seed);
+        let steps =
+            settings.steps_per_client.map_or(u64::MAX, |steps| u64::from(steps) * u64::from(config.clients));
+        let steps = u32::try_from(steps.min(limits::OPERATIONS_MAX)).expect("bounded");
+        plan.script =
+            pace.scripts(self.test.workload(), (config.clients, config.duration_ms), steps, &decide);
+        if has_partitions {
+            plan.faults = partitions(config, pace.nemesis_interval_s, &decide);
+        }
+        with_json_steps(&plan)
+    }
+
+    fn check(&self, plan: &ClusterPlan) -> Result<(), ExperimentError> {
+        self.of_plan(plan)?.check(plan)
+    }
+
+    fn bugs(&self) -> &[String] {
+        &[]
+    }
+
+    fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
+        self.of_plan(plan).expect("plans are checked before they are run").run(plan, options)
+    }
+}
+
+/// Draws partitions as Maelstrom does: each begins or ends up to twice the interval after the last change, and spares the clients.
+/// The first begins in the first half of the run, so that every run has one.
+#[expect(clippy::cast_possible_truncation, reason = "the interval is at most an hour")]
+fn partitions(config: &RunConfig, interval_s: f64, decide: &Decide) -> Vec<PlannedFault> {
+    let wait_ms_max = ((2_000.0 * interval_s) as u64).max(1);
+    let mut draw = decide.at("maelstrom.partitions", &[]);
+    let mut at_ms = draw.below(wait_ms_max.min(config.duration_ms.div_ceil(2)));
+    let mut faults = Vec::new();
+    for id in (1..).take(FAULTS_MAX) {
+        if at_ms >= config.duration_ms {
+            break;
+        }
+        let for_ms = draw.range(1..=wait_ms_max).min(config.duration_ms - at_ms);
+        faults.push(PlannedFault {
+            id,
+            at_ms,
+            for_ms,
+            on: None,
+            fault: partition(config.nodes, &mut draw).into(),
+        });
+        at_ms += for_ms + draw.range(1..=wait_ms_max);
+    }
+    faults
+}
+
+/// Draws one of Jepsen's partitions: one node, less than a third or a half against the others, or a ring of majorities.
+fn partition(nodes: u32, draw: &mut Draw) -> PartitionFault {
+    /// A ring of fewer nodes cuts nothing.
+    const RING_NODES_MIN: u32 = 4;
+    let clients = ClientSide::ReachAll;
+    let size = match draw.below(if nodes >= RING_NODES_MIN { 4 } else { 3 }) {
+        0 => 1,
+        1 => (nodes - 1) / 3,
+        2 => nodes / 2,
+        _ => return PartitionFault::Ring { clients },
+    };
+    let mut left: Vec<Target> = (0..nodes).map(Target::Server).collect();
+    draw.shuffle(&mut left);
+    left.truncate(size.max(1) as usize);
+    left.sort_unstable();
+    PartitionFault::Split { left, right: Vec::new(), clients }
+}

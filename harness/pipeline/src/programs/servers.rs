@@ -1,0 +1,129 @@
+//! The workloads of a cluster of servers by their names, each as an experiment.
+
+use std::sync::{Arc, OnceLock};
+
+use squall_checker::transactions::ConsistencyLevel;
+use squall_workloads::{KeyValue, Workload, append, bank, counter, log, register, set, transactions};
+
+use super::server_plans::{ServerPlans, WRITE_ONCE_KEYS};
+use super::{ClusterFile, ProgramError, ServerSystem, config};
+use crate::experiment::{Experiment, OwnSystem, TrialSubject, UnknownName};
+use crate::model_program::ModelCommand;
+use squall_engine::nemesis::Selection;
+use squall_engine::trial::{PlanSettings, RunConfig, RunOptions, SERVERS_MODE, Simulator, SystemUnderTest};
+
+/// The number of keys that clients use at a time.
+const KEYS: u32 = 3;
+
+/// The number of accounts of the bank, and the balance of each at first.
+const ACCOUNTS: u32 = 5;
+const OPENING_BALANCE: i64 = 100;
+
+/// The time for which a client waits for a test command that a fault has lost. A command that runs has the limit of its cluster.
+const COMMAND_MS: u64 = 60_000;
+
+/// The number of clients that run test commands at the same time, and of commands that each one runs. Each is a new process.
+const COMMAND_CLIENTS: u32 = 4;
+const COMMANDS_PER_CLIENT: u32 = 8;
+
+/// Returns the experiment of a cluster. Without a `workload`, that of the file runs, or else the first that
+/// its clients can do. A model program judges the runs, if one is given.
+pub(super) fn experiment_of(
+    cluster: ClusterFile,
+    workload: Option<&str>,
+    model: Option<&ModelCommand>,
+    is_in_real_time: bool,
+) -> Result<Experiment, ProgramError> {
+    let in_file = cluster.workload().map(|name| choose(&cluster, Some(name))).transpose();
+    let in_file = in_file.map_err(|error| match error {
+        ProgramError::Workload(error) => cluster.error(format!("workload: {error}")).into(),
+        other => other,
+    })?;
+    let (name, level) =
+        in_file.filter(|_| workload.is_none()).map_or_else(|| choose(&cluster, workload), Ok)?;
+    if model.is_some() && !["register", "append"].contains(&name) {
+        return Err(UnknownName::new("workload for --model-command", name, &["register", "append"]).into());
+    }
+    let judged = |workload: KeyValue| {
+        model.into_iter().fold(workload, |workload, model| workload.judged_by(Arc::new(model.clone())))
+    };
+    let commands = cluster.test_commands();
+    let system = ServerSystem::new(cluster);
+    let system = if is_in_real_time { system.in_real_time() } else { system };
+    system.prepare()?;
+    let system = &system;
+    let mut steps_per_client = None;
+    let (config, runner) = match name {
+        "register" => usual(system, judged(register(KEYS))),
+        "append" => usual(system, judged(append(KEYS))),
+        "transactions" => {
+            usual(system, level.into_iter().fold(transactions(KEYS), |all, level| all.at_level(level)))
+        }
+        "bank" => usual(system, bank(ACCOUNTS, OPENING_BALANCE)),
+        "set" => usual(system, set(KEYS)),
+        "counter" => usual(system, counter(KEYS)),
+        "log" => usual(system, log(KEYS)),
+        _ => {
+            let (config, runner) =
+                usual(system, commands.expect("only the workload of test commands is left"));
+            let recovery_ms = system.recovery_ms().unwrap_or(COMMAND_MS);
+            steps_per_client = Some(COMMANDS_PER_CLIENT);
+            (RunConfig { clients: COMMAND_CLIENTS, timeout_ms: COMMAND_MS, recovery_ms, ..config }, runner)
+        }
+    };
+    let plans = ServerPlans {
+        usual: runner,
+        write_once: (name == "register").then(|| usual(system, judged(register(WRITE_ONCE_KEYS))).1),
+        keys: config.keys,
+        actions: system.actions(),
+        // Neither real time nor test commands give a measure.
+        failover_ms: if is_in_real_time || steps_per_client.is_some() { 0.into() } else { OnceLock::new() },
+    };
+    let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client, swarm: true };
+    let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
+    Ok(Experiment::own(Arc::new(plans), settings, options))
+}
+
+/// Returns the workload that a text such as `transactions:serializable` names, with its level.
+fn choose(
+    cluster: &ClusterFile,
+    text: Option<&str>,
+) -> Result<(&'static str, Option<ConsistencyLevel>), ProgramError> {
+    let mut all = cluster.client_workloads();
+    all.extend(cluster.test_commands().map(|_| ("commands", Vec::new())));
+    let possible: Vec<_> =
+        all.iter().filter(|(_, lacking)| lacking.is_empty()).map(|(name, _)| *name).collect();
+    let text = text.unwrap_or(possible[0]);
+    let level = text.strip_prefix("transactions:");
+    let asked = if level.is_some() { "transactions" } else { text };
+    let Some((name, lacking)) = all.iter().find(|(name, _)| *name == asked) else {
+        return Err(UnknownName::new("workload of these servers", asked, &possible).into());
+    };
+    if !lacking.is_empty() {
+        let lacking = lacking.join(" and ");
+        let reason = format!(
+            "[client] cannot do the workload {name}; add a request for {lacking}, or use a client of kind = \"command\""
+        );
+        return Err(cluster.error(reason).into());
+    }
+    let unknown = |level| {
+        UnknownName::new(
+            "level",
+            level,
+            &ConsistencyLevel::all().map(ConsistencyLevel::name).collect::<Vec<_>>(),
+        )
+    };
+    Ok((name, level.map(|level| level.parse().map_err(|_| unknown(level))).transpose()?))
+}
+
+/// Returns the usual configuration of a workload, and the servers under it.
+fn usual<W: Workload + Send>(system: &ServerSystem, workload: W) -> (RunConfig, Arc<dyn OwnSystem>)
+where
+    ServerSystem: SystemUnderTest<W>,
+{
+    let config = config(SERVERS_MODE, ServerSystem::nodes(system), &workload);
+    let recovery_ms = system.recovery_ms().unwrap_or(config.recovery_ms);
+    let (config, system) =
+        (RunConfig { recovery_ms, survives: system.survives(), ..config }, Arc::new(system.clone()));
+    (config, Arc::new(TrialSubject { system, workload, bugs: Vec::new(), rules: Default::default() }))
+}

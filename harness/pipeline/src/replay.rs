@@ -1,0 +1,257 @@
+//! Reads stored plans and compares a second run with the stored one.
+//!
+//! The same plan and the same build must give the same digest; another build may give another one. The files may have
+//! been edited by hand, so every error names the file, the position and the remedy.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use squall_checker::Verdict;
+
+use crate::experiment::{ClusterPlan, Experiment, ExperimentError, TestedSystem};
+use crate::store::{StoreError, below};
+use squall_engine::trial::record::RunRecord;
+use squall_engine::trial::run_summary::RunSummary;
+use squall_engine::trial::{DRIVEN_MODE, HOSTED_MODE, OWN_MODE, Outcome};
+
+#[doc(hidden)]
+pub use crate::compat::names::in_replay::*;
+
+/// The largest accepted size of a file with a plan or with the record of a run.
+pub const BYTES_MAX: u64 = 256 << 20;
+
+/// A plan that was read from a file, with the record of its run.
+#[derive(Clone, Debug)]
+#[doc(hidden)]
+pub struct StoredPlan {
+    /// The file that holds the plan.
+    pub path: PathBuf,
+    /// The plan that the file holds.
+    pub plan: ClusterPlan,
+    /// The experiment that runs the plan.
+    pub experiment: Experiment,
+    /// The contents of `run.json` in the same folder, if the file exists.
+    pub record: Option<RunRecord>,
+    /// The folder of the plan and its record; `None` for a plan alone.
+    pub folder: Option<PathBuf>,
+}
+
+impl StoredPlan {
+    /// Compares a new run of the plan with the stored one.
+    pub fn compare(&self, outcome: &Outcome) -> Comparison {
+        compare_for(self.experiment.system(), self.record.as_ref(), outcome)
+    }
+}
+
+/// The reason why a stored plan or its record cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[doc(hidden)]
+pub enum ReplayError {
+    /// The operating system cannot read the file.
+    #[error("cannot read {}: {source}; give a plan.json, or a directory that holds one", path.display())]
+    Unreadable {
+        /// The path of the unreadable file.
+        path: PathBuf,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+    /// A file exceeds the size limit.
+    #[error("{} has {bytes} bytes, more than the limit of {BYTES_MAX}; expected {what}", path.display())]
+    TooLarge {
+        /// The path of the file that is too large.
+        path: PathBuf,
+        /// The size of the file, in bytes.
+        bytes: u64,
+        /// The expected contents of the file, in words.
+        what: &'static str,
+    },
+    /// The file is not valid JSON of the expected kind.
+    #[error("{}:{line}:{column}: {message}; expected {what} written by squall", path.display())]
+    Malformed {
+        /// The path of the file that cannot be parsed.
+        path: PathBuf,
+        /// The line of the error, from 1.
+        line: usize,
+        /// The column of the error, from 1.
+        column: usize,
+        /// The message of the JSON parser.
+        message: String,
+        /// The expected contents of the file, in words.
+        what: &'static str,
+    },
+    /// The folder holds a link or a pipe in the place of a file.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The plan was parsed, but this build cannot run it.
+    #[error("{}: {source}", path.display())]
+    Impossible {
+        /// The path of the file with the plan.
+        path: PathBuf,
+        /// The reason why the plan cannot run.
+        source: ExperimentError,
+    },
+    /// The run is of a user's own system, which this program does not contain.
+    #[error("{} is a run of your own system, so reproduce it with its test: {command}", path.display())]
+    OwnSystem {
+        /// The path of the file with the plan.
+        path: PathBuf,
+        /// The command that runs the test with this plan.
+        command: String,
+    },
+}
+
+/// The result of comparing a new run with the stored record of the same plan.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Comparison {
+    /// The plan has no stored record.
+    NothingStored,
+    /// The new run and the stored one have the same digest and verdict.
+    Same,
+    /// The same build gave another run. Holds the difference in words.
+    NotDeterministic(String),
+    /// Another build gave another run. Holds the difference in words.
+    OtherBuild(String),
+}
+
+/// Reads a stored plan, and the record of its run from the same folder. `path` is that folder or the file of the plan.
+///
+/// # Errors
+///
+/// Returns an error if the plan cannot be read, parsed or run.
+#[doc(hidden)]
+pub fn read(path: &Path) -> Result<StoredPlan, ReplayError> {
+    read_for(&TestedSystem::implied(), path)
+}
+
+/// Does the same as [`read`] for a run of this system, or of the built-in cluster.
+pub fn read_for(system: &TestedSystem, path: &Path) -> Result<StoredPlan, ReplayError> {
+    let (path, plan, record) = read_files(path)?;
+    let folder = record.as_ref().and(path.parent()).map(Path::to_owned);
+    let is_of_a_test = [OWN_MODE, HOSTED_MODE, DRIVEN_MODE].contains(&plan.config.mode.as_str());
+    match system.experiment_of(&plan) {
+        Ok(experiment) => Ok(StoredPlan { path, plan, experiment, record, folder }),
+        // Only the test of the system knows it.
+        Err(_) if is_of_a_test => {
+            let command = match record {
+                Some(record) => record.run.replay,
+                None => format!("SQUALL_REPLAY={} cargo test NAME", path.display()),
+            };
+            Err(ReplayError::OwnSystem { path, command })
+        }
+        Err(source) => Err(ReplayError::Impossible { path, source }),
+    }
+}
+
+/// Reads the mode and the workload of a stored plan.
+///
+/// # Errors
+///
+/// Returns an error if the plan cannot be read or parsed.
+pub fn read_mode(path: &Path) -> Result<(String, String), ReplayError> {
+    let (_, plan, _) = read_files(path)?;
+    Ok((plan.config.mode, plan.config.workload))
+}
+
+/// Reads a plan and the record beside it. Also returns the path of the file with the plan.
+pub fn read_files(path: &Path) -> Result<(PathBuf, ClusterPlan, Option<RunRecord>), ReplayError> {
+    let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
+    let plan = read_plan(&path)?;
+    let folder = path.parent().unwrap_or(Path::new(""));
+    // A record belongs to the file `plan.json`, not to other plans in the same folder.
+    let has_record = path.file_name().is_some_and(|name| name == "plan.json");
+    let record_path = has_record.then(|| below(folder, "run.json")).transpose()?.filter(|path| path.exists());
+    let record = record_path.map(|path| read_json(&path, "the record of a run")).transpose()?;
+    Ok((path, plan, record))
+}
+
+/// Runs a plan, given as the text of `plan.json`, and panics if it fails. This is for regression tests.
+///
+/// # Panics
+///
+/// Panics if the text is not a possible plan, or the run is not valid. The message describes the problem.
+pub fn assert_valid(plan: &str) {
+    let plan: ClusterPlan = serde_json::from_slice(plan.as_bytes())
+        .unwrap_or_else(|error| panic!("the text is not a plan: {error}"));
+    let experiment =
+        Experiment::from_plan(&plan).unwrap_or_else(|error| panic!("the plan cannot run: {error}"));
+    let outcome = experiment.run(&plan);
+    let account = RunSummary {
+        config: &plan.config,
+        seed: plan.seed,
+        outcome: &outcome,
+        results: None,
+        shrunk: None,
+        story: None,
+    };
+    assert!(outcome.verdict == Verdict::Valid, "{account}");
+}
+
+fn read_plan(path: &Path) -> Result<ClusterPlan, ReplayError> {
+    /// The field of a plan that holds the version of its format.
+    #[derive(serde::Deserialize)]
+    struct PlanHead {
+        schema: u32,
+    }
+    let bytes = read_bytes(path, "a plan")?;
+    serde_json::from_slice(&bytes).map_err(|error| match serde_json::from_slice::<PlanHead>(&bytes) {
+        Ok(PlanHead { schema }) if schema != squall_engine::trial::plan::SCHEMA => {
+            let source =
+                ExperimentError::InvalidPlan(squall_engine::trial::InvalidPlan::Schema { found: schema });
+            ReplayError::Impossible { path: path.to_owned(), source }
+        }
+        _ => malformed(path, &error, "a plan"),
+    })
+}
+
+fn read_json<T: serde::de::DeserializeOwned>(path: &Path, what: &'static str) -> Result<T, ReplayError> {
+    let bytes = read_bytes(path, what)?;
+    serde_json::from_slice(&bytes).map_err(|error| malformed(path, &error, what))
+}
+
+fn read_bytes(path: &Path, what: &'static str) -> Result<Vec<u8>, ReplayError> {
+    let unreadable = |source| ReplayError::Unreadable { path: path.to_owned(), source };
+    let bytes = fs::metadata(path).map_err(unreadable)?.len();
+    if bytes > BYTES_MAX {
+        return Err(ReplayError::TooLarge { path: path.to_owned(), bytes, what });
+    }
+    fs::read(path).map_err(unreadable)
+}
+
+fn malformed(path: &Path, error: &serde_json::Error, what: &'static str) -> ReplayError {
+    let (line, column) = (error.line(), error.column());
+    let text = error.to_string();
+    let position = format!(" at line {line} column {column}");
+    let message = text.strip_suffix(&position).unwrap_or(&text).to_owned();
+    ReplayError::Malformed { path: path.to_owned(), line, column, message, what }
+}
+
+/// Compares a run with the stored record of the same plan.
+#[doc(hidden)]
+pub fn compare(record: Option<&RunRecord>, outcome: &Outcome) -> Comparison {
+    compare_for(&TestedSystem::implied(), record, outcome)
+}
+
+/// Does the same as [`compare`] for a run of this system.
+pub fn compare_for(system: &TestedSystem, record: Option<&RunRecord>, outcome: &Outcome) -> Comparison {
+    let Some(record) = record else { return Comparison::NothingStored };
+    let stored = &record.run;
+    if stored.digest == outcome.digest && stored.verdict == outcome.verdict {
+        return Comparison::Same;
+    }
+    let verdicts = match (stored.verdict, outcome.verdict) {
+        (Verdict::Invalid, Verdict::Invalid) => "it still fails".to_owned(),
+        (Verdict::Invalid, now) => format!("it no longer fails: the verdict is {now}, not invalid"),
+        (was, now) if was != now => format!("the verdict is {now}, not {was}"),
+        (same, _) => format!("the verdict is still {same}"),
+    };
+    let difference = format!("{verdicts}; the digest is {}, not {}", outcome.digest, stored.digest);
+    if record.build == system.build() {
+        let text =
+            format!("not deterministic: the run differs from the stored one of the same build; {difference}");
+        return Comparison::NotDeterministic(text);
+    }
+    let stored = &record.build;
+    Comparison::OtherBuild(format!("the run differs from the stored one of build {stored}; {difference}"))
+}

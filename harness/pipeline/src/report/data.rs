@@ -1,0 +1,242 @@
+//! The data of a report: plain values, independent of the simulator, the nemesis and the file system.
+//!
+//! [`render`](super::render) turns a [`ReportData`] into a page. The page leaves out the parts that a
+//! recorded history lacks. All times are simulated microseconds since the start of the run.
+
+use serde::{Deserialize, Serialize};
+use squall_checker::{CheckOutcome, OpId, ProcessId, Verdict, Violation};
+
+use crate::shrink::PlanSize;
+use crate::story::RunEvent;
+use squall_engine::trial::{OperationCounts, Story};
+
+#[doc(hidden)]
+pub use crate::compat::names::in_report_data::*;
+
+/// The version of the embedded data. It is raised when a field changes its meaning.
+pub const SCHEMA: u32 = 2;
+
+/// Everything that the page of a run shows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportData {
+    /// The headline of the page: configuration, verdict, and the command that replays the run.
+    pub meta: Meta,
+    /// All operations, in the order of invocation. The position of an operation is its [`ReportOperation::id`].
+    pub operations: Vec<ReportOperation>,
+    /// The faults, in the order of their start.
+    pub faults: Vec<FaultSpan>,
+    /// The events of the nodes, in the order of time; empty for a recorded history.
+    pub node_events: Vec<NodeMark>,
+    /// The names of the nodes, in the order of their lanes on the page.
+    pub nodes: Vec<String>,
+    /// How the failure came about; absent if the run did not fail.
+    #[serde(default)]
+    pub story: Option<Story>,
+    /// The messages and steps around the failure; absent if the run did not fail, or was recorded elsewhere.
+    #[serde(default)]
+    pub picture: Option<Picture>,
+    /// The violations that checks found. The page draws the first one.
+    pub violations: Vec<Violation>,
+    /// The number of messages by kind.
+    pub statistics: Statistics,
+}
+
+/// The events that the picture of a failure shows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Picture {
+    /// The events in the order of time.
+    pub events: Vec<RunEvent>,
+    /// The number of events that are left out, because they are far from the failure.
+    pub omitted: usize,
+    /// The limits that the run reached, in words. A full trace has no later messages.
+    pub limits: Vec<String>,
+    /// The ids of the operations that the failure is about. The one that cannot be right is the last.
+    pub operations: Vec<usize>,
+    /// The key whose writes the lanes of servers show; absent if they show all writes.
+    pub key: Option<String>,
+}
+
+/// The configuration of a run, its verdict, and the command that replays it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Meta {
+    /// The version of the embedded data, [`SCHEMA`].
+    pub schema: u32,
+    /// The version of Squall that wrote the report.
+    pub version: String,
+    /// The worst verdict of all checks.
+    pub verdict: Verdict,
+    /// The seed as text, such as `0x3f2a`, because JavaScript cannot hold 64 bits in a number.
+    pub seed: Option<String>,
+    /// The digest of the plan; absent if it was not computed.
+    pub plan_digest: Option<String>,
+    /// The digest of all events of the run. A replay must give the same one.
+    pub trace_digest: Option<String>,
+    /// The command that replays the run.
+    pub replay: Option<String>,
+    /// The mode and size of the cluster, such as `paxos, 5 nodes`.
+    pub mode: Option<String>,
+    /// The name of the workload, or of the model of a recorded history.
+    pub workload: String,
+    /// The selection of faults, as requested; absent for a recorded history.
+    pub nemesis: Option<String>,
+    /// The names of the planted bugs that were switched on.
+    pub bugs: Vec<String>,
+    /// The name and verdict of every check.
+    pub checks: Vec<CheckSummary>,
+    /// The simulated duration of the whole run.
+    pub simulated_us: u64,
+    /// The number of operations by outcome.
+    pub counts: OperationCounts,
+    /// The number of messages sent; absent if they were not counted.
+    pub messages: Option<u64>,
+    /// The size of the original run, if this one was shrunk.
+    pub shrunk_from: Option<PlanSize>,
+    /// True if the folder `shrunk` beside the report has a shrunk run of the same failure.
+    #[serde(default)]
+    pub has_shrunk_run: bool,
+    /// The phases of the run with their times, in order.
+    pub phases: Vec<PhaseSpan>,
+}
+
+/// The verdict of one check, such as `linearizable`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckSummary {
+    /// The name of the check.
+    pub name: String,
+    /// The verdict of this check alone.
+    pub verdict: Verdict,
+    /// The reason for an unknown or vacuous verdict; absent for others.
+    pub reason: Option<String>,
+}
+
+impl From<&CheckOutcome> for CheckSummary {
+    fn from(outcome: &CheckOutcome) -> Self {
+        Self { name: outcome.check.clone(), verdict: outcome.verdict, reason: outcome.reason.clone() }
+    }
+}
+
+/// A phase of the run, with its start and end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PhaseSpan {
+    /// The name of the phase: `start`, `chaos`, `liveness`, `quiet`.
+    pub name: String,
+    /// The simulated time at which the phase began.
+    pub start_us: u64,
+    /// The simulated time at which the phase ended.
+    pub end_us: u64,
+}
+
+/// The time of an event. Several events can have the same time, but no two have the same sequence number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ReportTime {
+    /// The simulated time since the start of the run.
+    pub time_us: u64,
+    /// The position in the total order of all recorded events.
+    pub sequence: u64,
+}
+
+/// The effect of an operation, as far as its client knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum OperationOutcome {
+    /// The operation took effect and returned.
+    Ok,
+    /// The operation did not take effect.
+    Fail,
+    /// The operation may or may not have taken effect.
+    Info,
+}
+
+/// An operation of a client, with its values as text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportOperation {
+    /// The id that violations use: the position in [`ReportData::operations`].
+    pub id: OpId,
+    /// The process that invoked the operation.
+    pub process: ProcessId,
+    /// The client, which has one lane on the page. After an unknown outcome a client continues as a new process. In a
+    /// recorded history this is the process itself.
+    pub client: u64,
+    /// The name of the operation's function, such as `read` or `append`.
+    pub function: String,
+    /// The key that the operation uses; absent if its function has none.
+    pub key: Option<String>,
+    /// The arguments of the operation, without the key; empty for a read.
+    pub input: String,
+    /// The value that the operation returned; absent if there is none.
+    pub output: Option<String>,
+    /// The time at which the client invoked the operation.
+    pub invoke: ReportTime,
+    /// The time at which the client received the result or gave up; absent if the operation never completed.
+    pub complete: Option<ReportTime>,
+    /// The effect of the operation: ok, fail or info.
+    pub outcome: OperationOutcome,
+    /// The reason why the operation failed or its effect is unknown.
+    pub error: Option<String>,
+    /// The name of the node that answered; if that is not known, of the one that the client asked first.
+    pub node: Option<String>,
+    /// The nodes that the client asked, such as `n1, n5, n2`; absent if the run has no trace.
+    #[serde(default)]
+    pub attempts: Option<String>,
+}
+
+/// A fault of the run, with its times and its effect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultSpan {
+    /// The number of the fault in the plan.
+    pub id: u32,
+    /// The family of the fault, such as `partition` or `disk`. Each family has one lane on the page.
+    pub family: String,
+    /// The kind of the fault, such as `isolate` or `crash`.
+    pub kind: String,
+    /// The description of the fault and its targets, in one line.
+    pub description: String,
+    /// The start of the fault, or the planned start if it was withheld.
+    pub start_us: u64,
+    /// The end of the fault; absent if it lasted until the end of the run.
+    pub end_us: Option<u64>,
+    /// The names of the affected nodes; empty for the whole network.
+    pub targets: Vec<String>,
+    /// The number of messages, inputs and operations that the fault changed.
+    pub effective: u64,
+    /// The reason why the fault never began; absent if it did.
+    pub withheld: Option<String>,
+}
+
+/// An event of a node, such as a crash or an election.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeMark {
+    /// The time at which the event happened.
+    pub at: ReportTime,
+    /// The name of the node that had the event.
+    pub node: String,
+    /// The kind of the event. The page has symbols for `boot`, `crash`, `restart`, `pause`, `resume`, `candidate`, `leader`
+    /// and `step-down`, and the same mark for all others.
+    pub kind: String,
+    /// The ballot, view or term in which the event happened.
+    pub ballot: Option<String>,
+    /// The details of the event in words; may be empty.
+    pub detail: String,
+}
+
+/// The number of messages in a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Statistics {
+    /// The counts for each kind of message, in the order of the page.
+    pub messages: Vec<MessageCount>,
+}
+
+/// The number of messages of one kind, and their fates.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MessageCount {
+    /// The name of this kind of message.
+    pub kind: String,
+    /// The number of messages sent.
+    pub sent: u64,
+    /// The number of messages that never arrived.
+    pub dropped: u64,
+    /// The number of messages that a fault delayed.
+    pub delayed: u64,
+    /// The number of messages that arrived more than once.
+    pub duplicated: u64,
+}

@@ -1,0 +1,115 @@
+//! Draws the figures by which Maelstrom's exercises are graded, as pictures without scripts.
+
+use askama::Template;
+
+use crate::programs::Figures;
+use squall_engine::trial::{Actor, Outcome};
+
+/// The size of the area of a plot, in the units of its picture.
+const WIDTH: u64 = 900;
+const HEIGHT: u64 = 120;
+/// The largest number of bars in a plot over time, and in that of messages.
+const TIMES_MAX: u64 = 60;
+const KINDS_MAX: usize = 6;
+/// The side of the square that stands for an element.
+const DOT: u64 = 3;
+
+#[derive(Template)]
+#[template(path = "figures.html", config = "src/report/askama.toml")]
+struct FiguresSection {
+    plots: Vec<Plot>,
+}
+
+/// A plot of rectangles, with the values at the ends of its axes.
+struct Plot {
+    title: String,
+    /// The value at the top of the vertical axis.
+    top: String,
+    /// The left edge, the top edge, the width and the height of each rectangle.
+    marks: Vec<[u64; 4]>,
+    /// The texts below the plot, each with the position of its middle.
+    labels: Vec<(u64, String)>,
+}
+
+/// Returns the section of a report that shows the figures of a run.
+pub(super) fn section(figures: &Figures, outcome: &Outcome) -> String {
+    let plots = [
+        messages(figures, outcome),
+        stable_latencies(figures, outcome),
+        Some(availability(figures, outcome)),
+    ];
+    FiguresSection { plots: plots.into_iter().flatten().collect() }
+        .render()
+        .expect("a template writes to memory")
+}
+
+/// Returns the length that stands for a part of a whole, which has the length `all`.
+fn scaled(part: u64, whole: u64, all: u64) -> u64 {
+    part * all / whole.max(1)
+}
+
+fn time_labels(outcome: &Outcome) -> Vec<(u64, String)> {
+    let label = |quarter| {
+        (WIDTH * quarter / 4, format!("{:.1} s", (outcome.simulated_us * quarter / 4) as f64 / 1e6))
+    };
+    (0..=4).map(label).collect()
+}
+
+fn messages(figures: &Figures, outcome: &Outcome) -> Option<Plot> {
+    let mut kinds: Vec<_> = Figures::messages_of_servers(outcome).collect();
+    kinds.sort_by_key(|(_, sent)| std::cmp::Reverse(*sent));
+    kinds.truncate(KINDS_MAX);
+    let (most, width) = (kinds.first()?.1, WIDTH / KINDS_MAX as u64);
+    let per_operation = |sent: u64| format!("{:.2}", sent as f64 / figures.operations as f64);
+    let bar = |(nth, (kind, sent)): (u64, (&str, u64))| {
+        let height = scaled(sent, most, HEIGHT);
+        let label = (nth * width + width / 2, format!("{kind:.14} {}", per_operation(sent)));
+        ([nth * width + width / 4, HEIGHT - height, width / 2, height], label)
+    };
+    let (marks, labels) = (0..).zip(kinds).map(bar).unzip();
+    let title = format!(
+        "Messages between servers: {:.2} per operation; the most frequent kinds",
+        figures.messages_per_operation
+    );
+    Some(Plot { title, top: per_operation(most), marks, labels })
+}
+
+fn stable_latencies(figures: &Figures, outcome: &Outcome) -> Option<Plot> {
+    let latency = figures.stable_latency_ms?;
+    let dot = |(known_us, latency_ms): &(u64, u64)| {
+        let top = HEIGHT - DOT - scaled(*latency_ms, latency.max, HEIGHT - DOT);
+        [scaled(*known_us, outcome.simulated_us, WIDTH), top, DOT, DOT]
+    };
+    let mut marks: Vec<_> = figures.stable_latencies.iter().map(dot).collect();
+    marks.sort_unstable();
+    marks.dedup();
+    let title =
+        format!("Stable latency of each element: median {} ms, largest {} ms", latency.median, latency.max);
+    Some(Plot { title, top: format!("{} ms", latency.max), marks, labels: time_labels(outcome) })
+}
+
+fn availability(figures: &Figures, outcome: &Outcome) -> Plot {
+    let mut ended = vec![(0, 0); usize::try_from(TIMES_MAX).expect("few bars")];
+    let completions = outcome
+        .lines
+        .iter()
+        .filter(|line| line.kind != "invoke" && matches!(line.process, Actor::Process(_)));
+    for line in completions {
+        let nth = scaled(line.time / 1_000, outcome.simulated_us + 1, TIMES_MAX);
+        let (ok, all) = &mut ended[usize::try_from(nth).expect("few bars")];
+        (*ok, *all) = (*ok + u64::from(line.kind == "ok"), *all + 1);
+    }
+    let width = WIDTH / TIMES_MAX;
+    let bar = |(nth, (ok, all))| {
+        // A line shows that all operations of that time failed; without operations there is nothing.
+        let height = scaled(ok, all, HEIGHT).max(1);
+        (all > 0).then_some([nth * width, HEIGHT - height, width - 1, height])
+    };
+    let title = format!("Availability: {} of the operations succeeded", figures.availability_in_words());
+    Plot {
+        title,
+        top: "100 %".into(),
+        marks: (0..).zip(ended).filter_map(bar).collect(),
+        labels: time_labels(outcome),
+    }
+}

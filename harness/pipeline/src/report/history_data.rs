@@ -1,0 +1,127 @@
+//! Converts a recorded history and its verdict to the data of a report.
+
+use std::collections::BTreeSet;
+
+use squall_checker::format::{Ending, FaultEvent, RawOperation, Recording, Time};
+use squall_checker::judge::RecordingVerdict;
+use squall_checker::{OpId, Value};
+
+use squall_engine::trial::OperationCounts;
+
+use super::data::{
+    CheckSummary, Meta, OperationOutcome, ReportData, ReportOperation, ReportTime, SCHEMA, Statistics,
+};
+use super::html::render;
+use super::recorded_faults;
+
+/// The largest number of nodes that get a lane.
+const NODES_MAX: usize = 32;
+
+/// Returns the HTML report of a recorded history.
+pub fn history_page(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> String {
+    render(&history_data(recorded, judged))
+}
+
+/// The names of functions that return a value even if it is null.
+const READS: [&str; 6] = ["read", "get", "r", "dequeue", "pop", "generate"];
+
+/// Converts a recorded operation for the report. If the history is not `timed`, the positions of events serve as times.
+fn recorded_operation(id: OpId, raw: &RawOperation, node: Option<&str>, timed: bool) -> ReportOperation {
+    let json = |value: &Value| match value {
+        Value::Nil => "nil".into(),
+        _ => serde_json::to_string(value).expect("a value is plain data"),
+    };
+    let moment = |sequence: u64, time: Option<Time>| ReportTime {
+        time_us: time.filter(|_| timed).map_or(sequence, |time| time.ns() / 1_000),
+        sequence,
+    };
+    let invoke = moment(raw.invoked, raw.invocation.time);
+    let complete = raw.completed.map(|at| {
+        let complete = moment(at, raw.completion.and_then(|place| place.time));
+        ReportTime { time_us: complete.time_us.max(invoke.time_us), ..complete }
+    });
+    let nil = Value::Nil;
+    let has_output = raw.ending == Ending::Ok
+        && if raw.input.as_ref() == Some(&nil) && raw.output.as_ref() == Some(&nil) {
+            READS.contains(&raw.function.as_ref())
+        } else {
+            raw.output != raw.input && raw.output.as_ref() != Some(&nil)
+        };
+    ReportOperation {
+        id,
+        process: raw.process,
+        client: raw.process.0,
+        function: raw.function.to_string(),
+        key: raw.key.as_ref().map(ToString::to_string),
+        input: raw.input.as_ref().filter(|asked| **asked != nil).map_or_else(String::new, json),
+        output: raw.output.as_ref().filter(|_| has_output).map(json),
+        invoke,
+        complete,
+        outcome: match raw.ending {
+            Ending::Ok => OperationOutcome::Ok,
+            Ending::Fail => OperationOutcome::Fail,
+            Ending::Info => OperationOutcome::Info,
+        },
+        error: raw.failure.as_ref().and_then(|failure| failure.error.as_ref()).map(ToString::to_string),
+        node: node.map(str::to_owned),
+        attempts: None,
+    }
+}
+
+/// Returns the data for the report of a recorded history. If some events have no time, only their order is shown.
+fn history_data(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> ReportData {
+    let (timed, surroundings) = (recorded.is_timed(), recorded.surroundings());
+    let operations: Vec<ReportOperation> = (0u32..)
+        .zip(recorded.operations())
+        .map(|(index, raw)| recorded_operation(OpId(index), &raw, surroundings.node(&raw), timed))
+        .collect();
+    let last =
+        operations.iter().map(|operation| operation.complete.unwrap_or(operation.invoke).time_us).max();
+    let nodes: BTreeSet<&String> =
+        operations.iter().filter_map(|operation| operation.node.as_ref()).collect();
+    let nodes: Vec<String> = nodes.into_iter().take(NODES_MAX).cloned().collect();
+    // A fault without a time begins with the first operation after its line.
+    let time_us = |fault: &FaultEvent| {
+        let next = operations.partition_point(|operation| recorded.line(operation.id) < fault.line);
+        let by_line = operations.get(next).map(|next| next.invoke.time_us).or(last).unwrap_or(0);
+        fault.time.filter(|_| timed).map_or(by_line, |time| time.ns() / 1_000)
+    };
+    let faults = recorded_faults::spans(&surroundings.faults, &nodes, &time_us);
+    let first = judged.outcome.violations.first().filter(|_| timed);
+    let story = first.and_then(|violation| recorded_faults::story(violation, &operations, &faults));
+    let counts = judged.operations;
+    ReportData {
+        meta: Meta {
+            schema: SCHEMA,
+            version: env!("CARGO_PKG_VERSION").into(),
+            verdict: judged.outcome.verdict,
+            seed: None,
+            plan_digest: None,
+            trace_digest: None,
+            replay: None,
+            mode: None,
+            workload: judged.model.name().into(),
+            nemesis: None,
+            bugs: Vec::new(),
+            checks: vec![CheckSummary::from(&judged.outcome)],
+            simulated_us: last.unwrap_or(0),
+            counts: OperationCounts {
+                ok: counts.ok as u64,
+                fail: counts.fail as u64,
+                info: counts.info as u64,
+            },
+            messages: None,
+            shrunk_from: None,
+            has_shrunk_run: false,
+            phases: Vec::new(),
+        },
+        operations,
+        faults,
+        node_events: Vec::new(),
+        nodes,
+        violations: judged.outcome.violations.clone(),
+        story,
+        picture: None,
+        statistics: Statistics::default(),
+    }
+}

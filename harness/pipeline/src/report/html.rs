@@ -1,0 +1,193 @@
+//! Renders the report of a run as one HTML file with embedded style, script and data.
+//!
+//! The content security policy admits only the embedded script and style, by their hashes, and no requests. The template
+//! defines the parts of the page; the scripts in `page/` fill them.
+
+use std::io::Write as _;
+
+use askama::Template;
+use base64::Engine as _;
+use flate2::Compression;
+use flate2::write::ZlibEncoder;
+use hmac_sha256::Hash;
+use serde::Serialize;
+use squall_checker::{Verdict, Violation};
+
+use squall_engine::trial::Story;
+
+use super::columns::{Columns, columns};
+use super::data::{FaultSpan, Meta, NodeMark, Picture, ReportData, SCHEMA, Statistics};
+use super::heading::heading;
+
+/// The style sheet of all reports.
+pub(super) const STYLE: &str = include_str!("page/report.css");
+
+/// The script of the page: several files that form one module, in the order of their dependencies.
+const SCRIPT: &str = concat!(
+    include_str!("page/model.js"),
+    include_str!("page/dom.js"),
+    include_str!("page/banner.js"),
+    include_str!("page/story.js"),
+    include_str!("page/variations.js"),
+    include_str!("page/events.js"),
+    include_str!("page/axis.js"),
+    include_str!("page/picture.js"),
+    include_str!("page/moment.js"),
+    include_str!("page/why.js"),
+    include_str!("page/lanes.js"),
+    include_str!("page/timeline.js"),
+    include_str!("page/list.js"),
+    include_str!("page/charts.js"),
+    include_str!("page/statistics.js"),
+    include_str!("page/report.js"),
+);
+
+#[derive(Template)]
+#[template(path = "report.html", config = "src/report/askama.toml")]
+struct ReportPage<'a> {
+    verdict: Verdict,
+    script_hash: &'a str,
+    style_hash: &'a str,
+    style: &'a str,
+    script: &'a str,
+    data: &'a str,
+    /// True if the page explains a violation.
+    has_violation: bool,
+    has_operations: bool,
+    /// True if the page says how the failure came about.
+    has_story: bool,
+    has_picture: bool,
+    figures: Option<String>,
+}
+
+/// The JSON data that the page embeds: a [`ReportData`] with its large parts packed.
+#[derive(Serialize)]
+struct EmbeddedData<'a> {
+    meta: &'a Meta,
+    heading: String,
+    /// The [`LargeParts`] as JSON, compressed by zlib, in base64.
+    packed: String,
+    nodes: &'a [String],
+    story: Option<&'a Story>,
+    statistics: &'a Statistics,
+}
+
+/// The parts of a report that grow with the run.
+#[derive(Serialize)]
+struct LargeParts<'a> {
+    operations: Columns<'a>,
+    node_events: &'a [NodeMark],
+    faults: &'a [FaultSpan],
+    violations: &'a [Violation],
+    picture: Option<&'a Picture>,
+}
+
+/// Compresses the large parts of a report. The browser unpacks them.
+fn packed(data: &ReportData) -> String {
+    /// Below this size, a report is small in any case, and time counts more.
+    const SMALL_BYTES_MAX: usize = 1 << 20;
+    let parts = LargeParts {
+        operations: columns(&data.operations),
+        node_events: &data.node_events,
+        faults: &data.faults,
+        violations: &data.violations,
+        picture: data.picture.as_ref(),
+    };
+    let json = serde_json::to_vec(&parts).expect("plain data");
+    let level = if json.len() < SMALL_BYTES_MAX { Compression::fast() } else { Compression::default() };
+    let mut encoder = ZlibEncoder::new(Vec::new(), level);
+    let bytes =
+        encoder.write_all(&json).and_then(|()| encoder.finish()).expect("writing to memory does not fail");
+    base64::engine::general_purpose::STANDARD.encode(bytes)
+}
+
+/// Renders the report of a run as one HTML file.
+///
+/// ```
+/// use squall::report::{ReportData, data::{Meta, SCHEMA, Statistics}, render};
+/// use squall::trial::OperationCounts;
+/// use squall_checker::Verdict;
+///
+/// let page = render(&ReportData {
+///     meta: Meta {
+///         schema: SCHEMA, version: "0.1.0".into(), verdict: Verdict::Vacuous, seed: None, plan_digest: None,
+///         trace_digest: None, replay: None, mode: None, workload: "register".into(), nemesis: None,
+///         bugs: vec![], checks: vec![], simulated_us: 0, counts: OperationCounts::default(), messages: None,
+///         shrunk_from: None, has_shrunk_run: false, phases: vec![],
+///     },
+///     operations: vec![], faults: vec![], node_events: vec![], nodes: vec![], violations: vec![], story: None,
+///     picture: None, statistics: Statistics::default(),
+/// });
+/// assert!(page.starts_with("<!doctype html>"));
+/// ```
+///
+/// # Panics
+///
+/// Panics if the data is inconsistent: the schema is not [`SCHEMA`], the id of an operation is not its position, an operation
+/// completes before its invocation, or a violation names a missing operation.
+pub fn render(data: &ReportData) -> String {
+    render_with_figures(data, None)
+}
+
+/// Does the same as [`render`], with the markup of the section of graded figures.
+pub(super) fn render_with_figures(data: &ReportData, figures: Option<String>) -> String {
+    assert_eq!(data.meta.schema, SCHEMA, "this build renders schema {SCHEMA}");
+    for violation in &data.violations {
+        let ends = violation.edges.iter().flat_map(|edge| [edge.from, edge.to]);
+        for id in violation.operations.iter().copied().chain(ends) {
+            assert!(id.index() < data.operations.len(), "the violation names {id}, which is not there");
+        }
+    }
+    let embedded = EmbeddedData {
+        meta: &data.meta,
+        heading: heading(data),
+        packed: packed(data),
+        nodes: &data.nodes,
+        story: data.story.as_ref(),
+        statistics: &data.statistics,
+    };
+    let style = [STYLE, include_str!("page/picture.css")].concat();
+    let page = ReportPage {
+        verdict: data.meta.verdict,
+        script_hash: &hash(SCRIPT),
+        style_hash: &hash(&style),
+        style: &style,
+        script: SCRIPT,
+        data: &json_block(&embedded),
+        has_violation: !data.violations.is_empty(),
+        has_operations: !data.operations.is_empty(),
+        has_story: data.story.is_some(),
+        has_picture: data.picture.is_some(),
+        figures,
+    };
+    page.render().expect("a template writes to memory")
+}
+
+/// Returns the page of a run with a link to its shrunk run. The run is stored first, so that nothing is lost if shrinking is killed.
+pub fn link_to_shrunk_run(page: &str) -> String {
+    page.replacen("\"has_shrunk_run\":false", "\"has_shrunk_run\":true", 1)
+}
+
+/// Returns the hash of an embedded text for a content security policy: SHA-256 in base64.
+pub(super) fn hash(text: &str) -> String {
+    base64::engine::general_purpose::STANDARD.encode(Hash::hash(text.as_bytes()))
+}
+
+/// Formats a value as JSON that cannot end the script block around it.
+///
+/// Every `<` is escaped: `</script>` would end the block, and `<!--<script>` would swallow the rest of the page. U+2028 and
+/// U+2029 are escaped because old JavaScript engines treat them as line breaks.
+fn json_block(value: &impl Serialize) -> String {
+    let json = serde_json::to_string(value).expect("plain data serialises");
+    let mut block = String::with_capacity(json.len() + json.len() / 64);
+    for character in json.chars() {
+        match character {
+            '<' => block.push_str("\\u003c"),
+            '\u{2028}' => block.push_str("\\u2028"),
+            '\u{2029}' => block.push_str("\\u2029"),
+            _ => block.push(character),
+        }
+    }
+    assert!(!block.contains('<'), "every < is escaped");
+    block
+}

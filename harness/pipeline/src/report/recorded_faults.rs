@@ -1,0 +1,147 @@
+//! Converts the faults of a recorded history to spans on the axis, and tells the story of its violation by them.
+//!
+//! A fault lasts until an event whose name ends it, as `restart` ends `kill`. Any other event is a mark without a length.
+
+use squall_checker::Violation;
+use squall_checker::format::FaultEvent;
+
+use crate::story::{capitalized, duration, name_of_violation};
+use squall_engine::trial::{Story, StoryStep};
+
+use super::data::{FaultSpan, OperationOutcome, ReportOperation};
+
+/// The largest number of events of faults that a report shows.
+const EVENTS_MAX: usize = 2_000;
+/// The number of operations in a story, and the number of faults.
+const STEPS_MAX: usize = 3;
+/// The number of characters of a value that a description shows.
+const VALUE_CHARS_MAX: usize = 100;
+
+/// Words in the names of faults, with the family that they belong to.
+const FAMILIES: [(&str, &[&str]); 5] = [
+    ("partition", &["partition", "oneway", "isolate", "split", "link"]),
+    ("link", &["loss", "delay", "packet", "duplicat"]),
+    ("process", &["kill", "crash", "pause"]),
+    ("clock", &["clock", "bump", "strobe"]),
+    ("disk", &["disk", "file", "bitflip", "truncate"]),
+];
+
+/// Returns true if an event with this name ends a fault.
+fn ends(name: &str, fault: &FaultSpan) -> bool {
+    match name {
+        "heal" => ["partition", "link"].contains(&fault.family.as_str()),
+        "restart" | "start" => ["kill", "crash"].contains(&fault.kind.as_str()),
+        "resume" => fault.kind == "pause",
+        _ => name.strip_prefix("stop").is_some_and(|rest| fault.kind.strip_prefix("start") == Some(rest)),
+    }
+}
+
+/// Returns the spans of recorded faults. `time_us` returns the place of an event on the axis.
+pub(super) fn spans(
+    events: &[FaultEvent],
+    nodes: &[String],
+    time_us: &dyn Fn(&FaultEvent) -> u64,
+) -> Vec<FaultSpan> {
+    let mut spans: Vec<FaultSpan> = Vec::new();
+    let mut last_end = None;
+    for (id, event) in (1..).zip(events).take(EVENTS_MAX) {
+        let (name, at_us) = (event.name.as_str(), time_us(event));
+        let value: String =
+            event.value.chars().filter(|letter| *letter != '"').take(VALUE_CHARS_MAX).collect();
+        let words: Vec<&str> =
+            value.split(|letter: char| !letter.is_alphanumeric() && !"-._".contains(letter)).collect();
+        let targets: Vec<String> =
+            nodes.iter().filter(|node| words.contains(&node.as_str())).cloned().collect();
+        let meets = |fault: &FaultSpan| {
+            targets.is_empty()
+                || fault.targets.is_empty()
+                || fault.targets.iter().any(|one| targets.contains(one))
+        };
+        for open in
+            spans.iter_mut().filter(|fault| fault.end_us.is_none() && ends(name, fault) && meets(fault))
+        {
+            open.end_us = Some(at_us.max(open.start_us));
+            last_end = Some(name);
+        }
+        // Jepsen records each event twice: when it is requested, and with its result.
+        last_end = last_end.filter(|last| *last == name);
+        if last_end.is_some() {
+            continue;
+        }
+        let request = spans.pop_if(|last| {
+            last.end_us.is_none() && last.id + 1 == id && last.description == name && !value.is_empty()
+        });
+        let family = FAMILIES.iter().find(|(_, words)| words.iter().any(|word| name.contains(word)));
+        let object = if let [node] = targets.as_slice() { node } else { &value };
+        spans.push(FaultSpan {
+            id,
+            family: family.map_or("other", |(family, _)| family).into(),
+            kind: name.into(),
+            description: format!("{name} {object}").trim_end().into(),
+            start_us: request.map_or(at_us, |request| request.start_us),
+            end_us: None,
+            targets,
+            effective: 0,
+            withheld: None,
+        });
+    }
+    for span in spans.iter_mut().filter(|span| span.end_us.is_none()) {
+        let lasts =
+            span.kind.starts_with("start-") || ["kill", "crash", "pause"].contains(&span.kind.as_str());
+        span.end_us = (!lasts).then_some(span.start_us);
+    }
+    if let Some(last) = spans.last_mut().filter(|_| events.len() > EVENTS_MAX) {
+        last.description += &format!(" ({} later events of faults are not shown)", events.len() - EVENTS_MAX);
+    }
+    spans
+}
+
+/// Returns the story of a violation: its last operations, and the last faults before them. `None` if there is no such fault.
+pub(super) fn story(
+    violation: &Violation,
+    operations: &[ReportOperation],
+    faults: &[FaultSpan],
+) -> Option<Story> {
+    let mut named: Vec<&ReportOperation> =
+        violation.operations.iter().map(|id| &operations[id.index()]).collect();
+    named.sort_by_key(|operation| operation.invoke);
+    let last = named.last()?;
+    let earlier: Vec<&FaultSpan> =
+        faults.iter().filter(|fault| fault.start_us <= last.invoke.time_us).collect();
+    let fault = earlier.last()?;
+    let gap = Some(duration(last.invoke.time_us - fault.start_us)).filter(|gap| !gap.is_empty());
+    let gap = gap.unwrap_or_else(|| "less than 1 ms".into());
+    let of_fault = |fault: &&FaultSpan| StoryStep {
+        at_us: fault.start_us,
+        text: format!("fault: {}", fault.description),
+    };
+    let mut steps: Vec<StoryStep> = earlier.iter().rev().take(STEPS_MAX).map(of_fault).collect();
+    steps.extend(named.iter().rev().take(STEPS_MAX).map(|operation| step(operation)));
+    steps.sort();
+    Some(Story {
+        name: name_of_violation(&violation.check, &violation.kind),
+        headline: capitalized(&violation.message),
+        cause: Some(capitalized(&format!("{} began {gap} after \"{}\"", call(last), fault.description))),
+        steps,
+        ..Story::default()
+    })
+}
+
+/// Formats an operation with its process: `write k0 3 of process 2`.
+fn call(operation: &ReportOperation) -> String {
+    let parts = [operation.function.as_str(), operation.key.as_deref().unwrap_or(""), &operation.input];
+    let parts: Vec<&str> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+    format!("{} of process {}", parts.join(" "), operation.process.0)
+}
+
+fn step(operation: &ReportOperation) -> StoryStep {
+    let (node, call) = (operation.node.as_deref().unwrap_or("the system"), call(operation));
+    let result: String =
+        operation.output.as_deref().unwrap_or("done").chars().take(VALUE_CHARS_MAX).collect();
+    let text = match operation.outcome {
+        OperationOutcome::Ok => format!("{node} answers {call}: {result}"),
+        OperationOutcome::Fail => format!("{call} fails"),
+        OperationOutcome::Info => format!("{call} gets no answer"),
+    };
+    StoryStep { at_us: operation.complete.unwrap_or(operation.invoke).time_us, text }
+}

@@ -1,0 +1,211 @@
+//! Converts a run to the data of its report.
+//!
+//! The history has one line per event. Each invocation becomes an operation whose position is the id that violations use.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use squall_checker::{OpId, ProcessId, Violation};
+use squall_model::breach::breach_name;
+
+use crate::programs::figures;
+use crate::shrink::PlanSize;
+use crate::story::{attempts, fault_in_words, shown_detail, with_clients};
+use squall_engine::nemesis::{Action, PlannedFault};
+use squall_engine::trial::run_summary::pluralize;
+use squall_engine::trial::{Actor, HistoryLine, Outcome, Plan, Story};
+
+use super::data::{
+    CheckSummary, FaultSpan, MessageCount, Meta, NodeMark, OperationOutcome, PhaseSpan, ReportData,
+    ReportOperation, ReportTime, SCHEMA, Statistics,
+};
+use super::figures::section;
+use super::html::render_with_figures;
+use super::picture::picture;
+
+/// The relation of a run to the shrinking of its failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shrinking {
+    /// The run has not been shrunk.
+    None,
+    /// The run has been shrunk, and the result lies in its folder.
+    Original,
+    /// The run is the result of shrinking a plan of this size.
+    Result(PlanSize),
+}
+
+/// Returns the HTML report of a run. `replay` is the command that runs the plan again.
+pub fn report_page<T>(
+    plan: &Plan<T>,
+    outcome: &Outcome,
+    story: Option<Story>,
+    shrinking: Shrinking,
+    replay: &str,
+) -> String {
+    let mut data = report_data(plan, outcome, replay);
+    data.picture = story.as_ref().map(|story| picture(&plan.config, outcome, story, &data.operations));
+    data.story = story;
+    match shrinking {
+        Shrinking::None => {}
+        Shrinking::Original => data.meta.has_shrunk_run = true,
+        Shrinking::Result(size) => data.meta.shrunk_from = Some(size),
+    }
+    let figures = figures(&plan.config, outcome).map(|figures| section(&figures, outcome));
+    render_with_figures(&data, figures)
+}
+
+/// Converts a run to the data of its report. `replay` is the command that runs the plan again.
+pub fn report_data<T>(plan: &Plan<T>, outcome: &Outcome, replay: &str) -> ReportData {
+    let config = &plan.config;
+    let clients = u64::from(config.clients);
+    let mut operations = operations(&outcome.lines, clients);
+    for (operation, attempts) in operations.iter_mut().zip(attempts(config, outcome)) {
+        operation.attempts = Some(attempts.asked.join(", ")).filter(|asked| !asked.is_empty());
+        operation.node = attempts.answered.or(operation.node.take());
+    }
+    ReportData {
+        meta: Meta {
+            schema: SCHEMA,
+            version: env!("CARGO_PKG_VERSION").into(),
+            verdict: outcome.verdict,
+            seed: Some(format!("{:#x}", plan.seed)),
+            plan_digest: None,
+            trace_digest: Some(outcome.digest.clone()),
+            replay: Some(replay.into()),
+            mode: Some(format!("{}, {}", config.mode, pluralize(u64::from(config.nodes), "node"))),
+            workload: config.workload_name().into(),
+            nemesis: Some(config.nemesis.clone()),
+            bugs: config.bugs.clone(),
+            checks: outcome.checks.iter().map(CheckSummary::from).collect(),
+            simulated_us: outcome.simulated_us,
+            counts: outcome.operations,
+            messages: Some(outcome.messages.iter().map(|(_, counts)| counts.sent).sum()),
+            shrunk_from: None,
+            has_shrunk_run: false,
+            phases: phases(outcome),
+        },
+        operations,
+        faults: faults(&plan.faults, outcome),
+        node_events: node_events(outcome),
+        nodes: outcome.nodes.clone(),
+        story: None,
+        picture: None,
+        violations: outcome.violations.iter().map(|violation| in_words(violation, clients)).collect(),
+        statistics: Statistics { messages: messages(outcome) },
+    }
+}
+
+/// Returns a violation with the names that the rest of the report uses: clients instead of processes, and invariants in words.
+fn in_words(violation: &Violation, clients: u64) -> Violation {
+    let mut named = violation.clone();
+    let reasons = named.edges.iter_mut().map(|edge| &mut edge.reason);
+    for text in named.steps.iter_mut().chain(reasons).chain([&mut named.message]) {
+        *text = with_clients(text, clients);
+    }
+    named.kind = breach_name(&violation.kind).unwrap_or(&violation.kind).into();
+    named
+}
+
+fn phases(outcome: &Outcome) -> Vec<PhaseSpan> {
+    let ends = outcome.phases.iter().skip(1).map(|(_, began)| *began).chain([outcome.simulated_us]);
+    let phase = |((phase, start_us), end_us): (&(squall_engine::trial::RunPhase, u64), u64)| PhaseSpan {
+        name: format!("{phase:?}").to_lowercase(),
+        start_us: *start_us,
+        end_us: end_us.max(*start_us),
+    };
+    outcome.phases.iter().zip(ends).map(phase).filter(|phase| phase.name != "done").collect()
+}
+
+fn faults(planned: &[PlannedFault], outcome: &Outcome) -> Vec<FaultSpan> {
+    let name = |fault: &PlannedFault| {
+        Action::of(&fault.fault).map_or(fault.fault.name(), |(action, _)| action.name())
+    };
+    let kind = |id| planned.iter().find(|fault| fault.id == id).map_or("fault", name);
+    let span = |fault: &squall_engine::trial::FaultRecord| FaultSpan {
+        id: fault.id,
+        family: fault.family.name().into(),
+        kind: kind(fault.id).into(),
+        description: if fault.withheld.is_some() { fault.description.clone() } else { fault_in_words(fault) },
+        start_us: fault.start_us,
+        end_us: fault.end_us,
+        targets: fault.targets.clone(),
+        effective: fault.effective,
+        withheld: fault.withheld.clone(),
+    };
+    outcome.faults.iter().map(span).collect()
+}
+
+fn node_events(outcome: &Outcome) -> Vec<NodeMark> {
+    // Node events and history lines are numbered separately. At the same time, node events come first.
+    let event = |(sequence, event): (usize, &squall_engine::sim::NodeEvent)| NodeMark {
+        at: ReportTime { time_us: event.time.0, sequence: sequence as u64 },
+        node: outcome.nodes.get(event.server).cloned().unwrap_or_default(),
+        kind: event.kind.into(),
+        ballot: None,
+        detail: shown_detail(event),
+    };
+    outcome.node_events.iter().enumerate().map(event).collect()
+}
+
+fn messages(outcome: &Outcome) -> Vec<MessageCount> {
+    let count = |(kind, counts): &(String, squall_engine::sim::MessageCounts)| MessageCount {
+        kind: kind.clone(),
+        sent: counts.sent,
+        dropped: counts.dropped,
+        delayed: counts.delayed,
+        duplicated: counts.duplicated,
+    };
+    outcome.messages.iter().map(count).collect()
+}
+
+/// Formats a JSON value; null becomes an empty text.
+fn value_text(value: &Value) -> String {
+    if value.is_null() { String::new() } else { value.to_string() }
+}
+
+/// Pairs the lines of a history up to operations, in the order of their invocations.
+fn operations(lines: &[HistoryLine], clients: u64) -> Vec<ReportOperation> {
+    let mut operations: Vec<ReportOperation> = Vec::new();
+    let mut open: BTreeMap<u64, usize> = BTreeMap::new();
+    for line in lines {
+        let Actor::Process(process) = line.process else { continue };
+        let at = ReportTime { time_us: line.time / 1_000, sequence: line.index as u64 };
+        let outcome = match line.kind {
+            "invoke" => {
+                open.insert(process, operations.len());
+                let own = crate::story::own_operation(line);
+                operations.push(ReportOperation {
+                    id: OpId(u32::try_from(operations.len()).expect("histories are bounded")),
+                    process: ProcessId(process),
+                    client: process % clients.max(1),
+                    function: own.clone().unwrap_or_else(|| line.f.clone()),
+                    key: line.key.clone(),
+                    input: if own.is_some() { String::new() } else { value_text(&line.value) },
+                    output: None,
+                    invoke: at,
+                    complete: None,
+                    outcome: OperationOutcome::Info,
+                    error: None,
+                    node: line.node.clone(),
+                    attempts: None,
+                });
+                continue;
+            }
+            "ok" => OperationOutcome::Ok,
+            "fail" => OperationOutcome::Fail,
+            _ => OperationOutcome::Info,
+        };
+        let Some(index) = open.remove(&process) else { continue };
+        let operation = &mut operations[index];
+        operation.complete = Some(at);
+        operation.outcome = outcome;
+        operation.error = line.error.clone();
+        if outcome == OperationOutcome::Ok && (line.f == "read" || value_text(&line.value) != operation.input)
+        {
+            operation.output = Some(if line.value.is_null() { "nil".into() } else { line.value.to_string() });
+        } else if outcome == OperationOutcome::Fail && line.error.as_deref() == Some("precondition") {
+            operation.output = Some(value_text(&line.value));
+        }
+    }
+    operations
+}

@@ -1,0 +1,159 @@
+//! Formats a soak for GitHub Actions: an annotation per cause of failure, and a step summary in Markdown.
+
+use std::fmt::Write as _;
+
+use crate::invocation::Invocation;
+use crate::soak::SoakSummary;
+use squall_engine::trial::run_summary::pluralize;
+
+use super::{command, confidence_words, fault_words, seed_list};
+
+/// The largest number of annotations. GitHub shows no more per step.
+const ANNOTATIONS_MAX: usize = 10;
+
+/// Returns one workflow command per cause of failure. GitHub shows them as annotations.
+pub fn annotations(summary: &SoakSummary) -> String {
+    annotations_for(&Invocation::default(), summary)
+}
+
+/// Does the same as [`annotations`], with the commands of this invocation.
+pub fn annotations_for(invocation: &Invocation, summary: &SoakSummary) -> String {
+    let mut text = String::new();
+    for group in summary.groups.iter().take(ANNOTATIONS_MAX) {
+        let (story, level) = (group.story(), if group.is_known { "notice" } else { "error" });
+        let again = command(invocation, group);
+        let message = format!("{story}\n{}; {again}", pluralize(group.seeds, "seed"));
+        let _ = writeln!(
+            text,
+            "::{level} title={}::{}",
+            escape_property(&group.title()),
+            escape_message(&message)
+        );
+    }
+    if summary.verdicts.unknown > 0 {
+        let message =
+            format!("{}: the checker reached a limit", pluralize(summary.verdicts.unknown, "unknown seed"));
+        let _ = writeln!(text, "::warning title=squall soak::{}", escape_message(&message));
+    }
+    if !summary.not_deterministic.is_empty() {
+        let seeds = seed_list(&summary.not_deterministic);
+        let message = format!("the same plan gave different runs for these seeds: {seeds}");
+        let _ =
+            writeln!(text, "::error title=squall soak%3A not deterministic::{}", escape_message(&message));
+    }
+    text
+}
+
+/// Escapes the message of a workflow command.
+fn escape_message(text: &str) -> String {
+    text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
+}
+
+/// Escapes a property of a workflow command.
+fn escape_property(text: &str) -> String {
+    escape_message(text).replace(':', "%3A").replace(',', "%2C")
+}
+
+/// Returns the summary of a soak in Markdown, which GitHub shows on the page of the workflow.
+pub fn step_summary(summary: &SoakSummary) -> String {
+    step_summary_for(&Invocation::default(), summary)
+}
+
+/// Does the same as [`step_summary`], with the commands of this invocation.
+pub fn step_summary_for(invocation: &Invocation, summary: &SoakSummary) -> String {
+    let mut text = format!(
+        "### squall soak: {} ({} seeds, {} simulated hours)\n\n",
+        summary.verdict,
+        summary.seeds,
+        summary.simulated_ms / 3_600_000
+    );
+    text.push_str(
+        "| mode | workload | valid | invalid | unknown | vacuous | failure probability (95 % confidence) |\n",
+    );
+    text.push_str("|---|---|---|---|---|---|---|\n");
+    for line in &summary.configurations {
+        let verdicts = line.verdicts;
+        let _ = writeln!(
+            text,
+            "| {} | {} | {} | {} | {} | {} | {} |",
+            escape_cell(&line.mode),
+            escape_cell(&line.workload),
+            verdicts.valid,
+            verdicts.invalid,
+            verdicts.unknown,
+            verdicts.vacuous,
+            confidence_words(line.failure_probability_max)
+        );
+    }
+    if !summary.groups.is_empty() {
+        text.push_str(
+            "\n| failure | faults after shrinking | seeds | smallest failure | replay |\n|---|---|---|---|---|\n",
+        );
+    }
+    for group in &summary.groups {
+        let example = escape_cell(group.sentence());
+        let again = command(invocation, group);
+        let _ = writeln!(
+            text,
+            "| {} | {} | {} | {example} | {} |",
+            escape_cell(&group.title()),
+            escape_cell(&fault_words(group)),
+            group.seeds,
+            code_cell(&again)
+        );
+    }
+    for (nth, (name, missing)) in summary.unmet_assertions().into_iter().enumerate() {
+        let _ = writeln!(
+            text,
+            "{}- {} {missing}",
+            if nth == 0 { "\n" } else { "" },
+            escape_cell(name),
+            missing = escape_cell(missing)
+        );
+    }
+    text
+}
+
+/// Replaces the characters that would end a row of a table, or that a terminal would execute.
+fn on_one_line(text: &str) -> String {
+    let plain = |letter: char| match letter {
+        '\n' | '\r' | '\t' => ' ',
+        control if control.is_control() => '\u{fffd}',
+        plain => plain,
+    };
+    text.chars().map(plain).collect()
+}
+
+/// Escapes a text for a cell of a Markdown table, so that it has no markup, no image and no link.
+fn escape_cell(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in on_one_line(text).chars() {
+        match character {
+            '<' => escaped.push_str("&lt;"),
+            '&' => escaped.push_str("&amp;"),
+            '\\' | '|' | '`' | '*' | '_' | '~' | '[' | ']' | '$' | '@' => escaped.extend(['\\', character]),
+            plain => escaped.push(plain),
+        }
+    }
+    escaped.replace("://", "\\://").replace("www.", "www\\.")
+}
+
+/// Formats a command as code in a cell of a Markdown table. Code is shown as it is; only the table has an escape.
+fn code_cell(command: &str) -> String {
+    let longest = command.split(|letter| letter != '`').map(str::len).max().unwrap_or(0);
+    let (fence, space) = ("`".repeat(longest + 1), if longest > 0 { " " } else { "" });
+    format!("{fence}{space}{}{space}{fence}", on_one_line(command).replace('|', "\\|"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cells_have_no_markup_and_commands_stay_as_they_are() {
+        let text = escape_cell("![i](p.png) a\\|b &lt; http://x \x1b[2J");
+        assert_eq!(text, "!\\[i\\](p.png) a\\\\\\|b &amp;lt; http\\://x \u{fffd}\\[2J");
+        assert_eq!(code_cell("run 'a<b'"), "`run 'a<b'`");
+        assert_eq!(code_cell("run '`a`|'"), "`` run '`a`\\|' ``");
+    }
+}

@@ -1,0 +1,174 @@
+//! Formats a soak as JUnit XML: a suite per mode, with a case per workload and one per cause of failure, and a suite for the soak.
+//!
+//! A case fails or has an error whenever the exit code is not 0. Names hold no numbers, because reporters track cases by name.
+//! Seeds are counted, not listed, because test reporters cannot show a million cases.
+
+use std::fmt::Write as _;
+
+use squall_checker::Verdict;
+
+use crate::invocation::Invocation;
+use crate::soak::{ConfigurationLine, FailureGroup, SoakSummary};
+use squall_engine::trial::run_summary::pluralize;
+
+use super::{command, seed_list};
+
+const END: &str = "</testsuites>\n";
+
+/// A case with its name and its result.
+struct Case(String, CaseResult);
+
+/// The result of a case, with its message.
+enum CaseResult {
+    Passed,
+    Skipped(String),
+    Error(String),
+    Failure { kind: String, message: String, text: String },
+}
+
+impl CaseResult {
+    fn failure(kind: &str, message: String) -> Self {
+        Self::Failure { kind: kind.into(), text: message.clone(), message }
+    }
+}
+
+/// Returns the text of `junit.xml`, which test reporters read.
+pub fn junit(summary: &SoakSummary) -> String {
+    junit_for(&Invocation::default(), summary)
+}
+
+/// Does the same as [`junit`], with the commands of this invocation.
+pub fn junit_for(invocation: &Invocation, summary: &SoakSummary) -> String {
+    let mut modes: Vec<&str> = summary.configurations.iter().map(|line| line.mode.as_str()).collect();
+    modes.dedup();
+    let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
+    let _ = writeln!(xml, "<testsuites name=\"squall soak\" time=\"{}\">", seconds(summary.elapsed_ms));
+    let results = format!("results: {}", summary.results);
+    for mode in modes {
+        let workloads = summary.configurations.iter().filter(|line| line.mode == mode).map(workload_case);
+        let causes = summary
+            .groups
+            .iter()
+            .filter(|group| group.mode == mode)
+            .map(|group| cause_case(invocation, group));
+        xml += &suite(mode, &workloads.chain(causes).collect::<Vec<_>>(), &results);
+    }
+    xml + &suite("soak", &soak_cases(summary), &results) + END
+}
+
+/// Adds the error by which a soak has ended to its `junit.xml`.
+pub fn junit_with_error(xml: &str, message: &str) -> String {
+    let case = Case("runs to its end".into(), CaseResult::Error(message.into()));
+    xml.trim_end_matches(END).to_owned() + &suite("command", &[case], message) + END
+}
+
+fn workload_case(line: &ConfigurationLine) -> Case {
+    let verdicts = line.verdicts;
+    let result = if verdicts.unknown > 0 {
+        CaseResult::Error(format!("{}: a limit was reached", pluralize(verdicts.unknown, "unknown seed")))
+    } else if verdicts.invalid > 0 {
+        CaseResult::Skipped(format!("{verdicts}; each cause has a case of its own"))
+    } else if verdicts.valid == 0 {
+        CaseResult::Skipped("too little happened to judge".into())
+    } else {
+        CaseResult::Passed
+    };
+    Case(line.workload.clone(), result)
+}
+
+fn cause_case(invocation: &Invocation, group: &FailureGroup) -> Case {
+    if group.is_known {
+        return Case(group.title(), CaseResult::Skipped("a known cause".into()));
+    }
+    let again = command(invocation, group);
+    let (count, first) = (pluralize(group.seeds, "seed"), seed_list(&group.first_seeds));
+    let text = format!("{}\n{count}, first {first}\n{again}", group.story());
+    Case(
+        group.title(),
+        CaseResult::Failure { kind: group.check.clone(), message: group.sentence().into(), text },
+    )
+}
+
+/// Returns the cases that concern all seeds together.
+fn soak_cases(summary: &SoakSummary) -> Vec<Case> {
+    let determinism = match &summary.not_deterministic[..] {
+        [] => CaseResult::Passed,
+        seeds => CaseResult::failure(
+            "determinism",
+            format!("the same plan gave different runs for these seeds: {}", seed_list(seeds)),
+        ),
+    };
+    let activity = match summary.verdict {
+        Verdict::Vacuous => CaseResult::Error(format!("too little happened to judge: {}", summary.verdicts)),
+        _ => CaseResult::Passed,
+    };
+    let assertion = |(name, missing): (&str, &str)| {
+        let message = format!("{name} {missing}");
+        let is_required = summary.fails_for_assertions();
+        Case(
+            name.into(),
+            if is_required {
+                CaseResult::failure("assertion", message)
+            } else {
+                CaseResult::Skipped(message)
+            },
+        )
+    };
+    let cases = [
+        Case("no two runs of a plan differ".into(), determinism),
+        Case("enough happens to judge".into(), activity),
+    ];
+    cases.into_iter().chain(summary.unmet_assertions().into_iter().map(assertion)).collect()
+}
+
+fn suite(name: &str, cases: &[Case], output: &str) -> String {
+    let (name, mut body) = (escaped(name), String::new());
+    let (mut failures, mut errors, mut skipped) = (0, 0, 0);
+    for Case(case, result) in cases {
+        let end = match result {
+            CaseResult::Passed => "/>".into(),
+            CaseResult::Skipped(message) => {
+                skipped += 1;
+                format!("><skipped message=\"{}\"/></testcase>", escaped(message))
+            }
+            CaseResult::Error(message) => {
+                errors += 1;
+                format!("><error message=\"{}\"/></testcase>", escaped(message))
+            }
+            CaseResult::Failure { kind, message, text } => {
+                failures += 1;
+                let [kind, message, text] = [kind, message, text].map(|text| escaped(text));
+                format!("><failure type=\"{kind}\" message=\"{message}\">{text}</failure></testcase>")
+            }
+        };
+        let _ = writeln!(body, "    <testcase classname=\"squall.{name}\" name=\"{}\"{end}", escaped(case));
+    }
+    let (tests, output) = (cases.len(), escaped(output));
+    format!(
+        "  <testsuite name=\"squall.{name}\" tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" \
+         skipped=\"{skipped}\">\n{body}    <system-out>{output}</system-out>\n  </testsuite>\n"
+    )
+}
+
+fn seconds(ms: u64) -> String {
+    format!("{}.{:03}", ms / 1_000, ms % 1_000)
+}
+
+/// Escapes a text for XML. Characters that XML cannot hold become U+FFFD.
+fn escaped(text: &str) -> String {
+    let mut xml = String::with_capacity(text.len());
+    for character in text.chars() {
+        match character {
+            '&' => xml.push_str("&amp;"),
+            '<' => xml.push_str("&lt;"),
+            '>' => xml.push_str("&gt;"),
+            '"' => xml.push_str("&quot;"),
+            '\n' => xml.push_str("&#10;"),
+            '\t' => xml.push(' '),
+            '\u{fffe}' | '\u{ffff}' => xml.push('\u{fffd}'),
+            control if control.is_control() => xml.push('\u{fffd}'),
+            plain => xml.push(plain),
+        }
+    }
+    xml
+}

@@ -1,0 +1,63 @@
+//! Formats the summary of a soak for browsers and for continuous integration.
+//!
+//! [`index`] returns an HTML page, [`junit()`] the file for test reporters, and [`annotations`] and [`step_summary`] the texts
+//! for GitHub Actions. All of them are pure functions of the summary.
+
+mod github;
+mod junit;
+mod page;
+
+pub use github::{annotations, step_summary};
+pub use github::{annotations_for, step_summary_for};
+pub use junit::junit;
+pub use junit::{junit_for, junit_with_error};
+pub(super) use page::SOAK_STYLE;
+pub use page::index;
+pub use page::{duration, index_for};
+
+use crate::invocation::Invocation;
+use crate::soak::FailureGroup;
+
+/// Returns the kinds of fault that remain in the smallest plan of a group, joined by "and".
+fn fault_words(group: &FailureGroup) -> String {
+    match group.faults.as_deref() {
+        None => "not shrunk".into(),
+        Some([]) => "without any fault".into(),
+        Some(kinds) => kinds.join(" and "),
+    }
+}
+
+/// Formats seeds as hexadecimal numbers, separated by commas.
+fn seed_list(seeds: &[u64]) -> String {
+    seeds.iter().map(|seed| format!("{seed:#x}")).collect::<Vec<_>>().join(", ")
+}
+
+/// Formats the upper bound of the failure probability in percent; a dash if there is none.
+fn confidence_words(failure_probability_max: Option<f64>) -> String {
+    match failure_probability_max {
+        Some(bound) => format!("under {} %", two_digits(100.0 * bound)),
+        None => "–".into(),
+    }
+}
+
+/// Formats a number with about two significant digits.
+pub fn two_digits(number: f64) -> String {
+    let digits = [10.0, 1.0, 0.1, 0.01].iter().position(|bound| number >= *bound).unwrap_or(5);
+    format!("{number:.digits$}")
+}
+
+/// Returns the command that replays the smallest failure of a group, or that runs its first seed if none is stored. The dots stand for
+/// the flags of the soak.
+fn command(invocation: &Invocation, group: &FailureGroup) -> String {
+    match (&group.example, group.first_seeds.first()) {
+        (Some(example), _) => {
+            let shrunk = if example.shrunk.is_some() { "/shrunk" } else { "" };
+            invocation.replay(&format!("{}{shrunk}", example.results))
+        }
+        (None, Some(seed)) => invocation.command(&format!("run … --seed {seed}")),
+        (None, None) => String::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,194 @@
+//! Renders the HTML page of a soak, in the style of the report of a run.
+//!
+//! The page has no scripts. Its content security policy admits only the embedded style, and the template escapes all values.
+//! Links are relative to the folder of the soak.
+
+use askama::Template;
+use squall_checker::Verdict;
+
+use crate::invocation::Invocation;
+use crate::report::html::{STYLE, hash};
+use crate::shrink::PlanSize;
+use crate::soak::{ConfigurationLine, CoverageTable, FailureGroup, Percentiles, RecoveryLine, SoakSummary};
+use squall_engine::nemesis::Family;
+use squall_engine::trial::record::FaultCounts;
+use squall_engine::trial::run_summary::pluralize;
+
+use super::{command, confidence_words, fault_words, seed_list, two_digits};
+
+/// The style sheet that the pages of soaks and of planted bugs have in addition to [`STYLE`].
+pub(in crate::report) const SOAK_STYLE: &str = include_str!("../page/soak.css");
+
+#[derive(Template)]
+#[template(path = "soak.html", config = "src/report/askama.toml")]
+struct SoakPage<'a> {
+    style: &'a str,
+    style_hash: &'a str,
+    summary: &'a SoakSummary,
+    headline: String,
+    /// The upper bound of the probability that a seed fails, in percent.
+    confidence: Option<String>,
+    facts: Vec<(&'static str, String)>,
+    configurations: Vec<Vec<String>>,
+    groups: Vec<FailureRow<'a>>,
+    /// The name of each family of faults, the number of its faults, and the share of effective ones in percent.
+    families: Vec<(&'a str, FaultCounts, u64)>,
+    coverage: Vec<CoverageSection>,
+    not_deterministic: Vec<String>,
+    /// The assertions that no seed has met, each with what is missing.
+    unmet: Vec<(&'a str, &'a str)>,
+}
+
+/// A group of failures, with the texts that the page shows for it.
+struct FailureRow<'a> {
+    group: &'a FailureGroup,
+    faults: String,
+    first_seeds: String,
+    shrunk: Option<PlanSize>,
+    report: Option<String>,
+    command: String,
+}
+
+/// The coverage table of one mode, with the texts that the page shows around it.
+struct CoverageSection {
+    mode: &'static str,
+    headline: String,
+    columns: Vec<&'static str>,
+    rows: Vec<(&'static str, Vec<u64>)>,
+    impossible: Vec<(&'static str, String)>,
+    refuted: String,
+}
+
+/// Returns the HTML page of a soak, `index.html`.
+pub fn index(summary: &SoakSummary) -> String {
+    index_for(&Invocation::default(), summary)
+}
+
+/// Does the same as [`index`], with the commands of this invocation.
+pub fn index_for(invocation: &Invocation, summary: &SoakSummary) -> String {
+    let style = [STYLE, SOAK_STYLE].concat();
+    let page = SoakPage {
+        style: &style,
+        style_hash: &hash(&style),
+        summary,
+        headline: headline(summary),
+        confidence: summary.failure_probability_max.map(|bound| two_digits(100.0 * bound)),
+        facts: facts(summary),
+        configurations: summary.configurations.iter().map(configuration).collect(),
+        groups: summary.groups.iter().map(|group| failure(invocation, group)).collect(),
+        families: summary.faults.iter().map(family).collect(),
+        coverage: summary.coverage.iter().map(coverage).collect(),
+        not_deterministic: summary.not_deterministic.iter().map(|seed| format!("{seed:#x}")).collect(),
+        unmet: summary.unmet_assertions(),
+    };
+    page.render().expect("a template writes to memory")
+}
+
+fn headline(summary: &SoakSummary) -> String {
+    let verdicts = summary.verdicts;
+    match summary.verdict {
+        Verdict::Valid => format!("{} ran without a violation", pluralize(summary.seeds, "seed")),
+        Verdict::Invalid if verdicts.invalid == 0 => {
+            format!("No seed met {}", pluralize(summary.unmet_assertions().len() as u64, "assertion"))
+        }
+        Verdict::Invalid => {
+            let causes = pluralize(summary.groups.len() as u64, "cause");
+            format!("{} of {} seeds failed, with {causes}", verdicts.invalid, summary.seeds)
+        }
+        Verdict::Unknown => {
+            format!("The checker could not decide {} of {} seeds", verdicts.unknown, summary.seeds)
+        }
+        Verdict::Vacuous => {
+            format!("Too little happened in {} of {} seeds to judge them", verdicts.vacuous, summary.seeds)
+        }
+    }
+}
+
+fn facts(summary: &SoakSummary) -> Vec<(&'static str, String)> {
+    let operations = summary.operations;
+    let recovery = |times: Percentiles| format!("{} / {} / {} ms", times.p50, times.p95, times.max);
+    let bugs = if summary.bugs.is_empty() { "none".into() } else { summary.bugs.join(", ") };
+    let done = operations.ok.saturating_add(operations.fail).saturating_add(operations.info);
+    let mut facts = vec![
+        ("mode", summary.mode.clone()),
+        ("workload", summary.workload.clone()),
+        ("faults", summary.nemesis.clone()),
+        ("planted bugs", bugs),
+        ("seeds", format!("{} from {:#x}", summary.seeds, summary.seed_first)),
+        (
+            "operations",
+            format!("{done} ({} ok, {} fail, {} info)", operations.ok, operations.fail, operations.info),
+        ),
+        ("simulated time", duration(summary.simulated_ms)),
+        ("CPU time", duration(summary.cpu_ms)),
+        ("seeds per CPU minute", format!("{:.0}", summary.seeds_per_cpu_minute)),
+        ("recovery: first operation (median / p95 / max)", recovery(summary.recovery_first_ms)),
+        ("recovery: all keys (median / p95 / max)", recovery(summary.recovery_all_ms)),
+        ("build", summary.build.clone()),
+    ];
+    let family = |(name, line): (&String, &RecoveryLine)| format!("{name} {}", recovery(line.full_ms));
+    let families: Vec<String> = summary.recovery.iter().map(family).collect();
+    if !families.is_empty() {
+        facts.push(("recovery by family of faults (median / p95 / max)", families.join("; ")));
+    }
+    facts
+}
+
+/// Formats a duration: `3.5 s`, `2 min 5 s` or `1 h 20 min`.
+pub fn duration(ms: u64) -> String {
+    let seconds = ms / 1_000;
+    match (seconds / 3_600, seconds / 60 % 60) {
+        (0, 0) => format!("{}.{} s", seconds, ms / 100 % 10),
+        (0, minutes) => format!("{minutes} min {} s", seconds % 60),
+        (hours, minutes) => format!("{hours} h {minutes} min"),
+    }
+}
+
+fn configuration(line: &ConfigurationLine) -> Vec<String> {
+    let verdicts = line.verdicts;
+    vec![
+        line.mode.clone(),
+        line.workload.clone(),
+        verdicts.all().to_string(),
+        verdicts.valid.to_string(),
+        verdicts.invalid.to_string(),
+        verdicts.unknown.to_string(),
+        verdicts.vacuous.to_string(),
+        line.completed_operations_per_seed_median.to_string(),
+        duration(line.simulated_ms),
+        format!("{:.0}", line.seeds_per_cpu_minute),
+        confidence_words(line.failure_probability_max),
+    ]
+}
+
+fn failure<'a>(invocation: &Invocation, group: &'a FailureGroup) -> FailureRow<'a> {
+    let size = group.example.as_ref().and_then(|example| example.shrunk);
+    let folder = group.example.as_ref().and_then(|example| example.results.rsplit(['/', '\\']).next());
+    let below = if size.is_some() { "/shrunk" } else { "" };
+    FailureRow {
+        group,
+        faults: fault_words(group),
+        first_seeds: seed_list(&group.first_seeds),
+        shrunk: size,
+        report: folder.map(|folder| format!("failures/{folder}{below}/report.html")),
+        command: command(invocation, group),
+    }
+}
+
+fn family<'a>((name, counts): (&'a String, &FaultCounts)) -> (&'a str, FaultCounts, u64) {
+    (name, *counts, counts.effective.saturating_mul(100).checked_div(counts.injected).unwrap_or(0))
+}
+
+fn coverage(table: &CoverageTable) -> CoverageSection {
+    let (reached, possible) = table.reached_and_possible();
+    let families = table.families().into_iter();
+    let impossible = table.impossible().into_iter();
+    CoverageSection {
+        mode: table.mode().name(),
+        headline: format!("{reached} of {possible} pairs reached"),
+        columns: families.map(|family| family.map_or("no fault", Family::name)).collect(),
+        rows: table.rows(),
+        impossible: impossible.map(|(reason, events)| (reason, events.join(", "))).collect(),
+        refuted: table.refuted().join(", "),
+    }
+}

@@ -1,0 +1,85 @@
+//! Runs candidate plans on several threads and finds the first one, in their order, that still fails in the same way.
+//!
+//! Every candidate before that one has been run too, so the result does not depend on the number of threads. The count
+//! of runs is the one of a single thread.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::experiment::{ClusterPlan, Experiment};
+use squall_engine::trial::Outcome;
+
+use super::{Cause, ShrinkOptions};
+
+/// Runs candidate plans, and counts the runs until a limit is reached.
+pub(super) struct CandidateRunner<'a> {
+    experiment: Experiment,
+    cause: Cause,
+    limits: &'a ShrinkOptions<'a>,
+    runs: u64,
+    stopped: bool,
+}
+
+impl<'a> CandidateRunner<'a> {
+    /// Creates a runner that has already used one run, the one that established the cause.
+    pub(super) fn new(experiment: Experiment, cause: Cause, limits: &'a ShrinkOptions<'a>) -> Self {
+        assert!(limits.jobs > 0, "candidates need at least one thread");
+        Self { experiment, cause, limits, runs: 1, stopped: false }
+    }
+
+    /// Returns true if a limit is reached, so that no further candidate may run.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.stopped || self.runs >= self.limits.runs_max
+    }
+
+    /// Returns the number of runs that were used so far.
+    pub(super) fn runs(&self) -> u64 {
+        self.runs
+    }
+
+    /// Returns the first of the plans that fails with the cause, with its position and its run.
+    pub(super) fn first_failing(
+        &mut self,
+        mut plans: Vec<ClusterPlan>,
+    ) -> Option<(usize, ClusterPlan, Outcome)> {
+        if self.is_exhausted() {
+            return None;
+        }
+        let left = usize::try_from(self.limits.runs_max - self.runs).unwrap_or(usize::MAX);
+        plans.truncate(left);
+        let next = AtomicUsize::new(0);
+        let found: Mutex<Option<(usize, Outcome)>> = Mutex::new(None);
+        let first = || found.lock().expect("no panic while it is held").as_ref().map(|(at, _)| *at);
+        let (experiment, cause, should_stop) = (&self.experiment, &self.cause, self.limits.should_stop);
+        let work = || {
+            loop {
+                let at = next.fetch_add(1, Ordering::Relaxed);
+                let Some(plan) = plans.get(at) else { return };
+                if first().is_some_and(|first| first < at) || should_stop() {
+                    return;
+                }
+                let Some(outcome) = failing_run(plan, experiment, cause) else { continue };
+                let mut found = found.lock().expect("no panic while it is held");
+                if found.as_ref().is_none_or(|(first, _)| at < *first) {
+                    *found = Some((at, outcome));
+                }
+            }
+        };
+        std::thread::scope(|scope| {
+            for _ in 1..self.limits.jobs.min(plans.len()) {
+                scope.spawn(work);
+            }
+            work();
+        });
+        self.stopped = should_stop();
+        let found = found.into_inner().expect("no panic while it was held");
+        self.runs += found.as_ref().map_or(plans.len(), |(at, _)| at + 1) as u64;
+        found.map(|(at, outcome)| (at, plans.swap_remove(at), outcome))
+    }
+}
+
+/// Runs a plan. Returns the outcome if the plan can run and fails with this cause.
+fn failing_run(plan: &ClusterPlan, experiment: &Experiment, cause: &Cause) -> Option<Outcome> {
+    let outcome = experiment.for_plan(plan).ok()?.run(plan);
+    cause.occurs_in(&outcome).then_some(outcome)
+}

@@ -1,0 +1,79 @@
+//! The limit of shrinking: wall time, processor time or runs. With the last two, the result does not depend on other work on the
+//! machine.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use crate::clocks::Stopwatch;
+use crate::experiment::TestedSystem;
+
+/// The usual limits for programs, whose runs take seconds, and for all other systems.
+const OF_PROGRAMS: ShrinkLimit = ShrinkLimit::Processor(Duration::from_secs(40));
+const USUAL: ShrinkLimit = ShrinkLimit::Wall(Duration::from_secs(20));
+
+/// The effort that shrinking may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ShrinkLimit {
+    Wall(Duration),
+    /// The processor time of all runs, with that of their programs.
+    Processor(Duration),
+    Runs(u64),
+}
+
+/// The effort that shrinking has taken.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Effort {
+    pub wall: Duration,
+    pub processor: Duration,
+    pub runs: u64,
+}
+
+impl Effort {
+    /// Returns the effort since a stopwatch was started, when the system had this usage.
+    pub fn since(system: &TestedSystem, before: (u64, Duration), stopwatch: Stopwatch) -> Self {
+        let (runs, processor) = system.usage();
+        Self { wall: stopwatch.wall(), processor: processor - before.1, runs: runs - before.0 }
+    }
+}
+
+impl ShrinkLimit {
+    /// Returns the limit for a system, if the user has set none.
+    pub fn usual(system: &TestedSystem) -> Self {
+        if system.has_programs() { OF_PROGRAMS } else { USUAL }
+    }
+
+    /// Returns the share of the limit that an effort has used, in per cent; at most 100.
+    pub fn percent(self, effort: Effort) -> u64 {
+        let (used, all) = match self {
+            Self::Wall(time) => (effort.wall.as_micros(), time.as_micros()),
+            Self::Processor(time) => (effort.processor.as_micros(), time.as_micros()),
+            Self::Runs(runs) => (effort.runs.into(), runs.into()),
+        };
+        (used * 100).checked_div(all).and_then(|percent| percent.try_into().ok()).unwrap_or(100).min(100)
+    }
+
+    /// Returns what an effort leaves of the limit.
+    pub fn after(self, effort: Effort) -> Self {
+        match self {
+            Self::Wall(time) => Self::Wall(time.saturating_sub(effort.wall)),
+            Self::Processor(time) => Self::Processor(time.saturating_sub(effort.processor)),
+            Self::Runs(runs) => Self::Runs(runs.saturating_sub(effort.runs)),
+        }
+    }
+}
+
+impl FromStr for ShrinkLimit {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let time = |text: &str| humantime::parse_duration(text.trim()).map_err(|error| error.to_string());
+        let limit = match (text.strip_suffix("runs"), text.strip_suffix("-cpu")) {
+            (Some(runs), _) => runs.trim().parse().map(Self::Runs).map_err(|error| error.to_string()),
+            (_, Some(text)) => time(text).map(Self::Processor),
+            _ => time(text).map(Self::Wall),
+        };
+        limit.map_err(|error| {
+            format!("{error}; expected a time such as 10s or 40s-cpu, or runs such as 100runs")
+        })
+    }
+}

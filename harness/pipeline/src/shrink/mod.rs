@@ -1,0 +1,433 @@
+//! Shrinks a failing plan to a smaller one that fails in the same way: the same check and the same kind of anomaly.
+//!
+//! This is delta debugging (Zeller and Hildebrandt, "Simplifying and isolating failure-inducing input", 2002) over every
+//! dimension of a plan: duration, faults, clients, operations, servers, keys, network. Rounds repeat until one changes
+//! nothing; the plan is then 1-minimal, that is, no single step, fault or client can be removed.
+//!
+//! Two things make it converge. Randomness is keyed, so the rest of a plan decides as before. And operations keep their
+//! times when another one is removed, because a failure mostly depends on which fault is active.
+//!
+//! Three things avoid plans that are minimal but large. Snapshots become more frequent and messages hold fewer entries,
+//! so that a short log shows a bug that needed a long one. Random selections of the operations are tried with new
+//! decisions, because a coincidence of many operations may survive the removal of none of them. Each round begins with the smallest
+//! cluster, while the plan still holds much that can go wrong in it.
+
+mod candidates;
+mod coincidences;
+mod edits;
+mod limit;
+pub mod regression;
+mod sizes;
+mod timetable;
+mod variations;
+mod weaker;
+
+use serde::{Deserialize, Serialize};
+use squall_checker::Verdict;
+
+use crate::determinism::has_simulated_time;
+use crate::experiment::{ClusterPlan, Experiment};
+use crate::story::{name_of_violation, tell};
+use squall_engine::trial::record::RunLine;
+use squall_engine::trial::run_summary::pluralize;
+use squall_engine::trial::{Outcome, RunConfig, RunOptions, Simulator, Story};
+
+use candidates::CandidateRunner;
+use timetable::Timetable;
+use variations::Variator;
+
+pub use limit::{Effort, ShrinkLimit};
+pub use variations::ChangedPlan;
+
+#[doc(hidden)]
+pub use crate::compat::names::in_shrink::*;
+
+/// The default limit on the number of runs that shrinking one plan may take.
+pub const RUNS_MAX: u64 = 20_000;
+
+/// The number of small plans with other coincidences that are tried when nothing more can be removed.
+const COINCIDENCES: u64 = 2_000;
+/// The same number for a system whose runs are slow.
+const SLOW_COINCIDENCES: u64 = 100;
+
+/// The precision to which the first halvings find the end of a slow run, as the number of its parts.
+const COARSE_PARTS: u64 = 8;
+/// A number of halvings that takes every piece down to one item.
+const ALL_SIZES: usize = usize::MAX;
+
+/// The largest number of failing plans without replication that are shrunk.
+const UNREPLICATED_STARTS: usize = 3;
+
+/// The cause of a failure: a check, and the kind of anomaly that it found.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Cause {
+    /// The name of the check, such as `linearizable`.
+    pub check: String,
+    /// The name of the anomaly, such as `stale-read`.
+    pub kind: String,
+}
+
+impl Cause {
+    /// Returns the cause of the first violation of a run, or `None` if the run did not fail.
+    pub fn from_outcome(outcome: &Outcome) -> Option<Self> {
+        let first = outcome.violations.first()?;
+        Some(Self { check: first.check.clone(), kind: first.kind.clone() })
+    }
+
+    /// Returns the cause of the first violation in a stored line, or `None` if there is none.
+    pub fn from_line(line: &RunLine) -> Option<Self> {
+        let first = line.violations.first()?;
+        Some(Self { check: first.check.clone(), kind: first.kind.clone() })
+    }
+
+    /// Returns the name that people read, such as `missed-write`.
+    pub fn name(&self) -> String {
+        name_of_violation(&self.check, &self.kind)
+    }
+
+    /// Returns true if any violation of the run has this cause.
+    pub fn occurs_in(&self, outcome: &Outcome) -> bool {
+        // A register that missed a write has lost it or is stale, depending on whether a later read happens to return the write.
+        let misses = |kind: &str| self.check == "linearizable" && ["stale", "lost"].contains(&kind);
+        let same = |one: &squall_checker::Violation| {
+            one.check == self.check && (one.kind == self.kind || misses(&one.kind) && misses(&self.kind))
+        };
+        outcome.verdict == Verdict::Invalid && outcome.violations.iter().any(same)
+    }
+}
+
+/// The size of a plan: its servers, clients, operations and faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlanSize {
+    /// The number of servers in the cluster.
+    pub nodes: u32,
+    /// The number of clients that work at the same time.
+    pub clients: u32,
+    /// The number of operations in the scripts of all clients.
+    pub operations: u64,
+    /// The number of faults in the plan.
+    pub faults: u64,
+}
+
+impl PlanSize {
+    /// The size that suffices for most failures. Shrinking searches for other coincidences until a plan is that small.
+    pub const SMALL: Self = Self { nodes: 3, clients: 2, operations: 2, faults: 1 };
+
+    /// Returns the size of a run as its summary and its report count it: the operations of its history, and the faults that fired.
+    pub(crate) fn from_run(config: &RunConfig, run: &RunLine) -> Self {
+        let (counts, faults) = (run.operations, run.faults.injected);
+        let operations = counts.ok + counts.fail + counts.info;
+        Self { nodes: config.nodes, clients: config.clients, operations, faults }
+    }
+
+    /// Formats the size, with these words for its operations.
+    pub(crate) fn with_operations(self, operations: &str) -> String {
+        let (nodes, clients) =
+            (pluralize(self.nodes.into(), "node"), pluralize(self.clients.into(), "client"));
+        format!("{nodes}, {clients}, {operations}, {}", pluralize(self.faults, "fault"))
+    }
+
+    /// Returns true if no dimension exceeds [`Self::SMALL`].
+    pub fn is_small(self) -> bool {
+        self.excess() == 0
+    }
+
+    /// Returns the sum of the amounts by which the dimensions exceed [`Self::SMALL`].
+    fn excess(self) -> u64 {
+        let Self { nodes, clients, operations, faults } = Self::SMALL;
+        u64::from(self.nodes.saturating_sub(nodes) + self.clients.saturating_sub(clients))
+            + self.operations.saturating_sub(operations)
+            + self.faults.saturating_sub(faults)
+    }
+}
+
+impl std::fmt::Display for PlanSize {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // A run adds operations that no plan lists: a first request, and the final reads.
+        f.write_str(&self.with_operations(&pluralize(self.operations, "planned operation")))
+    }
+}
+
+impl From<&ClusterPlan> for PlanSize {
+    fn from(plan: &ClusterPlan) -> Self {
+        Self {
+            nodes: plan.config.nodes,
+            clients: plan.config.clients,
+            operations: plan.script.iter().map(|script| script.steps.len() as u64).sum(),
+            faults: plan.faults.len() as u64,
+        }
+    }
+}
+
+/// The number of threads and the limits for shrinking one plan.
+#[derive(Clone, Copy)]
+pub struct ShrinkOptions<'a> {
+    /// The number of threads that run candidate plans.
+    pub jobs: usize,
+    /// The largest number of runs that shrinking may take.
+    pub runs_max: u64,
+    /// Returns true if the shrinking must end with the smallest plan so far.
+    pub should_stop: &'a (dyn Fn() -> bool + Sync),
+    /// Called with the new size and the number of runs whenever the plan has become smaller.
+    pub on_progress: &'a dyn Fn(PlanSize, u64),
+}
+
+impl std::fmt::Debug for ShrinkOptions<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ShrinkOptions").field("jobs", &self.jobs).finish_non_exhaustive()
+    }
+}
+
+/// A shrunk plan, its run, and the effort that shrinking took.
+#[derive(Clone, Debug)]
+pub struct Shrunk {
+    /// The shrunk plan. It sets no minimum of operations or faults for its run.
+    pub plan: ClusterPlan,
+    /// The outcome of the shrunk plan, fully recorded; for the built-in cluster, under turmoil.
+    pub outcome: Outcome,
+    /// The check and the anomaly with which both the original and the shrunk plan fail.
+    pub cause: Cause,
+    /// The number of runs that shrinking took.
+    pub runs: u64,
+    /// True if nothing more can be removed; false if a limit was reached first.
+    pub is_minimal: bool,
+    /// The simulator in which candidate plans ran.
+    pub simulator: Simulator,
+    /// True if the plan is for a user's own system.
+    pub is_own: bool,
+}
+
+impl Shrunk {
+    /// Returns the story of the failure with what it needs, which real runs of changed plans show, and these plans. The runs end
+    /// early once `should_stop` returns true. Returns `None` if the run has no trace.
+    pub fn explain(
+        &self,
+        experiment: &Experiment,
+        should_stop: &dyn Fn() -> bool,
+    ) -> Option<(Story, Vec<ChangedPlan>)> {
+        let mut story = tell(&self.plan.config, &self.outcome)?;
+        let experiment = experiment
+            .clone()
+            .with_options(RunOptions { simulator: self.simulator, ..RunOptions::default() });
+        let plans = Variator::new(self, experiment, should_stop).complete(&mut story);
+        Some((story, plans))
+    }
+}
+
+/// Shrinks a failing plan. Returns `None` if the plan does not fail, or if its programs run in real time.
+///
+/// `experiment` is the one that has run the plan. If the system has a second one, as the
+/// built-in cluster has turmoil, the result is confirmed there, and a plan that fails only there is shrunk there.
+pub fn shrink(experiment: &Experiment, plan: &ClusterPlan, options: &ShrinkOptions<'_>) -> Option<Shrunk> {
+    let (system, traits) = (experiment.system(), experiment.system().traits());
+    let simulators = match traits.second_simulator {
+        Some(second) => vec![system.simulator(), second],
+        None => vec![experiment.options().simulator],
+    };
+    let confirming = *simulators.last().expect("there is a simulator");
+    for simulator in simulators {
+        let run_options = RunOptions { simulator, ..RunOptions::default() };
+        let Some(shrinker) = Shrinker::new(plan, experiment.clone().with_options(run_options), options)
+        else {
+            continue;
+        };
+        let (plan, cause, runs, is_minimal) = shrinker.run();
+        let confirming =
+            experiment.for_plan(&plan).expect("candidates are checked").with_simulator(confirming);
+        let confirmed = confirming.run_traced(&plan);
+        if cause.occurs_in(&confirmed) {
+            let is_own = !traits.is_in_squall;
+            return Some(Shrunk { plan, outcome: confirmed, cause, runs, is_minimal, simulator, is_own });
+        }
+    }
+    None
+}
+
+/// The state of shrinking one plan: the smallest plan so far that fails with the cause.
+struct Shrinker<'a> {
+    options: &'a ShrinkOptions<'a>,
+    cause: Cause,
+    plan: ClusterPlan,
+    /// The times of operations and faults in the run of the current plan.
+    timetable: Timetable,
+    candidates: CandidateRunner<'a>,
+    /// True if runs take long enough to save them.
+    is_slow: bool,
+}
+
+impl<'a> Shrinker<'a> {
+    /// Runs the plan once to find its cause. Returns `None` if it does not fail.
+    fn new(plan: &ClusterPlan, experiment: Experiment, options: &'a ShrinkOptions<'a>) -> Option<Self> {
+        let plan = ClusterPlan { minima: None, ..plan.clone() };
+        let outcome = experiment.run(&plan);
+        let cause = Cause::from_outcome(&outcome).filter(|_| has_simulated_time(&outcome))?;
+        // If an invariant inside the cluster breaks, the rest of the run does not matter.
+        let run_options = RunOptions { until_breach: cause.check == "monitor", ..experiment.options() };
+        let is_slow = experiment.system().traits().is_slow;
+        let candidates = CandidateRunner::new(experiment.with_options(run_options), cause.clone(), options);
+        Some(Self { options, cause, timetable: Timetable::new(&plan, &outcome), plan, candidates, is_slow })
+    }
+
+    /// Shrinks the plan. Returns the result, its cause, the number of runs, and whether the plan is minimal.
+    ///
+    /// A sharded cluster is tried without replication first, because its picture then shows each group as one server. That must
+    /// happen while the plan is large: such groups are faster, and the few coincidences of a small plan do not survive that.
+    fn run(mut self) -> (ClusterPlan, Cause, u64, bool) {
+        let original = (self.plan.clone(), self.timetable.clone());
+        let (mut starts, mut results) = (sizes::without_replication(&self.plan), Vec::new());
+        let has_small = |results: &[ClusterPlan]| results.iter().any(|plan| PlanSize::from(plan).is_small());
+        while results.len() < UNREPLICATED_STARTS
+            && !has_small(&results)
+            && let Some(position) = self.take_first(starts.clone())
+        {
+            starts.drain(..=position);
+            results.push(self.minimized());
+        }
+        if !has_small(&results) {
+            (self.plan, self.timetable) = original;
+            results.push(self.minimized());
+        }
+        let plan = results.into_iter().min_by_key(|plan| PlanSize::from(plan).excess()).expect("one result");
+        (plan, self.cause, self.candidates.runs(), !self.candidates.is_exhausted())
+    }
+
+    /// Shrinks the current plan in rounds, until one changes nothing.
+    fn minimized(&mut self) -> ClusterPlan {
+        if self.is_slow {
+            // The largest steps come first, and those that make runs shorter.
+            let end_ms = self.plan.config.duration_ms.min(self.timetable.failed_ms + 1);
+            let used = edits::without_idle_steps(&self.plan, &self.timetable);
+            self.take_first(vec![edits::ended_at(&used, end_ms)]);
+            self.take_first(edits::around_the_proof(&self.plan, &self.timetable));
+            self.take_first(vec![edits::without_faults(&self.plan, 0..self.plan.faults.len())]);
+            self.end_earlier(COARSE_PARTS);
+            self.thin_out(
+                |plan| plan.faults.len(),
+                |plan, _, range| vec![edits::without_faults(plan, range)],
+                2,
+            );
+            self.thin_out(|plan| edits::steps(plan).len(), edits::without_steps, 3);
+        }
+        let coincidences = if self.is_slow { SLOW_COINCIDENCES } else { COINCIDENCES };
+        loop {
+            let before = self.plan.clone();
+            // The smallest cluster comes first, while the plan still holds much that can go wrong in it.
+            self.try_each(|plan, _| sizes::with_the_first_clients(plan));
+            self.try_each(|plan, _| sizes::with_fewer_nodes(plan));
+            self.end_earlier(u64::MAX);
+            self.try_each(|plan, timetable| vec![edits::without_idle_steps(plan, timetable)]);
+            self.thin_out(
+                |plan| plan.faults.len(),
+                |plan, _, range| vec![edits::without_faults(plan, range)],
+                ALL_SIZES,
+            );
+            self.try_each(weaker::with_a_time_for_a_count);
+            self.thin_out(
+                |plan| plan.script.len(),
+                |plan, _, range| vec![edits::with_idle_clients(plan, range)],
+                ALL_SIZES,
+            );
+            self.thin_out(|plan| edits::steps(plan).len(), edits::without_steps, ALL_SIZES);
+            self.try_each(sizes::with_more_snapshots);
+            self.try_each(|plan, _| sizes::with_smaller_batches(plan));
+            self.try_each(|plan, _| sizes::with_fewer_clients(plan));
+            self.try_each(|plan, _| sizes::with_fewer_keys(plan));
+            self.try_each(|plan, _| sizes::with_shorter_steps(plan));
+            self.try_each(|plan, _| sizes::with_a_simpler_network(plan));
+            self.try_each(|plan, _| weaker::with_a_weaker_fault(plan));
+            self.try_each(weaker::with_a_plainer_moment);
+            self.try_each(|plan, _| sizes::begun_earlier(plan));
+            // Even making the candidates of a large plan takes long.
+            if self.candidates.is_exhausted() {
+                return self.plan.clone();
+            }
+            if self.plan == before
+                && self.take_first(edits::with_random_steps(&self.plan, &self.timetable)).is_none()
+                && self
+                    .take_first(coincidences::with_other_coincidences(
+                        &self.plan,
+                        &self.timetable,
+                        coincidences,
+                    ))
+                    .is_none()
+            {
+                return self.plan.clone();
+            }
+        }
+    }
+
+    /// Replaces the plan by the first candidate that still fails in the same way. Returns the candidate's position.
+    fn take_first(&mut self, candidates: Vec<ClusterPlan>) -> Option<usize> {
+        let (position, plan, outcome) = self.candidates.first_failing(candidates)?;
+        self.timetable = Timetable::new(&plan, &outcome);
+        self.plan = plan;
+        (self.options.on_progress)(PlanSize::from(&self.plan), self.candidates.runs());
+        Some(position)
+    }
+
+    /// Repeats an edit as long as one of its variants still fails.
+    fn try_each(&mut self, edits: impl Fn(&ClusterPlan, &Timetable) -> Vec<ClusterPlan>) {
+        while !self.candidates.is_exhausted() {
+            let mut candidates = edits(&self.plan, &self.timetable);
+            candidates.retain(|candidate| *candidate != self.plan);
+            if self.take_first(candidates).is_none() {
+                return;
+            }
+        }
+    }
+
+    /// Removes items in pieces that halve in size down to one item, or until so many `sizes` were tried. `edit` returns the
+    /// variants of removing a piece.
+    fn thin_out(
+        &mut self,
+        count: impl Fn(&ClusterPlan) -> usize,
+        edit: impl Fn(&ClusterPlan, &Timetable, std::ops::Range<usize>) -> Vec<ClusterPlan>,
+        sizes: usize,
+    ) {
+        let mut piece = count(&self.plan).max(1);
+        for _ in 0..sizes {
+            let mut from = 0;
+            while from < count(&self.plan) && !self.candidates.is_exhausted() {
+                let all = count(&self.plan);
+                // Candidates for every piece from here on; `left_out` holds the start of the piece that each removes.
+                let starts = (from..all).step_by(piece);
+                let mut left_out = Vec::new();
+                let mut candidates = Vec::new();
+                for start in starts {
+                    for candidate in edit(&self.plan, &self.timetable, start..(start + piece).min(all)) {
+                        if candidate != self.plan {
+                            left_out.push(start);
+                            candidates.push(candidate);
+                        }
+                    }
+                }
+                let Some(position) = self.take_first(candidates) else { break };
+                // Earlier pieces have been tried. If the count is unchanged, the piece was emptied in place.
+                let moved_up = count(&self.plan) < all;
+                from = if moved_up { left_out[position] } else { left_out[position] + piece };
+            }
+            if piece == 1 {
+                return;
+            }
+            piece = piece.div_ceil(2);
+        }
+    }
+
+    /// Finds the earliest end of the chaos phase by bisection, to the millisecond or to one of so many parts of its length.
+    fn end_earlier(&mut self, parts: u64) {
+        let mut too_short = 0;
+        loop {
+            let now = self.plan.config.duration_ms;
+            let middle = too_short + (now - too_short) / 2;
+            if middle <= too_short || now - too_short < now / parts || self.candidates.is_exhausted() {
+                return;
+            }
+            if self.take_first(vec![edits::ended_at(&self.plan, middle)]).is_none() {
+                too_short = middle;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

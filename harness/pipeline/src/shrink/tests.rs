@@ -1,0 +1,190 @@
+//! Shrinks failures of planted bugs: the result fails in the same way, is small, and nothing more can be removed.
+
+use super::*;
+use crate::experiment::tests::experiment;
+use squall_engine::nemesis::{in_words, read};
+
+fn failing(bug: &str, workload: &str, cause: Option<&str>) -> ClusterPlan {
+    let flags = format!("--workload {workload} --bug {bug} --duration 3s --simulator event-loop");
+    let experiment = experiment(&flags);
+    let fails = |plan: &ClusterPlan| {
+        let found = Cause::from_outcome(&experiment.run(plan));
+        found.is_some_and(|found| cause.is_none_or(|check| check == found.check))
+    };
+    (0..100).map(|seed| experiment.plan(seed)).find(fails).expect("a bug that is soon found")
+}
+
+fn limits(jobs: usize, runs_max: u64) -> ShrinkOptions<'static> {
+    ShrinkOptions { jobs, runs_max, should_stop: &|| false, on_progress: &|_, _| () }
+}
+
+fn shrink_it(plan: &ClusterPlan, limits: &ShrinkOptions<'_>) -> Option<Shrunk> {
+    shrink(&Experiment::from_plan(plan).expect("it can be run"), plan, limits)
+}
+
+#[test]
+fn a_shrunk_plan_fails_in_the_same_way_and_nothing_more_can_be_removed() {
+    let plan = failing("no-deduplication", "append", Some("exactly-once"));
+    let shrunk = shrink_it(&plan, &limits(2, RUNS_MAX)).expect("it fails");
+    let (before, after) = (PlanSize::from(&plan), PlanSize::from(&shrunk.plan));
+    assert!(shrunk.is_minimal && shrunk.cause.occurs_in(&shrunk.outcome));
+    assert_eq!(shrunk.cause.check, "exactly-once");
+    assert!(before.operations > 100 && after.operations <= 6 && after.faults <= 3, "{before:?}, {after:?}");
+    assert!(after.clients < before.clients && after.nodes < before.nodes, "{before:?}, {after:?}");
+    assert_eq!(shrunk.simulator, Simulator::EventLoop);
+    let experiment = Experiment::from_plan(&shrunk.plan).expect("it can be run");
+    for at in 0..shrunk.plan.faults.len() {
+        let less = edits::without_faults(&shrunk.plan, at..at + 1);
+        assert!(!shrunk.cause.occurs_in(&experiment.run(&less)), "fault {at} is not needed");
+    }
+    for at in 0..edits::steps(&shrunk.plan).len() {
+        let timetable = Timetable::new(&shrunk.plan, &shrunk.outcome);
+        for less in edits::without_steps(&shrunk.plan, &timetable, at..at + 1) {
+            assert!(!shrunk.cause.occurs_in(&experiment.run(&less)), "step {at} is not needed");
+        }
+    }
+}
+
+#[test]
+fn the_result_does_not_depend_on_threads_and_cannot_be_shrunk_again() {
+    let plan = failing("reply-by-slot", "kv", None);
+    let shrunk = shrink_it(&plan, &limits(1, RUNS_MAX)).expect("it fails");
+    let again = shrink_it(&plan, &limits(3, RUNS_MAX)).expect("it fails");
+    assert_eq!((&shrunk.plan, shrunk.runs), (&again.plan, again.runs));
+    let twice = shrink_it(&shrunk.plan, &limits(2, RUNS_MAX)).expect("it fails");
+    assert_eq!(shrunk.plan, twice.plan);
+}
+
+#[test]
+fn a_shrinking_that_reaches_its_limit_gives_a_smaller_plan_that_is_not_minimal() {
+    let plan = failing("no-deduplication", "append", None);
+    let shrunk = shrink_it(&plan, &limits(2, 20)).expect("it fails");
+    assert!(!shrunk.is_minimal && shrunk.runs <= 20);
+    assert!(PlanSize::from(&shrunk.plan).operations < PlanSize::from(&plan).operations);
+}
+
+#[test]
+fn a_plan_that_does_not_fail_is_not_shrunk() {
+    let plan = experiment("--nodes 3 --duration 300ms").plan(1);
+    assert!(shrink_it(&plan, &limits(1, RUNS_MAX)).is_none());
+}
+
+#[test]
+fn removing_a_step_leaves_the_others_at_their_times() {
+    let experiment = experiment("--nodes 3 --duration 600ms --nemesis none");
+    let plan = experiment.plan(1);
+    let table = Timetable::new(&plan, &experiment.run(&plan));
+    let less = edits::without_steps(&plan, &table, 0..1).remove(0);
+    let after = Timetable::new(&less, &experiment.run(&less));
+    assert_eq!(edits::steps(&plan)[0], (0, 0));
+    assert_eq!(table.operations[0][1].invoked_ms, after.operations[0][0].invoked_ms);
+}
+
+#[test]
+fn faults_of_removed_servers_and_clients_stay_possible() {
+    let cuts = [
+        r#"{"split":{"left":[{"server":0},{"server":3}],"right":[{"server":1},{"server":4}],"clients":"follow"}}"#,
+        r#"{"isolate":{"target":{"follower":3},"clients":"follow"}}"#,
+        r#"{"client-cut":{"clients":[7]}}"#,
+    ];
+    for cut in cuts {
+        let fault = format!(r#"{{"id":1,"at_ms":0,"for_ms":9,"fault":{cut}}}"#);
+        let faults = vec![serde_json::from_str(&fault).expect("a fault")];
+        let plan = ClusterPlan { faults, ..experiment("--duration 100ms").plan(1) };
+        let smaller = sizes::with_nodes(&sizes::with_the_first_clients(&plan)[0], 3);
+        assert_eq!(smaller.check(), Ok(()), "{cut}");
+    }
+}
+
+/// Returns a valid plan of many operations, with the times of its run.
+fn long_plan() -> (ClusterPlan, Timetable) {
+    let experiment = experiment("--nodes 3 --duration 1500ms --nemesis none --simulator event-loop");
+    let mut plan = experiment.plan(1);
+    (plan.config.compaction_slots, plan.config.batch_entries) = (30, 256);
+    let table = Timetable::new(&plan, &experiment.run(&plan));
+    (edits::without_idle_steps(&plan, &table), table)
+}
+
+#[test]
+fn snapshots_become_more_frequent_as_operations_are_removed() {
+    let (plan, table) = long_plan();
+    let all = edits::steps(&plan).len();
+    let plans = sizes::with_more_snapshots(&plan, &table);
+    assert!(plans.iter().all(|less| less.config.compaction_slots < 30));
+    let halves: Vec<&ClusterPlan> = plans.iter().filter(|less| less.config.compaction_slots == 15).collect();
+    assert!(!halves.is_empty());
+    for half in halves {
+        let left = edits::steps(half).len();
+        assert!((all / 2).abs_diff(left) <= 30, "{left} of {all} operations are left");
+    }
+    // The remaining operations keep their times.
+    let fewest = plans.last().expect("there are some");
+    let after = Timetable::new(fewest, &Experiment::from_plan(fewest).expect("possible").run(fewest));
+    let invoked = |table: &Timetable, plan: &ClusterPlan, (client, at): (usize, usize)| {
+        (plan.script[client].steps[at].id, table.operations[client][at].invoked_ms)
+    };
+    let before: Vec<_> = edits::steps(&plan).into_iter().map(|step| invoked(&table, &plan, step)).collect();
+    let first = edits::steps(fewest)[0];
+    assert!(before.contains(&invoked(&after, fewest, first)));
+}
+
+#[test]
+fn edits_for_long_plans_leave_short_ones_unchanged() {
+    let (plan, table) = long_plan();
+    let all = edits::steps(&plan).len();
+    assert!(sizes::with_smaller_batches(&plan).iter().all(|less| less.config.batch_entries < 256));
+    let some = edits::with_random_steps(&plan, &table);
+    assert!(
+        some.len() > 100 && some.iter().all(|less| edits::steps(less).len() < all && less.key != plan.key)
+    );
+    let mut short = plan.clone();
+    short.script.iter_mut().for_each(|script| script.steps.truncate(0));
+    assert!(sizes::with_more_snapshots(&short, &table).is_empty());
+    assert!(
+        sizes::with_smaller_batches(&short).is_empty() && edits::with_random_steps(&short, &table).is_empty()
+    );
+}
+
+/// Shrinks the first seed that fails under these faults, and returns the remaining faults in words.
+fn shrunk_faults(mode: &str, bug: &str, faults: &str) -> String {
+    let flags = format!("--mode {mode} --workload append --bug {bug} --duration 2s --simulator event-loop");
+    let experiment = experiment(&flags);
+    let written =
+        |seed| ClusterPlan { faults: read(faults).expect("faults").faults, ..experiment.plan(seed) };
+    let fails = |plan: &ClusterPlan| Cause::from_outcome(&experiment.run(plan)).is_some();
+    let plan = (0..40).map(written).find(fails).expect("a bug that is soon found");
+    let shrunk = shrink_it(&plan, &limits(2, RUNS_MAX)).expect("it fails");
+    assert!(
+        shrunk.is_minimal && PlanSize::from(&shrunk.plan).operations <= 2,
+        "{:?}",
+        PlanSize::from(&shrunk.plan)
+    );
+    assert_eq!(shrunk.plan.faults.len(), 1, "{:?}", shrunk.plan.faults);
+    in_words(&shrunk.plan.faults)
+}
+
+/// `crash it` means the server whose event fired the trigger, which no fixed time could name. So the trigger stays, while
+/// its count, the duration and the other fault are removed.
+#[test]
+fn a_fault_on_the_server_of_its_trigger_keeps_the_trigger() {
+    let faults = "at 300ms: pause n1 for 100ms\non reply-sent nth 60: crash it losing unsynced for 300ms\n";
+    let left = shrunk_faults("single", "accepted-before-sync", faults);
+    assert_eq!(left.trim(), "[2] on reply-sent: crash it for 1ms");
+    let faults = "on snapshot-written before sync nth 3: crash it losing unsynced for 300ms\n";
+    let left = shrunk_faults("paxos", "compaction-in-two-steps", faults);
+    assert_eq!(left.trim(), "on snapshot-written before sync: crash it for 1ms");
+}
+
+/// A reader cannot find the 90th event in a history, but can find a time. And a count would keep all operations before it
+/// from being removed.
+#[test]
+fn a_fault_on_a_late_event_gets_a_time_instead_of_its_trigger() {
+    for (bug, faults) in [
+        ("compaction-in-two-steps", "on applied nth 90: crash n1 losing unsynced for 300ms\n"),
+        ("local-reads", "on applied nth 200: isolate leader, clients reach all for 600ms\n"),
+        ("reply-before-commit", "on applied nth 200: isolate leader, clients reach all for 600ms\n"),
+    ] {
+        let left = shrunk_faults("paxos", bug, faults);
+        assert!(left.starts_with("at ") && !left.contains("on applied"), "{bug}: {left}");
+    }
+}

@@ -1,0 +1,90 @@
+//! The times at which the operations and faults of a plan took place, read from the history of its run.
+//!
+//! Removing an operation must not move the later ones to an earlier time, at which no fault may be active. The timetable
+//! gives the wait that keeps each of them at its time.
+
+use std::collections::BTreeMap;
+
+use crate::experiment::ClusterPlan;
+use squall_engine::nemesis::FaultId;
+use squall_engine::trial::{Actor, Outcome, RunPhase};
+
+/// The times of an operation, in milliseconds from the start of the chaos phase.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct StepTimes {
+    pub(super) invoked_ms: u64,
+    /// The completion of the operation; `None` if the run ended before it.
+    pub(super) completed_ms: Option<u64>,
+}
+
+/// The times of the operations and faults of one run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Timetable {
+    /// Per client, the invoked operations of its script, in order.
+    pub(super) operations: Vec<Vec<StepTimes>>,
+    /// The time at which each fault fired, in milliseconds from the start of the chaos phase.
+    pub(super) fired_ms: BTreeMap<FaultId, u64>,
+    /// The operations of the scripts that prove the first violation, as (client, position).
+    pub(super) proof: Vec<(usize, usize)>,
+    /// The time by which the violation has happened: the end of its proof, or of the run.
+    pub(super) failed_ms: u64,
+}
+
+impl Timetable {
+    /// Reads the times of operations and faults from a run of the plan.
+    pub(super) fn new(plan: &ClusterPlan, outcome: &Outcome) -> Self {
+        let start_ns = |phase: RunPhase| {
+            let found = outcome.phases.iter().find(|(known, _)| *known == phase);
+            found.map(|(_, at_us)| at_us * 1_000)
+        };
+        let clients = plan.script.len();
+        let mut operations = vec![Vec::<StepTimes>::new(); clients];
+        // Operations before the chaos phase and after its end are not part of the script.
+        let Some(chaos_ns) = start_ns(RunPhase::Chaos) else {
+            return Self { operations, ..Self::default() };
+        };
+        let chaos_end_ns = start_ns(RunPhase::Liveness).unwrap_or(u64::MAX);
+        let fired = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
+        let fired_ms = |start_us: u64| (start_us * 1_000).saturating_sub(chaos_ns) / 1_000_000;
+        let fired_ms = fired.map(|fault| (fault.id, fired_ms(fault.start_us))).collect();
+        let proving = outcome.violations.first().map_or(&[][..], |first| &first.operations);
+        let (mut proof, mut invoked) = (Vec::new(), 0);
+        for line in &outcome.lines {
+            let Actor::Process(process) = line.process else { continue };
+            let client = usize::try_from(process).expect("few processes") % clients;
+            let now_ms = line.time.saturating_sub(chaos_ns) / 1_000_000;
+            if line.kind == "invoke" {
+                let is_proving = proving.iter().any(|id| id.index() == invoked) && line.time < chaos_end_ns;
+                proof.extend(is_proving.then_some((client, operations[client].len())));
+                invoked += 1;
+            }
+            if line.kind == "invoke" && line.time < chaos_end_ns {
+                operations[client].push(StepTimes { invoked_ms: now_ms, completed_ms: None });
+            } else if let Some(last) = operations[client].last_mut() {
+                // Later completions belong to operations outside the script.
+                last.completed_ms.get_or_insert(now_ms);
+            }
+        }
+        let ends =
+            proof.iter().filter_map(|(client, at): &(usize, usize)| operations[*client][*at].completed_ms);
+        let failed_ms = ends.max().filter(|_| proof.len() == proving.len());
+        let failed_ms =
+            failed_ms.unwrap_or((outcome.simulated_us * 1_000).saturating_sub(chaos_ns) / 1_000_000);
+        Self { operations, fired_ms, proof, failed_ms }
+    }
+
+    /// Returns the number of operations of a client's script that were invoked.
+    pub(super) fn invoked(&self, client: usize) -> usize {
+        self.operations.get(client).map_or(0, Vec::len)
+    }
+
+    /// Returns the wait that keeps `step` at its time if `before` becomes the operation before it.
+    pub(super) fn wait_ms(&self, client: usize, before: Option<usize>, step: usize) -> Option<u32> {
+        let times = self.operations.get(client)?;
+        let free_ms = match before {
+            None => 0,
+            Some(before) => times.get(before)?.completed_ms?,
+        };
+        u32::try_from(times.get(step)?.invoked_ms.saturating_sub(free_ms)).ok()
+    }
+}

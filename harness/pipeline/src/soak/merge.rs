@@ -1,0 +1,259 @@
+//! Merges the results of several soaks, such as the shards of one: every seed once, in the order of the seeds.
+//!
+//! A seed always gives the same run, so two lines of one seed must agree; if they do not, the seed is reported as not
+//! deterministic. Only the positions of the lines are kept in memory, so the results may be larger than the memory.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use crate::experiment::{ExperimentError, TestedSystem, parse_mode};
+use crate::invocation::Invocation;
+use crate::replay::{self, ReplayError};
+use crate::shrink::Cause;
+use crate::store::{MergedFolder, SoakSource, StoreError, below, read_failures};
+use squall_engine::trial::record::RunRecord;
+
+use super::campaign::Campaign;
+use super::config::SoakConfig;
+use super::failure_groups::StoredFailure;
+use super::failure_quota::FailureQuota;
+use super::seed_line::SeedLine;
+use super::seeds::{Seeds, Shard};
+use super::statistics::SoakTally;
+
+/// The reason why soaks cannot be merged.
+#[derive(Debug, thiserror::Error)]
+pub enum MergeError {
+    /// A file of a soak cannot be read or written.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The file `soak.json` cannot be parsed.
+    #[error(
+        "cannot read the configuration of the soak in {}: {message}; merge it with the version of squall that wrote it",
+        path.display()
+    )]
+    SoakConfig {
+        /// The folder of the soak with this file.
+        path: PathBuf,
+        /// The message of the JSON parser.
+        message: String,
+    },
+    /// Two folders hold results of different soaks.
+    #[error(
+        "cannot merge {} with {}: they differ in {difference}; give only results of `squall soak` with the same options, made by the same build",
+        one.display(),
+        other.display()
+    )]
+    Differ {
+        /// The folder of the first soak.
+        one: PathBuf,
+        /// The folder of the soak that differs from it.
+        other: PathBuf,
+        /// The name of the first setting in which they differ.
+        difference: &'static str,
+    },
+    /// A source is a guided soak, in which every run depends on the runs before it.
+    #[error("cannot merge {}: it holds results of `squall soak --guided`, which only `squall merge` combines", path.display())]
+    Guided {
+        /// The folder of the guided soak.
+        path: PathBuf,
+    },
+    /// This build cannot run the experiment of the soak.
+    #[error(transparent)]
+    Experiment(#[from] ExperimentError),
+}
+
+/// The totals of merged soaks, and what was noticed while reading them.
+#[derive(Debug)]
+pub struct MergeResult {
+    /// The totals over all seeds of all sources.
+    pub tally: SoakTally,
+    /// The failures that are stored in the merged folder.
+    pub stored: Vec<StoredFailure>,
+    /// The number of lines that repeat a seed.
+    pub repeated: u64,
+    /// The folders whose last line is incomplete.
+    pub torn: Vec<PathBuf>,
+}
+
+/// The position of a line: the index of its source, and the offset in the source's file.
+#[derive(Clone, Copy, Debug)]
+struct LinePosition {
+    source: usize,
+    offset: u64,
+}
+
+/// Returns the common configuration of all sources, with a range that covers the seeds of all.
+///
+/// # Errors
+///
+/// Returns an error if the sources are not results of the same soak.
+pub fn merged_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeError> {
+    let config = common_config(sources)?;
+    if config.guided { Err(MergeError::Guided { path: sources[0].path().to_owned() }) } else { Ok(config) }
+}
+
+/// Returns the configuration of a soak.
+pub fn config_of(source: &SoakSource) -> Result<SoakConfig, MergeError> {
+    let unreadable = |error: serde_json::Error| MergeError::SoakConfig {
+        path: source.path().to_owned(),
+        message: error.to_string(),
+    };
+    serde_json::from_slice(source.config().as_bytes()).map_err(unreadable)
+}
+
+/// Does the same as [`merged_config`], also for guided soaks.
+pub fn common_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeError> {
+    let (first, others) = sources.split_first().expect("there is at least one source");
+    let mut config = config_of(first)?;
+    for other in others {
+        let next = config_of(other)?;
+        if let Some(difference) = config.difference(&next) {
+            let (one, other) = (first.path().to_owned(), other.path().to_owned());
+            return Err(MergeError::Differ { one, other, difference });
+        }
+        let (known, more) = (config.seeds.range.clone(), next.seeds.range);
+        config.seeds.range = known.start.min(more.start)..known.end.max(more.end);
+    }
+    config.seeds = Seeds { shard: Shard::WHOLE, ..config.seeds };
+    Ok(config)
+}
+
+/// Writes the lines and failures of all sources to a new folder, and returns their totals.
+///
+/// # Errors
+///
+/// Returns an error if a source cannot be read or the folder cannot be written.
+pub fn merge(
+    sources: &[SoakSource],
+    config: &SoakConfig,
+    into: &mut MergedFolder,
+) -> Result<MergeResult, MergeError> {
+    merge_for(&TestedSystem::implied(), sources, config, into)
+}
+
+/// Does the same as [`merge`], and offers the commands of this system. Nothing is run, so it may be another one than that of
+/// the soak.
+pub fn merge_for(
+    system: &TestedSystem,
+    sources: &[SoakSource],
+    config: &SoakConfig,
+    into: &mut MergedFolder,
+) -> Result<MergeResult, MergeError> {
+    // Only in a soak of the built-in cluster can each seed pick its mode and its workload.
+    let (campaign, invocation) =
+        (Campaign::on(&TestedSystem::built_in(), &config.requested), system.invocation());
+    let mut index = LineIndex::default();
+    for number in 0..sources.len() {
+        index.add(sources, number)?;
+    }
+    let LineIndex { positions, contradictions, repeated, torn } = index;
+    let stored = copy_failures(sources, into, invocation)?;
+    let mut tally = SoakTally::default();
+    for (seed, position) in positions {
+        let mut line = read_line(&sources[position.source], position.offset)?;
+        line.run.results = stored.get(&seed).map(|failure| failure.folder.clone());
+        let flags = match parse_mode(&line.run.mode) {
+            Ok(_) => campaign.as_ref().map_err(Clone::clone)?.experiment_for(seed).flags.clone(),
+            Err(_) => config.requested.flags(),
+        };
+        line.run.replay = match &line.run.results {
+            Some(folder) => invocation.replay(folder),
+            None => invocation.command(&format!("run{flags} --seed {seed}")),
+        };
+        tally.add(&line);
+        into.add_line(&serde_json::to_string(&line).expect("a line is plain data"))?;
+    }
+    contradictions.into_iter().for_each(|seed| tally.add_not_deterministic(seed));
+    Ok(MergeResult { tally, stored: stored.into_values().collect(), repeated, torn })
+}
+
+/// The position of the line of every seed, and the irregularities that were noticed while reading the lines.
+#[derive(Debug, Default)]
+struct LineIndex {
+    positions: BTreeMap<u64, LinePosition>,
+    /// The seeds with two lines that describe different runs.
+    contradictions: BTreeSet<u64>,
+    repeated: u64,
+    torn: Vec<PathBuf>,
+}
+
+impl LineIndex {
+    /// Adds the lines of one source. If a seed has several lines, the first one counts.
+    fn add(&mut self, sources: &[SoakSource], number: usize) -> Result<(), MergeError> {
+        let mut take = |offset: u64, text: &str| -> Result<(), String> {
+            let line: SeedLine =
+                serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
+            let seed = line.run.seed;
+            let Some(known) = self.positions.get(&seed) else {
+                self.positions.insert(seed, LinePosition { source: number, offset });
+                return Ok(());
+            };
+            self.repeated += 1;
+            let known = read_line(&sources[known.source], known.offset).map_err(|error| error.to_string())?;
+            if !known.is_same_run(&line) {
+                self.contradictions.insert(seed);
+            }
+            Ok(())
+        };
+        if sources[number].lines(&mut take)? {
+            self.torn.push(sources[number].path().to_owned());
+        }
+        Ok(())
+    }
+}
+
+fn read_line(source: &SoakSource, offset: u64) -> Result<SeedLine, StoreError> {
+    let text = source.line_at(offset)?;
+    serde_json::from_slice(text.as_bytes()).map_err(StoreError::malformed(source.path()))
+}
+
+/// Copies stored failures in the order of their seeds, as many as a single soak would have stored. Returns them by seed.
+fn copy_failures(
+    sources: &[SoakSource],
+    into: &MergedFolder,
+    invocation: &Invocation,
+) -> Result<BTreeMap<u64, StoredFailure>, MergeError> {
+    let mut all: BTreeMap<u64, (PathBuf, RunRecord)> = BTreeMap::new();
+    for source in sources {
+        for (path, record) in read_failures(source.path())? {
+            all.entry(record.run.seed).or_insert((path, record));
+        }
+    }
+    let quota = FailureQuota::default();
+    let mut stored = BTreeMap::new();
+    for (seed, (path, record)) in all {
+        if let Some(failure) = stored_failure(&path, &record).filter(|failure| quota.grant(&failure.cause)) {
+            let folder = into.copy_failure_of(invocation, &path, &record)?.display().to_string();
+            stored.insert(seed, StoredFailure { folder, ..failure });
+        }
+    }
+    Ok(stored)
+}
+
+/// Returns a stored run as a failure in a summary, or `None` if the run did not fail.
+fn stored_failure(path: &Path, record: &RunRecord) -> Option<StoredFailure> {
+    let violation = Cause::from_line(&record.run)?;
+    let named = record.story.as_ref().map(|story| story.name.clone()).filter(|name| !name.is_empty());
+    let shrunk = below(path, "shrunk").map_err(ReplayError::from).and_then(|path| replay::read_files(&path));
+    // An unreadable shrunk plan counts as not shrunk.
+    let shrunk = shrunk.ok().filter(|(_, plan, _)| plan.check().is_ok());
+    Some(StoredFailure {
+        seed: record.run.seed,
+        mode: record.run.mode.clone(),
+        cause: named.unwrap_or_else(|| violation.name()),
+        story: shrunk.as_ref().and_then(|(.., record)| record.as_ref()).unwrap_or(record).story.clone(),
+        message: record.run.violations.first().map_or_else(String::new, |first| first.message.clone()),
+        folder: path.display().to_string(),
+        shrunk: shrunk.map(|(_, plan, _)| plan),
+    })
+}
+
+/// Reads the failures that are stored in the folder of a soak, for its summary.
+///
+/// # Errors
+///
+/// Returns an error if the record of a failure cannot be read or parsed.
+pub fn stored_failures(soak: &Path) -> Result<Vec<StoredFailure>, StoreError> {
+    Ok(read_failures(soak)?.iter().filter_map(|(path, record)| stored_failure(path, record)).collect())
+}

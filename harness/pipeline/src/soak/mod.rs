@@ -1,0 +1,220 @@
+//! Runs many seeds on several threads and summarizes the results.
+//!
+//! The seed alone decides a run, and also which mode and workload it uses if the soak covers several. So the shares of
+//! a soak, a resumed soak and `squall run --seed` agree without exchanging anything, and the number of threads changes
+//! only the order of the results and which of many equal failures are recorded in full. Files, output and exit codes are
+//! the caller's concern.
+
+mod assertions;
+mod campaign;
+mod config;
+mod coverage;
+mod distribution;
+mod failure_groups;
+mod failure_quota;
+mod known_causes;
+mod merge;
+mod reached_events;
+mod recovery;
+mod seed_line;
+mod seeds;
+mod speed;
+mod statistics;
+mod workers;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::clocks::{Stopwatch, thread_cpu_time, thread_cpu_us_since};
+use crate::story::tell;
+use squall_engine::trial::Outcome;
+use squall_engine::trial::record::RunLine;
+
+pub use campaign::{ALL, Campaign, CampaignExperiment};
+pub use config::SoakConfig;
+pub use coverage::CoverageTable;
+pub use distribution::{Distribution, Percentiles};
+pub use failure_groups::{FailureExample, FailureGroup, StoredFailure};
+pub use failure_quota::{FAILURES_MAX, FAILURES_PER_CAUSE_MAX, FailureQuota};
+pub use known_causes::KnownCauses;
+pub use merge::{MergeError, MergeResult, merge, merged_config, stored_failures};
+pub use merge::{common_config, config_of, merge_for};
+pub use reached_events::ReachedEvents;
+pub use recovery::RecoveryLine;
+pub use seed_line::SeedLine;
+pub use seeds::parse_seeds;
+pub use seeds::{FinishedSeeds, Seeds, Shard, parse_seed};
+pub use speed::{SimulatorSpeed, SimulatorsDiffer, measure_simulators};
+pub use statistics::{ConfigurationLine, FailureLine, SoakSummary, SoakTally, VerdictCounts};
+pub use workers::{in_parallel, in_parallel_until, map_in_parallel, panic_message};
+
+#[doc(hidden)]
+pub use crate::compat::names::in_soak::*;
+#[doc(hidden)]
+pub use crate::experiment::ClusterPlan;
+
+/// The largest number of worker threads that a command accepts.
+pub const JOBS_MAX: usize = 256;
+
+/// Returns the number of threads that this machine can run at the same time.
+pub fn processors() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get).min(JOBS_MAX)
+}
+
+/// The seeds of a soak, their experiments, and the number of threads.
+#[derive(Debug)]
+pub struct SoakSettings {
+    /// The experiments from which each seed takes one.
+    pub campaign: Campaign,
+    /// The range of seeds, and the share of this process.
+    pub seeds: Seeds,
+    /// The seeds that an earlier process has finished; they are skipped.
+    pub finished: FinishedSeeds,
+    /// The number of threads that run seeds.
+    pub jobs: usize,
+    /// True if every seed is run twice and the digests are compared.
+    pub check_determinism: bool,
+    /// The limit on failures that are recorded in full.
+    pub quota: FailureQuota,
+}
+
+/// The result of running one seed.
+#[derive(Clone, Debug)]
+pub struct SeedReport {
+    /// The line that `seeds.jsonl` gets for the seed.
+    pub line: SeedLine,
+    /// The plan and the full recording, if the run failed and the quota admits it.
+    pub failure: Option<Box<(ClusterPlan, Outcome)>>,
+}
+
+/// A panic of Squall itself on a worker thread, which ends a soak or a measurement early.
+#[derive(Debug, thiserror::Error)]
+#[error("panic while running {task}: {message}")]
+pub struct Panicked {
+    /// The task that panicked: a seed, or the search for a planted bug.
+    pub task: String,
+    /// The message of the panic.
+    pub message: String,
+}
+
+/// Runs every seed that is not finished and passes each result to `take` as soon as it is ready. Begins no further seed
+/// once `should_stop` returns true, and drops those under way once `is_interrupted` does.
+///
+/// # Errors
+///
+/// Returns the first error of `take`, or a panic of Squall itself.
+pub fn run_seeds<E: From<Panicked>>(
+    settings: SoakSettings,
+    should_stop: impl Fn() -> bool + Send + Sync + 'static,
+    is_interrupted: &dyn Fn() -> bool,
+    take: &mut dyn FnMut(SeedReport) -> Result<(), E>,
+) -> Result<(), E> {
+    let jobs = settings.jobs;
+    assert!(jobs <= JOBS_MAX, "a soak has at most {JOBS_MAX} threads");
+    let (settings, position) = (Arc::new(settings), AtomicU64::new(0));
+    let for_next = Arc::clone(&settings);
+    let next = move || if should_stop() { None } else { next_seed(&for_next, &position) };
+    let work = move |seed: &u64| run_seed(&settings, *seed);
+    in_parallel_until(is_interrupted, jobs, next, work, &mut |seed, report| {
+        take(report.map_err(|message| Panicked { task: format!("seed {seed:#x}"), message })?)
+    })
+}
+
+/// Returns the next seed of this share that is not finished.
+fn next_seed(settings: &SoakSettings, next: &AtomicU64) -> Option<u64> {
+    loop {
+        let position = next.fetch_add(1, Ordering::Relaxed);
+        let seed = settings.seeds.nth(position)?;
+        if !settings.finished.contains(position) {
+            return Some(seed);
+        }
+    }
+}
+
+fn run_seed(settings: &SoakSettings, seed: u64) -> SeedReport {
+    let CampaignExperiment { experiment, flags } = settings.campaign.experiment_for(seed);
+    let (stopwatch, cpu_began) = (Stopwatch::start(), thread_cpu_time());
+    let plan = experiment.plan(seed);
+    let outcome = experiment.run(&plan);
+    let cpu_us = thread_cpu_us_since(cpu_began);
+    let replay = experiment.system().invocation().command(&format!("run{flags} --seed {seed}"));
+    let run = RunLine::new(experiment.config(), seed, &outcome, stopwatch.wall_ms(), replay);
+    let mut report = SeedReport { line: SeedLine::new(run, &outcome, cpu_us), failure: None };
+    let (recorded, difference) = experiment.confirm(&plan, outcome, settings.check_determinism);
+    if let Some(difference) = difference {
+        report.line.note_difference(&difference.to_string());
+    }
+    if report.line.cause().is_some() {
+        report.line.story_name = tell(&plan.config, &recorded).map(|story| story.name);
+        let is_stored = report.line.cause().is_some_and(|cause| settings.quota.grant(&cause));
+        report.failure = is_stored.then(|| Box::new((plan, recorded)));
+    }
+    report
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::experiment::tests::requested;
+
+    fn soak<E: From<Panicked>>(
+        jobs: usize,
+        seeds: &Seeds,
+        finished: &FinishedSeeds,
+        take: &mut dyn FnMut(SeedReport) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let requested = requested("--nodes 3 --clients 3 --duration 300ms --bug no-deduplication");
+        let settings = SoakSettings {
+            campaign: Campaign::new(&requested).expect("possible"),
+            seeds: seeds.clone(),
+            finished: finished.clone(),
+            jobs,
+            check_determinism: true,
+            quota: FailureQuota::default(),
+        };
+        run_seeds(settings, || false, &|| false, take)
+    }
+
+    /// Runs a small soak and returns its lines, without measured times, in the order of their seeds.
+    fn lines(jobs: usize, seeds: &Seeds, finished: &FinishedSeeds) -> Vec<SeedLine> {
+        let mut lines = Vec::new();
+        let mut take = |SeedReport { mut line, .. }| {
+            assert_eq!(line.differs, None);
+            (line.run.elapsed_ms, line.cpu_us) = (0, 0);
+            lines.push(line);
+            Ok::<_, Panicked>(())
+        };
+        soak(jobs, seeds, finished, &mut take).expect("no error");
+        lines.sort_by_key(|line| line.run.seed);
+        lines
+    }
+
+    #[test]
+    fn results_do_not_depend_on_the_number_of_threads() {
+        let seeds = Seeds::all(5..17);
+        let alone = lines(1, &seeds, &FinishedSeeds::default());
+        assert_eq!(alone.iter().map(|line| line.run.seed).collect::<Vec<_>>(), (5..17).collect::<Vec<_>>());
+        assert_eq!(alone, lines(3, &seeds, &FinishedSeeds::default()));
+    }
+
+    #[test]
+    fn finished_seeds_and_seeds_of_other_shares_are_not_run() {
+        let seeds = Seeds { range: 0..12, shard: Shard { index: 1, count: 3 } };
+        let mut finished = FinishedSeeds::default();
+        finished.insert(seeds.position(4).expect("in the share"));
+        let ran: Vec<u64> = lines(2, &seeds, &finished).iter().map(|line| line.run.seed).collect();
+        assert_eq!(ran, [1, 7, 10]);
+    }
+
+    #[test]
+    fn an_error_of_the_caller_ends_the_soak() {
+        let mut taken = 0;
+        let mut take = |_| {
+            taken += 1;
+            if taken == 3 { Err(anyhow::anyhow!("enough")) } else { Ok(()) }
+        };
+        let error = soak(2, &Seeds::all(0..u64::MAX), &FinishedSeeds::default(), &mut take);
+        let error = error.expect_err("an error").to_string();
+        assert_eq!((error.as_str(), taken), ("enough", 3));
+    }
+}

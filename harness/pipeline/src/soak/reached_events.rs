@@ -1,0 +1,117 @@
+//! The events that a run reached, by family of faults: the coverage that is stored per seed.
+//!
+//! A line per seed must stay short, so each event is one bit instead of a name, and occurrences are not counted. The bits
+//! follow the numbering of events in this build; `soak.json` makes sure that no other build reads them.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use squall_model::protocols::EVENT_KINDS;
+
+use squall_engine::nemesis::Family;
+use squall_engine::sim::{Coverage, CoverageCell};
+
+/// The JSON key for "no fault was active".
+const NO_FAULT: &str = "none";
+
+/// The number of columns: "no fault" and each family.
+const COLUMNS: usize = Family::ALL.len() + 1;
+
+// JSON readers hold integers exactly up to 2^53.
+const _: () = assert!(EVENT_KINDS.len() <= 53, "every event needs a bit");
+
+/// Holds, per family of faults, a bit set of the events that occurred while a fault of the family was active.
+///
+/// Bit n stands for the n-th of [`EVENT_KINDS`]. In JSON, the key `none` holds the events without any active fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "BTreeMap<String, u64>", into = "BTreeMap<&'static str, u64>")]
+pub struct ReachedEvents([u64; COLUMNS]);
+
+/// Lists the columns of the bit sets in order: "no fault", then the families.
+fn columns() -> impl Iterator<Item = Option<Family>> {
+    [None].into_iter().chain(Family::ALL.map(Some))
+}
+
+fn name(column: Option<Family>) -> &'static str {
+    column.map_or(NO_FAULT, Family::name)
+}
+
+impl ReachedEvents {
+    /// Lists the reached pairs of event and family.
+    pub fn cells(self) -> impl Iterator<Item = CoverageCell> {
+        let events = |bits: u64| {
+            let kinds = EVENT_KINDS.iter().enumerate();
+            kinds.filter(move |(event, _)| bits >> event & 1 == 1).map(|(_, kind)| *kind)
+        };
+        columns().zip(self.0).flat_map(move |(family, bits)| events(bits).map(move |kind| (kind, family)))
+    }
+
+    /// Returns true if no event was reached, or coverage was not recorded.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl From<&Coverage> for ReachedEvents {
+    fn from(coverage: &Coverage) -> Self {
+        let mut reached = Self::default();
+        for (kind, family) in coverage.cells.keys() {
+            // Nodes of users also report events of their own.
+            let Some(event) = EVENT_KINDS.iter().position(|known| known == kind) else { continue };
+            let column = columns().position(|known| known == *family).expect("every family has a column");
+            reached.0[column] |= 1 << event;
+        }
+        reached
+    }
+}
+
+impl From<ReachedEvents> for BTreeMap<&'static str, u64> {
+    fn from(reached: ReachedEvents) -> Self {
+        columns().map(name).zip(reached.0).filter(|(_, bits)| *bits != 0).collect()
+    }
+}
+
+impl TryFrom<BTreeMap<String, u64>> for ReachedEvents {
+    type Error = String;
+
+    fn try_from(read: BTreeMap<String, u64>) -> Result<Self, Self::Error> {
+        let mut reached = Self::default();
+        for (text, bits) in read {
+            let column = columns().position(|column| name(column) == text);
+            let column = column.ok_or_else(|| format!("unknown family of faults {text:?}"))?;
+            if bits >> EVENT_KINDS.len() != 0 {
+                return Err(format!(
+                    "the stored set of reached events, {bits:#x}, has bits beyond the {} known events",
+                    EVENT_KINDS.len()
+                ));
+            }
+            reached.0[column] = bits;
+        }
+        Ok(reached)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn written_coverage_is_read_back_and_unknown_families_and_events_are_refused() {
+        let cells = [("booted", None), ("chosen", None), ("chosen", Some(Family::Disk))];
+        let coverage = Coverage { cells: cells.map(|cell| (cell, 7)).into(), ..Coverage::default() };
+        let reached = ReachedEvents::from(&coverage);
+        assert_eq!(reached.cells().collect::<Vec<_>>(), cells);
+        let text = serde_json::to_string(&reached).expect("plain data");
+        assert_eq!(text, r#"{"disk":128,"none":129}"#);
+        assert_eq!(serde_json::from_str::<ReachedEvents>(&text).expect("as it was written"), reached);
+        for (wrong, why) in [
+            (r#"{"weather":1}"#, "unknown family of faults \"weather\""),
+            (r#"{"none":9007199254740992}"#, "bits beyond"),
+            (r#"{"none":-1}"#, "invalid value"),
+        ] {
+            let error = serde_json::from_str::<ReachedEvents>(wrong).expect_err("refused").to_string();
+            assert!(error.contains(why), "{error}");
+        }
+        assert!(ReachedEvents::default().is_empty() && !reached.is_empty());
+    }
+}

@@ -1,0 +1,142 @@
+//! The line that a soak stores per seed in `seeds.jsonl`.
+//!
+//! The line is all that remains of a valid seed. It holds everything that the summary needs, so a resumed or merged soak
+//! computes its summary from the lines alone. Its length is bounded.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use squall_checker::Verdict;
+
+use crate::shrink::Cause;
+use squall_engine::trial::record::{FaultCounts, RunLine};
+use squall_engine::trial::{Outcome, Recovery, recoveries};
+
+use super::assertions;
+use super::reached_events::ReachedEvents;
+
+/// The largest number of violations that a line keeps.
+const VIOLATIONS_MAX: usize = 3;
+/// The largest number of operations that a violation in a line keeps.
+const OPERATIONS_MAX: usize = 32;
+/// The largest number of remarks that a line keeps.
+const REMARKS_MAX: usize = 4;
+/// The largest number of characters that a sentence in a line keeps.
+const SENTENCE_MAX: usize = 500;
+
+/// The line of a seed: the summary of its run, and further numbers for the summary of the soak.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeedLine {
+    /// The summary of the run, as `squall run --json` prints it.
+    #[serde(flatten)]
+    pub run: RunLine,
+    /// The processor time of the run, in microseconds.
+    pub cpu_us: u64,
+    /// The number of faults in the run by family.
+    pub families: BTreeMap<String, FaultCounts>,
+    /// The times from the end of all faults to the first successful operation and to the last required one, in microseconds.
+    pub recovery_us: Option<(u64, u64)>,
+    /// The recovery after each group of overlapping faults, including those during the chaos phase.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub healings: Vec<Recovery>,
+    /// The events of the protocol that occurred, by family of the faults during which they did.
+    #[serde(default, skip_serializing_if = "ReachedEvents::is_empty")]
+    pub reached: ReachedEvents,
+    /// True if a fault ran that the mode does not promise to survive.
+    pub outside_model: bool,
+    /// The reasons for an unknown or vacuous verdict, and the limits that were reached.
+    pub remarks: Vec<String>,
+    /// The name of the cause that the story of the failure gives; absent if there is no story.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub story_name: Option<String>,
+    /// The difference between two runs of the plan; absent if they were equal or the plan ran once.
+    pub differs: Option<String>,
+}
+
+impl SeedLine {
+    /// Creates the line of a run. Long lists and texts are cut off.
+    pub fn new(mut run: RunLine, outcome: &Outcome, cpu_us: u64) -> Self {
+        run.violations.truncate(VIOLATIONS_MAX);
+        for violation in &mut run.violations {
+            violation.cycle = None;
+            violation.operations.truncate(OPERATIONS_MAX);
+            violation.message = sentence(&violation.message);
+        }
+        let remarks = outcome.remarks.iter().filter(|remark| !assertions::is_about_assertions(remark));
+        let remarks = remarks
+            .take(REMARKS_MAX)
+            .map(|remark| sentence(remark))
+            .chain(assertions::remarks(outcome))
+            .collect();
+        Self {
+            run,
+            cpu_us,
+            families: families(outcome),
+            recovery_us: outcome.recovery_us,
+            healings: recoveries(outcome),
+            reached: ReachedEvents::from(&outcome.coverage),
+            outside_model: outcome.outside_model,
+            remarks,
+            story_name: None,
+            differs: None,
+        }
+    }
+
+    /// Returns the name of the cause, or `None` if the run did not fail.
+    pub fn cause(&self) -> Option<String> {
+        let violation = Cause::from_line(&self.run).filter(|_| self.run.verdict == Verdict::Invalid)?;
+        Some(self.story_name.clone().unwrap_or_else(|| violation.name()))
+    }
+
+    /// Records that two runs of the plan differed. `difference` describes how.
+    pub fn note_difference(&mut self, difference: &str) {
+        self.differs = Some(sentence(difference));
+    }
+
+    /// Returns true if both lines have the same seed, verdict and digest.
+    pub fn is_same_run(&self, other: &Self) -> bool {
+        let run = |line: &Self| (line.run.seed, line.run.verdict, line.run.digest.clone());
+        run(self) == run(other)
+    }
+}
+
+/// Returns a text, cut off after [`SENTENCE_MAX`] characters.
+fn sentence(text: &str) -> String {
+    match text.char_indices().nth(SENTENCE_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+fn families(outcome: &Outcome) -> BTreeMap<String, FaultCounts> {
+    let mut families: BTreeMap<String, FaultCounts> = BTreeMap::new();
+    for fault in outcome.faults.iter().filter(|fault| fault.withheld.is_none()) {
+        let counts = families.entry(fault.family.name().into()).or_default();
+        counts.injected += 1;
+        counts.effective += u64::from(fault.effective > 0);
+    }
+    families
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::experiment::tests::experiment;
+
+    #[test]
+    fn a_line_is_bounded_and_is_read_back_as_it_was_written() {
+        let experiment = experiment("--nodes 3 --clients 3 --duration 300ms --bug hash-order-apply");
+        for seed in 0..6 {
+            let mut outcome = experiment.run(&experiment.plan(seed));
+            outcome.remarks = vec!["é".repeat(10_000); 20];
+            let run = RunLine::new(experiment.config(), seed, &outcome, 1, "squall run".into());
+            let mut line = SeedLine::new(run, &outcome, 7);
+            line.note_difference(&"x".repeat(10_000));
+            let text = serde_json::to_string(&line).expect("plain data");
+            assert!(text.len() < 16_000, "{} bytes", text.len());
+            assert!(text.starts_with(r#"{"schema":1,"verdict":"#), "{text}");
+            let read: SeedLine = serde_json::from_str(&text).expect("its own text");
+            assert!(read == line && read.is_same_run(&line));
+        }
+    }
+}

@@ -1,0 +1,450 @@
+//! Aggregates the runs of a soak: verdicts, rates, recovery times, and the confidence bound of a soak without failures.
+//!
+//! Everything is computed from the lines of the seeds, in any order and in bounded memory.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use squall_checker::Verdict;
+use squall_model::protocols::Mode;
+
+use crate::clocks::saturated;
+use crate::experiment::{ExperimentConfig, parse_mode};
+use squall_engine::trial::record::{FaultCounts, SCHEMA};
+use squall_engine::trial::{OperationCounts, RunConfig};
+
+use super::assertions::{AssertionTally, is_about_assertions};
+use super::campaign::ALL;
+use super::config::SoakConfig;
+use super::coverage::CoverageTable;
+use super::distribution::{Distribution, Percentiles};
+use super::failure_groups::{FailureGroup, FailureTally, StoredFailure};
+use super::recovery::{RecoveryLine, RecoveryTally};
+use super::seed_line::SeedLine;
+
+/// The largest number of seeds that a summary lists as not deterministic.
+const SEEDS_NAMED_MAX: usize = 100;
+
+/// The number of runs with each verdict.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VerdictCounts {
+    /// The number of runs without a violation.
+    pub valid: u64,
+    /// The number of runs with a violation.
+    pub invalid: u64,
+    /// The number of runs that the checker could not decide within its limits.
+    pub unknown: u64,
+    /// The number of runs in which too little happened to judge.
+    pub vacuous: u64,
+}
+
+impl VerdictCounts {
+    /// Counts a run with this verdict.
+    pub fn add(&mut self, verdict: Verdict) {
+        match verdict {
+            Verdict::Valid => self.valid += 1,
+            Verdict::Invalid => self.invalid += 1,
+            Verdict::Unknown => self.unknown += 1,
+            Verdict::Vacuous => self.vacuous += 1,
+        }
+    }
+
+    /// Returns the number of runs with any verdict.
+    pub fn all(&self) -> u64 {
+        self.valid + self.invalid + self.unknown + self.vacuous
+    }
+
+    /// Returns the share of vacuous runs, in percent; 100 if there are no runs.
+    pub fn vacuous_percent(&self) -> f64 {
+        if self.all() == 0 { 100.0 } else { 100.0 * float(self.vacuous) / float(self.all()) }
+    }
+
+    /// Returns the worst verdict. Vacuous runs count only if their share in percent exceeds `vacuous_percent_max`.
+    pub fn verdict(&self, vacuous_percent_max: f64) -> Verdict {
+        if self.invalid > 0 {
+            Verdict::Invalid
+        } else if self.unknown > 0 {
+            Verdict::Unknown
+        } else if self.vacuous_percent() > vacuous_percent_max {
+            Verdict::Vacuous
+        } else {
+            Verdict::Valid
+        }
+    }
+
+    /// Returns the upper bound of the probability that a run fails, with 95 % confidence, or `None` if any run failed or
+    /// is unknown.
+    ///
+    /// This is the rule of three: n valid runs bound the probability by 3/n (Hanley and Lippman-Hand, "If nothing goes
+    /// wrong, is everything all right?", 1983). Vacuous runs do not count.
+    pub fn failure_probability_max(&self) -> Option<f64> {
+        /// With fewer seeds, the bound says nothing.
+        const SEEDS_MIN: u64 = 20;
+        let is_clean = self.valid >= SEEDS_MIN && self.invalid + self.unknown == 0;
+        is_clean.then(|| 3.0 / float(self.valid))
+    }
+}
+
+impl std::fmt::Display for VerdictCounts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { valid, invalid, unknown, vacuous } = self;
+        write!(f, "{valid} valid, {invalid} invalid, {unknown} unknown, {vacuous} vacuous")
+    }
+}
+
+/// Adds a number to a sum, which saturates: the lines of a soak may have been edited.
+fn add(sum: &mut u64, number: u64) {
+    *sum = sum.saturating_add(number);
+}
+
+/// Totals over the seeds of one mode and workload, or over all.
+#[derive(Clone, Debug, Default)]
+struct SeedTotals {
+    verdicts: VerdictCounts,
+    operations: OperationCounts,
+    simulated_ms: u64,
+    cpu_us: u64,
+    completed: Distribution,
+}
+
+impl SeedTotals {
+    fn add(&mut self, line: &SeedLine) {
+        let operations = line.run.operations;
+        self.verdicts.add(line.run.verdict);
+        add(&mut self.operations.ok, operations.ok);
+        add(&mut self.operations.fail, operations.fail);
+        add(&mut self.operations.info, operations.info);
+        add(&mut self.simulated_ms, line.run.simulated_ms);
+        add(&mut self.cpu_us, line.cpu_us);
+        self.completed.add(operations.ok);
+    }
+
+    /// Divides an amount by the seconds of processor time that all runs took.
+    fn per_second(&self, amount: u64) -> f64 {
+        if self.cpu_us == 0 { 0.0 } else { float(amount) * 1e6 / float(self.cpu_us) }
+    }
+}
+
+/// The totals of a soak, collected from the lines of its seeds.
+#[derive(Clone, Debug, Default)]
+pub struct SoakTally {
+    all: SeedTotals,
+    /// The counts of finished seeds, by the cluster's mode and the workload.
+    configurations: BTreeMap<(String, String), SeedTotals>,
+    families: BTreeMap<String, FaultCounts>,
+    recovery_first_us: Distribution,
+    recovery_all_us: Distribution,
+    recovery: RecoveryTally,
+    coverage: BTreeMap<Mode, CoverageTable>,
+    failures: FailureTally,
+    assertions: AssertionTally,
+    not_deterministic: Vec<u64>,
+    outside_model: u64,
+    elapsed_ms: u64,
+    seed_first: Option<u64>,
+    /// The remarks that every seed has; `None` before the first one.
+    common_remarks: Option<BTreeSet<String>>,
+}
+
+/// A failing seed, as the summary of a soak lists it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailureLine {
+    /// The seed that failed.
+    pub seed: u64,
+    /// The name of the check that found the violation.
+    pub check: String,
+    /// The name of the anomaly, such as `stale-read`.
+    pub kind: String,
+    /// The description of the first violation, in one sentence.
+    pub message: String,
+    /// The folder with the files of the run; absent if they are not stored.
+    pub results: Option<String>,
+}
+
+/// The results of all seeds that ran one combination of mode and workload.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ConfigurationLine {
+    /// The name of the cluster's mode.
+    pub mode: String,
+    /// The name of the workload.
+    pub workload: String,
+    /// The number of seeds with each verdict.
+    pub verdicts: VerdictCounts,
+    /// The number of operations by outcome, over all seeds.
+    pub operations: OperationCounts,
+    /// The median number of successful operations per seed.
+    pub completed_operations_per_seed_median: u64,
+    /// The simulated time of all runs, in milliseconds.
+    pub simulated_ms: u64,
+    /// The number of seeds that ran per minute of processor time.
+    pub seeds_per_cpu_minute: f64,
+    /// The result of [`VerdictCounts::failure_probability_max`].
+    pub failure_probability_max: Option<f64>,
+}
+
+/// The summary of a soak: `summary.json`, and the last line of `squall soak --json`.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct SoakSummary {
+    /// The version of the format of `summary.json`.
+    pub schema: u32,
+    /// The worst verdict. A tolerated share of vacuous seeds does not count.
+    pub verdict: Verdict,
+    /// The name of the cluster's mode, or `all` for several.
+    pub mode: String,
+    /// The name of the workload, or `all` for several.
+    pub workload: String,
+    /// The selection of faults, as requested.
+    pub nemesis: String,
+    /// The names of the planted bugs that were switched on.
+    pub bugs: Vec<String>,
+    /// The identity of the Squall build that ran the soak.
+    pub build: String,
+    /// The smallest seed that was run.
+    pub seed_first: u64,
+    /// The number of seeds that were run.
+    pub seeds: u64,
+    /// The number of seeds with each verdict.
+    pub verdicts: VerdictCounts,
+    /// The share of vacuous seeds, in percent.
+    pub vacuous_percent: f64,
+    /// The number of seeds with a fault that the mode does not promise to survive.
+    pub outside_model: u64,
+    /// The smallest seeds whose plan gave two different runs.
+    pub not_deterministic: Vec<u64>,
+    /// The number of operations by outcome, over all seeds.
+    pub operations: OperationCounts,
+    /// The number of faults by family, over all seeds.
+    pub faults: BTreeMap<String, FaultCounts>,
+    /// The simulated time of all runs, in milliseconds.
+    pub simulated_ms: u64,
+    /// The wall time of the soak, in milliseconds.
+    pub elapsed_ms: u64,
+    /// The processor time of all runs, in milliseconds.
+    pub cpu_ms: u64,
+    /// The simulated time of all runs divided by their processor time.
+    pub simulated_seconds_per_cpu_second: f64,
+    /// The number of successful operations per minute of processor time.
+    pub operations_per_cpu_minute: f64,
+    /// The number of seeds that ran per minute of processor time.
+    pub seeds_per_cpu_minute: f64,
+    /// The median number of successful operations per seed.
+    pub completed_operations_per_seed_median: u64,
+    /// The time from the end of all faults to the first successful operation, in milliseconds.
+    pub recovery_first_ms: Percentiles,
+    /// The time from the end of all faults until all operations that must succeed then have done so, in milliseconds.
+    pub recovery_all_ms: Percentiles,
+    /// The recovery times after every healing, by family of faults.
+    pub recovery: BTreeMap<String, RecoveryLine>,
+    /// The result of [`VerdictCounts::failure_probability_max`].
+    pub failure_probability_max: Option<f64>,
+    /// The smallest failing seeds, with their violations.
+    pub failures: Vec<FailureLine>,
+    /// The folder with the files of the soak.
+    pub results: String,
+    /// The results by mode and workload.
+    pub configurations: Vec<ConfigurationLine>,
+    /// The failures grouped by cause, the most frequent cause first.
+    pub groups: Vec<FailureGroup>,
+    /// The events that were reached under each family of faults, in one table per mode.
+    pub coverage: Vec<CoverageTable>,
+    /// The remarks that every seed has, such as that an assertion in the programs never held.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub common_remarks: Vec<String>,
+}
+
+impl SoakTally {
+    /// Adds the result of a seed to the totals.
+    pub fn add(&mut self, line: &SeedLine) {
+        let run = &line.run;
+        self.all.add(line);
+        self.configurations.entry((run.mode.clone(), run.workload.clone())).or_default().add(line);
+        self.outside_model += u64::from(line.outside_model);
+        add(&mut self.elapsed_ms, run.elapsed_ms);
+        self.seed_first = Some(self.seed_first.map_or(run.seed, |first| first.min(run.seed)));
+        for (family, counts) in &line.families {
+            let sum = self.families.entry(family.clone()).or_default();
+            add(&mut sum.injected, counts.injected);
+            add(&mut sum.effective, counts.effective);
+        }
+        if let Some((first, all)) = line.recovery_us {
+            self.recovery_first_us.add(first);
+            self.recovery_all_us.add(all);
+        }
+        self.recovery.add(&line.healings);
+        if let Ok(mode) = parse_mode(&run.mode) {
+            self.coverage.entry(mode).or_insert_with(|| CoverageTable::new(mode)).add(line.reached);
+        }
+        if line.differs.is_some() {
+            self.add_not_deterministic(run.seed);
+        }
+        self.failures.add(line);
+        self.assertions.add(&line.remarks);
+        match &mut self.common_remarks {
+            Some(common) => common.retain(|remark| line.remarks.contains(remark)),
+            first => {
+                *first =
+                    Some(line.remarks.iter().filter(|remark| !is_about_assertions(remark)).cloned().collect())
+            }
+        }
+    }
+
+    /// Records a seed whose plan gave two different runs.
+    pub fn add_not_deterministic(&mut self, seed: u64) {
+        insert_bounded(&mut self.not_deterministic, seed, SEEDS_NAMED_MAX, |seed| *seed);
+    }
+
+    /// Returns the number of seeds with each verdict.
+    pub fn verdicts(&self) -> VerdictCounts {
+        self.all.verdicts
+    }
+
+    /// Returns the simulated time of all runs, in milliseconds.
+    pub fn simulated_ms(&self) -> u64 {
+        self.all.simulated_ms
+    }
+
+    /// Returns the sum of the wall times of all runs, which overlap if several threads work.
+    pub fn elapsed(&self) -> Duration {
+        Duration::from_millis(self.elapsed_ms)
+    }
+
+    /// Returns the summary of all seeds so far. `elapsed` is the wall time of the soak, `stored` holds the failures that are
+    /// stored in full, and `results` is the folder of the soak.
+    pub fn summary(
+        &self,
+        config: &SoakConfig,
+        elapsed: Duration,
+        stored: &[StoredFailure],
+        results: &Path,
+    ) -> SoakSummary {
+        let (all, requested) = (&self.all, &config.requested);
+        let verdicts = all.verdicts;
+        let one = |name: fn(&(String, String)) -> &String| {
+            let mut names: Vec<&String> = self.configurations.keys().map(name).collect();
+            names.sort();
+            names.dedup();
+            if let [name] = names[..] { name.clone() } else { ALL.to_owned() }
+        };
+        SoakSummary {
+            schema: SCHEMA,
+            verdict: verdicts.verdict(config.vacuous_percent_max),
+            mode: one(|(mode, _)| mode),
+            workload: one(|(_, workload)| workload),
+            nemesis: requested_faults(requested),
+            bugs: requested.bugs.clone(),
+            build: config.build.clone(),
+            seed_first: self.seed_first.unwrap_or(0),
+            seeds: verdicts.all(),
+            verdicts,
+            vacuous_percent: tenths(verdicts.vacuous_percent()),
+            outside_model: self.outside_model,
+            not_deterministic: self.not_deterministic.clone(),
+            operations: all.operations,
+            faults: self.families.clone(),
+            simulated_ms: all.simulated_ms,
+            elapsed_ms: saturated(elapsed.as_millis()),
+            cpu_ms: all.cpu_us / 1_000,
+            simulated_seconds_per_cpu_second: tenths(all.per_second(all.simulated_ms) / 1e3),
+            operations_per_cpu_minute: tenths(60.0 * all.per_second(all.operations.ok)),
+            seeds_per_cpu_minute: tenths(60.0 * all.per_second(verdicts.all())),
+            completed_operations_per_seed_median: all.completed.percentiles().p50,
+            recovery_first_ms: self.recovery_first_us.percentiles().us_to_ms(),
+            recovery_all_ms: self.recovery_all_us.percentiles().us_to_ms(),
+            recovery: self.recovery.lines(),
+            failure_probability_max: verdicts.failure_probability_max(),
+            failures: self.failures.first().to_vec(),
+            results: results.display().to_string(),
+            configurations: self.configurations.iter().map(configuration_line).collect(),
+            groups: self.failures.groups(stored),
+            coverage: self.coverage.values().cloned().collect(),
+            common_remarks: self
+                .common_remarks
+                .iter()
+                .flatten()
+                .chain(self.assertions.unmet())
+                .cloned()
+                .collect(),
+        }
+    }
+}
+
+fn configuration_line(((mode, workload), counts): (&(String, String), &SeedTotals)) -> ConfigurationLine {
+    ConfigurationLine {
+        mode: mode.clone(),
+        workload: workload.clone(),
+        verdicts: counts.verdicts,
+        operations: counts.operations,
+        completed_operations_per_seed_median: counts.completed.percentiles().p50,
+        simulated_ms: counts.simulated_ms,
+        seeds_per_cpu_minute: tenths(60.0 * counts.per_second(counts.verdicts.all())),
+        failure_probability_max: counts.verdicts.failure_probability_max(),
+    }
+}
+
+/// Returns the name of the requested scenario, or else the selection of random faults.
+fn requested_faults(requested: &ExperimentConfig) -> String {
+    let scenario = requested.scenario.as_ref().map(|name| format!("scenario {name}"));
+    scenario.or_else(|| requested.nemesis.clone()).unwrap_or_else(|| RunConfig::default().nemesis)
+}
+
+/// Inserts an item into a list sorted by seed, and keeps only the first `max` items.
+pub(super) fn insert_bounded<T>(items: &mut Vec<T>, item: T, max: usize, seed: impl Fn(&T) -> u64) {
+    let at = items.partition_point(|known| seed(known) < seed(&item));
+    items.insert(at, item);
+    items.truncate(max);
+}
+
+#[expect(clippy::cast_precision_loss, reason = "rates for people")]
+fn float(number: u64) -> f64 {
+    number as f64
+}
+
+fn tenths(number: f64) -> f64 {
+    (number * 10.0).round() / 10.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::experiment::tests::experiment;
+    use squall_engine::trial::Outcome;
+    use squall_engine::trial::record::RunLine;
+
+    #[test]
+    fn a_tolerated_share_of_vacuous_seeds_leaves_a_soak_valid() {
+        use Verdict::{Invalid, Unknown, Vacuous, Valid};
+        let counts = |valid, invalid, unknown, vacuous| VerdictCounts { valid, invalid, unknown, vacuous };
+        assert_eq!(counts(95, 0, 0, 5).verdict(5.0), Valid);
+        assert_eq!(counts(94, 0, 0, 6).verdict(5.0), Vacuous);
+        assert_eq!(counts(99, 0, 1, 0).verdict(5.0), Unknown);
+        assert_eq!(counts(98, 1, 1, 0).verdict(5.0), Invalid);
+        assert_eq!(counts(0, 0, 0, 0).verdict(5.0), Vacuous, "a soak without seeds is vacuous");
+        assert_eq!(counts(300, 0, 0, 9).failure_probability_max(), Some(0.01));
+        assert_eq!(counts(300, 0, 1, 0).failure_probability_max(), None);
+        assert_eq!(counts(0, 0, 0, 9).failure_probability_max(), None);
+    }
+
+    #[test]
+    fn only_remarks_of_every_seed_are_common() {
+        let experiment = experiment("--nodes 3 --clients 3 --duration 300ms");
+        let outcome = experiment.run(&experiment.plan(0));
+        let mut tally = SoakTally::default();
+        for remarks in [["one", "both"], ["both", "other"]] {
+            let outcome = Outcome { remarks: remarks.map(String::from).into(), ..outcome.clone() };
+            let run = RunLine::new(experiment.config(), 0, &outcome, 1, String::new());
+            tally.add(&SeedLine::new(run, &outcome, 1));
+        }
+        assert_eq!(tally.common_remarks, Some(BTreeSet::from(["both".into()])));
+    }
+
+    #[test]
+    fn the_smallest_seeds_are_kept_in_any_order_of_arrival() {
+        let mut seeds = Vec::new();
+        for seed in [9, 3, 7, 1, 8] {
+            insert_bounded(&mut seeds, seed, 3, |seed| *seed);
+        }
+        assert_eq!(seeds, [1, 3, 7]);
+    }
+}

@@ -1,0 +1,132 @@
+//! Worker threads that take tasks in order and hand every result to the calling thread as soon as it is ready.
+//!
+//! The number of threads changes the order of the results, never their content. A panic in one task does not end the
+//! program: its message takes the place of the result.
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+/// The time after which a waiting thread looks again whether it is interrupted.
+const PATIENCE: Duration = Duration::from_millis(50);
+
+/// Runs `work` on every task that `next` returns, on this many threads, and passes each task with its result to `take`.
+/// `Err` holds the message of a panic in `work`.
+///
+/// # Errors
+///
+/// Returns the first error of `take`. Tasks that are running then are finished and their results dropped.
+pub fn in_parallel<T: Send, R: Send, E>(
+    threads: usize,
+    next: &(dyn Fn() -> Option<T> + Sync),
+    work: &(dyn Fn(&T) -> R + Sync),
+    take: &mut dyn FnMut(T, Result<R, String>) -> Result<(), E>,
+) -> Result<(), E> {
+    assert!(threads > 0, "tasks need at least one thread");
+    // A recorded failure is large, so only a few results may wait to be taken.
+    let (send, receive) = mpsc::sync_channel(threads);
+    std::thread::scope(|scope| {
+        for _ in 0..threads {
+            let send = send.clone();
+            scope.spawn(move || {
+                while let Some(task) = next() {
+                    let result = catch_unwind(AssertUnwindSafe(|| work(&task)));
+                    let result = result.map_err(|panic| panic_message(&*panic));
+                    if send.send((task, result)).is_err() {
+                        return;
+                    }
+                }
+            });
+        }
+        drop(send);
+        // Dropping the receiver at the end of this statement makes the next `send` of every worker fail.
+        receive.into_iter().try_for_each(|(task, result)| take(task, result))
+    })
+}
+
+/// Does the same as [`in_parallel`], until `is_interrupted` returns true. Tasks that are running then are not waited for: their
+/// results are dropped.
+pub fn in_parallel_until<T: Send + 'static, R: Send + 'static, E>(
+    is_interrupted: &dyn Fn() -> bool,
+    threads: usize,
+    next: impl Fn() -> Option<T> + Send + Sync + 'static,
+    work: impl Fn(&T) -> R + Send + Sync + 'static,
+    take: &mut dyn FnMut(T, Result<R, String>) -> Result<(), E>,
+) -> Result<(), E> {
+    let (send, receive) = mpsc::sync_channel(0);
+    // An error means that no further results are wanted, so that the threads end after their tasks.
+    std::thread::spawn(move || in_parallel(threads, &next, &work, &mut |task, done| send.send((task, done))));
+    while !is_interrupted() {
+        match receive.recv_timeout(PATIENCE) {
+            Ok((task, result)) => take(task, result)?,
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => break,
+        }
+    }
+    Ok(())
+}
+
+/// Runs `work` on every number below `count`, on this many threads, and returns the results in the order of the numbers. A
+/// panic in `work` continues on the calling thread.
+pub fn map_in_parallel<R: Send>(threads: usize, count: usize, work: &(dyn Fn(usize) -> R + Sync)) -> Vec<R> {
+    let next = AtomicUsize::new(0);
+    let next = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|at| *at < count);
+    let mut results = Vec::with_capacity(count);
+    let done = in_parallel(threads, &next, &|at| work(*at), &mut |at, result| {
+        results.push((at, result?));
+        Ok(())
+    });
+    done.unwrap_or_else(|message: String| resume_unwind(Box::new(message)));
+    results.sort_unstable_by_key(|(at, _)| *at);
+    results.into_iter().map(|(_, result)| result).collect()
+}
+
+/// Returns the message of a caught panic, or "no message" if it is not a text.
+pub fn panic_message(panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<&str>().map(ToString::to_string);
+    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no message".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::AtomicU32;
+    use std::thread::sleep;
+
+    use super::*;
+
+    #[test]
+    fn every_task_is_done_once_and_a_panic_takes_the_place_of_a_result() {
+        let next = AtomicU32::new(0);
+        let tasks = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|task| *task < 20);
+        let work = |task: &u32| if *task == 7 { panic!("seven") } else { task * 2 };
+        let mut results = Vec::new();
+        let mut take = |task, result| {
+            results.push((task, result));
+            Ok::<_, ()>(())
+        };
+        in_parallel(3, &tasks, &work, &mut take).expect("no error");
+        results.sort();
+        let expected = |task| (task, if task == 7 { Err("seven".to_owned()) } else { Ok(task * 2) });
+        assert_eq!(results, (0..20).map(expected).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn an_interruption_does_not_wait_for_long_tasks() {
+        let next = AtomicU32::new(0);
+        let tasks = move || Some(next.fetch_add(1, Ordering::Relaxed));
+        let work = |task: &u32| {
+            if *task == 2 {
+                sleep(Duration::from_secs(3_600))
+            }
+        };
+        let taken = AtomicU32::new(0);
+        let mut take = |_, _| {
+            taken.fetch_add(1, Ordering::Relaxed);
+            Ok::<_, ()>(())
+        };
+        let is_interrupted = || taken.load(Ordering::Relaxed) == 2;
+        in_parallel_until(&is_interrupted, 1, tasks, work, &mut take).expect("no error");
+    }
+}

@@ -1,0 +1,50 @@
+//! Identifies a build by its files. Only runs of one build must be equal.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+/// The number of bytes that are read at once while a program is hashed.
+const CHUNK_BYTES: usize = 1 << 16;
+
+/// Returns the identity of this build: its version, and the length and checksum of the running program.
+pub fn build_id() -> &'static str {
+    static ID: OnceLock<String> = OnceLock::new();
+    ID.get_or_init(|| {
+        let own = std::env::current_exe().map_or_else(|_| "unknown".into(), |path| checksum(&path));
+        format!("{}-{own}", env!("CARGO_PKG_VERSION"))
+    })
+}
+
+/// Returns the text that the files of programs under test add to [`build_id`].
+pub fn files_id(files: &[PathBuf]) -> String {
+    files.iter().map(|path| format!("-{}", checksum(path))).collect()
+}
+
+/// Returns true if two identities of builds name different files of programs under test.
+pub fn have_other_files(one: &str, other: &str) -> bool {
+    // The version, the length and the checksum of Squall itself come first.
+    one.splitn(4, '-').nth(3) != other.splitn(4, '-').nth(3)
+}
+
+fn checksum(path: &Path) -> String {
+    checksum_of_file(path).unwrap_or_else(|_| "unknown".into())
+}
+
+/// Returns the length and a checksum of a file, as text. Reads it in chunks, because a program can have a hundred
+/// megabytes.
+fn checksum_of_file(path: &Path) -> io::Result<String> {
+    let mut file = BufReader::with_capacity(CHUNK_BYTES, File::open(path)?);
+    let (mut hasher, mut bytes) = (crc32fast::Hasher::new(), 0);
+    loop {
+        let chunk = file.fill_buf()?;
+        if chunk.is_empty() {
+            return Ok(format!("{bytes:x}-{:08x}", hasher.finalize()));
+        }
+        hasher.update(chunk);
+        let length = chunk.len();
+        bytes += length;
+        file.consume(length);
+    }
+}

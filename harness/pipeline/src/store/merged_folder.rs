@@ -1,0 +1,177 @@
+//! Reads the folders of soaks, and writes the folder of a merged soak.
+//!
+//! The merged folder is written under a hidden name and renamed when it is complete. It has the files of a soak, so it
+//! can be merged again, even with itself. The caller decides which lines and failures it gets.
+
+use std::cell::RefCell;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, BufWriter, Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+
+use crate::invocation::Invocation;
+use squall_engine::trial::record::RunRecord;
+
+use super::below::{below, read_below};
+use super::error::StoreError;
+use super::files::{create_folder, files_below, sync_folder, write_file, write_new};
+use super::lines::read_lines;
+use super::run_folder::{record_text, stored_record};
+use super::soak_folder::{CONFIG, FAILURES, LINES, SoakPages, write_pages};
+use super::unfinished::{Unfinished, parent};
+
+/// The largest depth of folders that are copied with a stored failure.
+const DEPTH_MAX: usize = 4;
+
+/// The folder of a soak, opened to read its results. The soak may be unfinished.
+#[derive(Debug)]
+pub struct SoakSource {
+    path: PathBuf,
+    config: String,
+    lines: RefCell<BufReader<File>>,
+}
+
+impl SoakSource {
+    /// Opens the folder of a soak for reading.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the folder holds no soak or cannot be read.
+    pub fn open(path: &Path) -> Result<Self, StoreError> {
+        let lines_path = below(path, LINES)?;
+        if !below(path, CONFIG)?.is_file() {
+            return Err(StoreError::NotASoak { path: path.to_owned() });
+        }
+        let config = String::from_utf8_lossy(&read_below(path, CONFIG)?).into_owned();
+        let lines = File::open(&lines_path).map_err(StoreError::refused("read", &lines_path))?;
+        Ok(Self { path: path.to_owned(), config, lines: RefCell::new(BufReader::new(lines)) })
+    }
+
+    /// Returns the path of the soak's folder.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the text of `soak.json`.
+    pub fn config(&self) -> &str {
+        &self.config
+    }
+
+    /// Passes every complete line with its offset to `take`. Returns true if an incomplete line follows.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read, or `take` refuses a line with a message.
+    pub fn lines(&self, take: &mut dyn FnMut(u64, &str) -> Result<(), String>) -> Result<bool, StoreError> {
+        Ok(read_lines(&self.path.join(LINES), take)?.is_torn)
+    }
+
+    /// Reads the line of `seeds.jsonl` that begins at this offset.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read.
+    pub fn line_at(&self, offset: u64) -> Result<String, StoreError> {
+        let mut lines = self.lines.borrow_mut();
+        let mut text = String::new();
+        let read = lines.seek(SeekFrom::Start(offset)).and_then(|_| lines.read_line(&mut text));
+        read.map_err(StoreError::refused("read", &self.path.join(LINES)))?;
+        Ok(text.trim_end_matches('\n').to_owned())
+    }
+}
+
+/// The folder of a merged soak while it is written.
+#[derive(Debug)]
+pub struct MergedFolder {
+    path: PathBuf,
+    unfinished: Unfinished,
+    lines: BufWriter<File>,
+}
+
+impl MergedFolder {
+    /// Creates the hidden folder of a merged soak. An existing soak at `path` is replaced at the end.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the folder cannot be created, or `path` holds something other than a soak.
+    pub fn begin(path: &Path, config: &str) -> Result<Self, StoreError> {
+        if path.exists() && !path.join(CONFIG).is_file() {
+            return Err(StoreError::NotASoak { path: path.to_owned() });
+        }
+        create_folder(parent(path))?;
+        let unfinished = Unfinished::folder(path)?;
+        write_new(&unfinished.path().join(CONFIG), config.as_bytes())?;
+        let lines_path = unfinished.path().join(LINES);
+        let lines = File::create(&lines_path).map_err(StoreError::refused("write", &lines_path))?;
+        Ok(Self { path: path.to_owned(), unfinished, lines: BufWriter::new(lines) })
+    }
+
+    /// Appends the line of a seed to `seeds.jsonl`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if it cannot be written.
+    pub fn add_line(&mut self, line: &str) -> Result<(), StoreError> {
+        assert!(!line.contains('\n'), "each seed has one line");
+        writeln!(self.lines, "{line}").map_err(StoreError::refused("write", &self.path.join(LINES)))
+    }
+
+    /// Copies the files of a stored failure. Returns the folder that they will have when the merge is finished.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if it cannot be read or written.
+    pub fn copy_failure(&self, from: &Path, record: &RunRecord) -> Result<PathBuf, StoreError> {
+        self.copy_failure_of(&Invocation::default(), from, record)
+    }
+
+    /// Does the same as [`Self::copy_failure`] for the system with this invocation.
+    pub(crate) fn copy_failure_of(
+        &self,
+        invocation: &Invocation,
+        from: &Path,
+        record: &RunRecord,
+    ) -> Result<PathBuf, StoreError> {
+        self.copy_failure_as(&format!("{}-{:#x}", record.run.mode, record.run.seed), invocation, from, record)
+    }
+
+    /// Copies a stored failure under this name.
+    pub fn copy_failure_as(
+        &self,
+        name: &str,
+        invocation: &Invocation,
+        from: &Path,
+        record: &RunRecord,
+    ) -> Result<PathBuf, StoreError> {
+        let copy = below(&self.unfinished.path().join(FAILURES), name)?;
+        for path in files_below(from, DEPTH_MAX)? {
+            let target = copy.join(path.strip_prefix(from).expect("the file is below the folder"));
+            create_folder(target.parent().expect("a file is in a folder"))?;
+            fs::copy(&path, &target).map_err(StoreError::refused("write", &target))?;
+        }
+        let folder = self.path.join(FAILURES).join(name);
+        write_file(
+            &copy.join("run.json"),
+            record_text(&stored_record(record, &folder, invocation)).as_bytes(),
+        )?;
+        Ok(folder)
+    }
+
+    /// Writes the summary and the pages, and moves the folder to its final path.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a file cannot be written or the folder cannot be moved.
+    pub fn finish(mut self, pages: &SoakPages) -> Result<PathBuf, StoreError> {
+        let lines = self.path.join(LINES);
+        self.lines.flush().map_err(StoreError::refused("write", &lines))?;
+        self.lines.get_ref().sync_all().map_err(StoreError::refused("write", &lines))?;
+        write_pages(self.unfinished.path(), pages)?;
+        if self.path.exists() {
+            self.unfinished.replace(&self.path)?;
+        } else {
+            self.unfinished.finish(&self.path)?;
+        }
+        sync_folder(parent(&self.path))?;
+        Ok(self.path)
+    }
+}

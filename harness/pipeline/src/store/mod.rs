@@ -1,0 +1,245 @@
+//! Writes the results of runs and soaks. No other part of the crate writes files.
+//!
+//! A folder is written under a hidden name, synced, and then renamed, so an incomplete one is never taken for a result.
+//! Everything has a limit. The caller provides the time as text.
+
+mod below;
+mod build;
+mod downloaded_soaks;
+mod error;
+mod files;
+mod lines;
+mod merged_folder;
+#[cfg(feature = "object-store")]
+mod object_store_client;
+mod plan_file;
+mod remote_store;
+mod run_folder;
+mod soak_folder;
+mod sources;
+mod unfinished;
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub use below::below;
+pub use build::build_id;
+pub use build::{files_id, have_other_files};
+pub use downloaded_soaks::DownloadedSoaks;
+pub use error::{RemoteError, StoreError};
+pub use files::{append_file, ensure_different, write_file};
+use files::{create_folder, sync_folder};
+pub use merged_folder::{MergedFolder, SoakSource};
+pub use plan_file::plan_text;
+pub use remote_store::{RemoteStore, SoakUpload};
+pub use run_folder::RunPlace;
+pub use run_folder::StoredRun;
+use soak_folder::folders;
+pub use soak_folder::{SoakFolder, SoakPages, read_failures};
+pub use sources::{SourceFiles, read_sources, write_sources};
+#[cfg(unix)]
+use unfinished::replace_link;
+use unfinished::{Unfinished, remove_leftovers};
+
+#[doc(hidden)]
+pub use crate::compat::names::in_store::*;
+#[doc(hidden)]
+pub use squall_engine::trial::record::RunRecord;
+
+/// The largest number that is appended to a name that is already taken.
+const NAMES_MAX: u32 = 1_000;
+
+/// The folder that holds the results of all runs.
+#[derive(Clone, Debug)]
+pub struct Store {
+    root: PathBuf,
+}
+
+impl Store {
+    /// Opens the store in a folder, which is created if it does not exist.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the folder cannot be created or written to.
+    pub fn open(root: &Path) -> Result<Self, StoreError> {
+        create_folder(root)?;
+        let mut probe = Unfinished::file(&root.join("probe"))?;
+        probe.write(b"squall").map_err(StoreError::refused("write to", root))?;
+        // There is a folder for each soak, and one for the runs of each workload.
+        folders(root)?.iter().for_each(|path| remove_leftovers(path));
+        Ok(Self { root: root.to_owned() })
+    }
+
+    /// Stores a run under `<workload>/<stamp>-<mode>-<seed>` and updates the link `latest`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error, and leaves nothing behind, if the run cannot be written completely.
+    pub fn write_run(&self, stamp: &str, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
+        RunPlace::Results(self).write(stamp, run, &run.invocation())
+    }
+
+    /// Stores a shrunk run in the folder of the original run.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error, and leaves nothing behind, if the run cannot be written completely.
+    pub fn write_shrunk(folder: &Path, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
+        RunPlace::Shrunk(folder).write("", run, &run.invocation())
+    }
+
+    /// Replaces the report of a stored run by a changed copy. Does nothing if the run has no report.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error, and leaves the report as it is, if it cannot be read or written.
+    pub fn change_report(folder: &Path, change: &dyn Fn(&str) -> String) -> Result<(), StoreError> {
+        let path = below(folder, "report.html")?;
+        match fs::read_to_string(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            read => write_file(&path, change(&read.map_err(StoreError::refused("read", &path))?).as_bytes()),
+        }
+    }
+
+    /// Locks the choice between resuming a soak and beginning one, until the result is dropped.
+    ///
+    /// Without it, two processes that start at the same time would both find no soak to resume, and run the same one.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the folder of the results cannot be locked.
+    #[cfg(unix)]
+    pub fn lock_choice(&self) -> Result<fs::File, StoreError> {
+        let locked = fs::File::open(&self.root).and_then(|folder| folder.lock().map(|()| folder));
+        locked.map_err(StoreError::refused("lock", &self.root))
+    }
+
+    /// Does nothing: folders cannot be locked on this platform.
+    #[cfg(not(unix))]
+    #[expect(clippy::unnecessary_wraps, reason = "fails on other platforms")]
+    pub fn lock_choice(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// Creates the folder of a new soak and writes its configuration. `config` is the text of `soak.json`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the folder cannot be created.
+    pub fn begin_soak(&self, stamp: &str, config: &str) -> Result<SoakFolder, StoreError> {
+        let folder = SoakFolder::begin(&self.root, &format!("soak-{stamp}"), config)?;
+        self.point_latest_at(folder.path())?;
+        Ok(folder)
+    }
+
+    /// Opens the newest soak with the same text of `soak.json` that has not ended.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the results cannot be read, or another process runs the soak.
+    pub fn resume_soak(&self, config: &str) -> Result<Option<SoakFolder>, StoreError> {
+        let folder = SoakFolder::resume(&self.root, config)?;
+        if let Some(folder) = &folder {
+            self.point_latest_at(folder.path())?;
+        }
+        Ok(folder)
+    }
+
+    /// Downloads a soak with this configuration that has not ended, so that it can be resumed. Does nothing if there is
+    /// none, or its folder exists already.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the remote store refuses or the folder cannot be written.
+    pub fn download_soak(&self, remote: &RemoteStore, config: &str) -> Result<(), RemoteError> {
+        if let Some(name) = remote.unfinished(config)?.filter(|name| !self.root.join(name).exists()) {
+            remote.download(&name, &self.root)?;
+        }
+        Ok(())
+    }
+
+    /// Returns a path below the results that a merged soak can use, because it does not exist yet.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if every numbered name exists already.
+    pub fn merged_folder(&self, stamp: &str) -> Result<PathBuf, StoreError> {
+        let name = format!("merged-{stamp}");
+        let free = (1..=NAMES_MAX).map(|attempt| self.root.join(numbered(&name, attempt)));
+        let free = free.into_iter().find(|path| !path.exists());
+        free.ok_or_else(|| StoreError::NamesTaken { path: self.root.join(&name), tried: NAMES_MAX })
+    }
+
+    /// Saves a plan as `<folder>/<name>.json`, for regression tests. A different plan of the same name is never replaced.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the plan cannot be written.
+    pub fn save_plan(folder: &Path, name: &str, text: &str) -> Result<PathBuf, StoreError> {
+        create_folder(folder)?;
+        for attempt in 1..=NAMES_MAX {
+            let path = below(folder, &format!("{}.json", numbered(name, attempt)))?;
+            match fs::read(&path) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                    write_file(&path, text.as_bytes())?;
+                    return Ok(path);
+                }
+                Err(error) => return Err(StoreError::refused("read", &path)(error)),
+                Ok(known) if known == text.as_bytes() => return Ok(path),
+                Ok(_) => {}
+            }
+        }
+        Err(StoreError::NamesTaken { path: folder.join(name), tried: NAMES_MAX })
+    }
+
+    #[cfg(unix)]
+    fn point_latest_at(&self, folder: &Path) -> Result<(), StoreError> {
+        let target = folder.strip_prefix(&self.root).expect("results are below their root");
+        let latest = self.root.join("latest");
+        replace_link(&latest, target).map_err(StoreError::refused("create the link", &latest))
+    }
+
+    /// Does nothing: links need special rights on this platform.
+    #[cfg(not(unix))]
+    #[expect(clippy::unnecessary_wraps, reason = "fails on other platforms")]
+    fn point_latest_at(&self, _folder: &Path) -> Result<(), StoreError> {
+        Ok(())
+    }
+}
+
+/// Returns the name to try at an attempt: `name`, `name-2`, `name-3`, …
+fn numbered(name: &str, attempt: u32) -> String {
+    if attempt == 1 { name.to_owned() } else { format!("{name}-{attempt}") }
+}
+
+/// Creates a folder below `parent` under the first free name. `fill` writes its files while it is hidden; it gets the hidden
+/// folder and the final one.
+fn create_named_folder<T>(
+    parent: &Path,
+    name: &str,
+    fill: &dyn Fn(&Path, &Path) -> Result<T, StoreError>,
+) -> Result<(PathBuf, T), StoreError> {
+    create_folder(parent)?;
+    for attempt in 1..=NAMES_MAX {
+        let folder = below(parent, &numbered(name, attempt))?;
+        if folder.exists() {
+            continue;
+        }
+        let unfinished = Unfinished::folder(&folder)?;
+        let filled = fill(unfinished.path(), &folder)?;
+        match unfinished.finish(&folder) {
+            // Another process has just taken the name. A folder with contents is never replaced.
+            Err(_) if folder.exists() => {}
+            finished => {
+                finished?;
+                sync_folder(parent)?;
+                return Ok((folder, filled));
+            }
+        }
+    }
+    Err(StoreError::NamesTaken { path: parent.join(name), tried: NAMES_MAX })
+}
+
+#[cfg(test)]
+mod tests;

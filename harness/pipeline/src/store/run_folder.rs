@@ -1,0 +1,146 @@
+//! The folder of a run: its plan, its record, its history, its trace and its report.
+
+use std::path::{Path, PathBuf};
+
+use crate::invocation::Invocation;
+use squall_engine::sim::packed_trace;
+use squall_engine::trial::Outcome;
+use squall_engine::trial::record::RunRecord;
+
+use super::below::below;
+use super::error::StoreError;
+use super::files::{sync_folder, write_new};
+use super::soak_folder::{FAILURES, SoakFolder, read_record};
+use super::{Store, create_named_folder};
+
+/// The contents of the files that are written for one run.
+#[derive(Clone, Copy)]
+pub struct StoredRun<'a> {
+    /// The contents of `run.json`, without its folder. Instead of the command that repeats the run, it has the command of the
+    /// test that does so, or nothing for the built-in cluster.
+    pub record: &'a RunRecord,
+    /// The text of `plan.json`.
+    pub plan: &'a str,
+    /// The outcome of the run, from which its history and its trace are written.
+    pub outcome: &'a Outcome,
+    /// Returns the text of `report.html`. The argument is the command that replays the run.
+    pub report: &'a dyn Fn(&str) -> String,
+    /// The text of `replay.rs`, a test that replays the plan; only for shrunk plans.
+    pub rust_test: Option<&'a str>,
+    /// The names and texts of further plans, which show what the failure needs.
+    pub changed_plans: &'a [(String, String)],
+}
+
+impl std::fmt::Debug for StoredRun<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("StoredRun").field("record", self.record).finish_non_exhaustive()
+    }
+}
+
+impl StoredRun<'_> {
+    /// Returns the invocation that the record names.
+    pub(super) fn invocation(&self) -> Invocation {
+        match self.record.run.replay.as_str() {
+            "" => Invocation::default(),
+            test => Invocation::by_test(test.into()),
+        }
+    }
+}
+
+/// The place at which a run is stored.
+#[derive(Clone, Copy, Debug)]
+pub enum RunPlace<'a> {
+    /// A new folder `<workload>/<stamp>-<mode>-<seed>`, to which the link `latest` then leads.
+    Results(&'a Store),
+    /// The failure of a soak with this name. If it exists, it is kept: it belongs to the same run, and the soak was killed
+    /// before it could write the line of the seed.
+    Soak(&'a SoakFolder, &'a str),
+    /// The folder `shrunk` in this folder of the original run.
+    Shrunk(&'a Path),
+}
+
+impl RunPlace<'_> {
+    /// Writes all files of a run that began at `stamp`, or none. Returns its folder and its record as it is stored.
+    pub fn write(
+        self,
+        stamp: &str,
+        run: &StoredRun<'_>,
+        invocation: &Invocation,
+    ) -> Result<(PathBuf, RunRecord), StoreError> {
+        let create = |parent: &Path, name: &str| {
+            create_named_folder(parent, name, &|unfinished, folder| {
+                fill_run_folder(unfinished, folder, run, invocation)
+            })
+        };
+        match self {
+            Self::Results(store) => {
+                let line = &run.record.run;
+                let name = format!("{stamp}-{}-{:#x}", line.mode, line.seed);
+                let (folder, record) = create(&below(&store.root, &line.workload)?, &name)?;
+                store.point_latest_at(&folder)?;
+                Ok((folder, record))
+            }
+            Self::Soak(soak, name) => match soak.failure(name)? {
+                Some(folder) => read_record(&folder).map(|record| (folder, record)),
+                None => create(&soak.path().join(FAILURES), name),
+            },
+            Self::Shrunk(original) => create(original, "shrunk"),
+        }
+    }
+}
+
+fn fill_run_folder(
+    unfinished: &Path,
+    folder: &Path,
+    run: &StoredRun<'_>,
+    invocation: &Invocation,
+) -> Result<RunRecord, StoreError> {
+    let mut record = stored_record(run.record, folder, invocation);
+    if !run.outcome.trace.is_empty() {
+        let (bytes, omitted) = packed_trace(&run.outcome.trace);
+        record.trace_omitted = omitted;
+        write_new(&unfinished.join("trace.jsonl.zst"), &bytes)?;
+    }
+    write_new(&unfinished.join("plan.json"), run.plan.as_bytes())?;
+    write_new(&unfinished.join("history.jsonl"), run.outcome.history_jsonl().as_bytes())?;
+    write_new(&unfinished.join("history.txt"), run.outcome.history_text().as_bytes())?;
+    write_new(&unfinished.join("report.html"), (run.report)(&record.run.replay).as_bytes())?;
+    let log = log_text(run.outcome);
+    if !log.is_empty() {
+        write_new(&unfinished.join("log.txt"), log.as_bytes())?;
+    }
+    if let Some(text) = run.rust_test {
+        write_new(&unfinished.join("replay.rs"), text.as_bytes())?;
+    }
+    for (name, text) in run.changed_plans {
+        write_new(&below(unfinished, name)?, text.as_bytes())?;
+    }
+    write_new(&unfinished.join("run.json"), record_text(&record).as_bytes())?;
+    sync_folder(unfinished)?;
+    Ok(record)
+}
+
+/// Returns what the nodes of a run have logged, each line with its simulated time and its node.
+fn log_text(outcome: &Outcome) -> String {
+    let lines = outcome.node_events.iter().filter(|event| ["log", "stall", "sync"].contains(&event.kind));
+    lines
+        .map(|event| {
+            let kind = if event.kind == "log" { String::new() } else { format!("INFO {}: ", event.kind) };
+            format!("{:>7} ms {} {kind}{}\n", event.time.0 / 1_000, outcome.nodes[event.server], event.detail)
+        })
+        .collect()
+}
+
+/// Returns a copy of a run's record that names its folder and the command that replays it.
+pub(super) fn stored_record(record: &RunRecord, folder: &Path, invocation: &Invocation) -> RunRecord {
+    let mut record = record.clone();
+    let folder = folder.display().to_string();
+    record.run.replay = invocation.replay(&folder);
+    record.run.results = Some(folder);
+    record
+}
+
+/// Formats the record of a run as the text of `run.json`.
+pub(super) fn record_text(record: &RunRecord) -> String {
+    serde_json::to_string_pretty(record).expect("a record is plain data") + "\n"
+}

@@ -1,0 +1,213 @@
+//! The folder of a soak: `soak.json` first, then a line per seed and the failures, `summary.json` last.
+//!
+//! A soak can be killed at any time. Each finished seed then has its line, at most the last line is incomplete, and the
+//! missing `summary.json` shows that the soak has not ended. A later process with the same configuration resumes it. A
+//! lock on the file of lines prevents two processes from writing to one folder; the operating system releases it when
+//! the process ends. Lines are appended as seeds end, not in the order of the seeds, so that a slow seed delays no other.
+
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use squall_engine::trial::record::RunRecord;
+
+use super::below::{below, read_below};
+use super::error::StoreError;
+use super::files::{file_name, sync_folder, write_file, write_new};
+use super::lines::{LinesEnd, read_lines};
+use super::{RunPlace, StoredRun, create_named_folder};
+
+/// The name of the file with the configuration.
+pub(super) const CONFIG: &str = "soak.json";
+/// The name of the file with one line per seed.
+pub(super) const LINES: &str = "seeds.jsonl";
+/// The name of the file with the summary. It is written last.
+pub(super) const SUMMARY: &str = "summary.json";
+/// The name of the folder of the failures that are stored in full.
+pub(super) const FAILURES: &str = "failures";
+
+/// The folder of a soak that is running, locked for this process.
+#[derive(Debug)]
+pub struct SoakFolder {
+    path: PathBuf,
+    lines: File,
+}
+
+/// The texts of the files that are written at the end of a soak.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SoakPages {
+    /// The text of `summary.json`; `None` leaves the soak unfinished, so that it can be resumed.
+    pub summary: Option<String>,
+    /// The names and texts of all other files.
+    pub others: Vec<(&'static str, String)>,
+}
+
+impl SoakFolder {
+    /// Creates the folder of a new soak. It gets its name when `soak.json` is complete, so no soak is ever without its
+    /// configuration.
+    pub(super) fn begin(root: &Path, name: &str, config: &str) -> Result<Self, StoreError> {
+        let (path, lines) = create_named_folder(root, name, &|unfinished, _| {
+            let lines = open_lines(unfinished)?;
+            if lines.try_lock().is_err() {
+                return Err(StoreError::InUse { path: unfinished.to_owned() });
+            }
+            write_new(&unfinished.join(CONFIG), config.as_bytes())?;
+            Ok(lines)
+        })?;
+        Ok(Self { path, lines })
+    }
+
+    /// Opens the newest soak with this configuration that has not ended. It is an error if another process runs it.
+    pub(super) fn resume(root: &Path, config: &str) -> Result<Option<Self>, StoreError> {
+        let mut soaks = folders(root)?;
+        soaks.retain(|path| file_name(path).starts_with("soak-"));
+        for path in soaks.into_iter().rev() {
+            let is_same = read_below(&path, CONFIG).is_ok_and(|text| text == config.as_bytes());
+            if !is_same || path.join(SUMMARY).exists() {
+                continue;
+            }
+            let lines = open_lines(&path)?;
+            match lines.try_lock() {
+                // The soak may have ended since the first look.
+                Ok(()) if path.join(SUMMARY).exists() => {}
+                Ok(()) => {
+                    remove_unfinished(&path)?;
+                    return Ok(Some(Self { path, lines }));
+                }
+                Err(TryLockError::WouldBlock) => return Err(StoreError::InUse { path }),
+                Err(TryLockError::Error(error)) => {
+                    return Err(StoreError::refused("lock", &path.join(LINES))(error));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the path of the soak's folder.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Passes the lines of finished seeds to `take`. An incomplete last line is deleted; the result is then true.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read, or `take` refuses a complete line with a message.
+    pub fn recover_lines(
+        &mut self,
+        take: &mut dyn FnMut(&str) -> Result<(), String>,
+    ) -> Result<bool, StoreError> {
+        let path = self.path.join(LINES);
+        let LinesEnd { complete_bytes, is_torn } = read_lines(&path, &mut |_, line| take(line))?;
+        if is_torn {
+            self.lines.set_len(complete_bytes).map_err(StoreError::refused("shorten", &path))?;
+        }
+        Ok(is_torn)
+    }
+
+    /// Appends the result of a seed, or of a batch of runs, to `seeds.jsonl`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if it cannot be written.
+    pub fn add_line(&mut self, line: &str) -> Result<(), StoreError> {
+        assert!(!line.contains('\n'), "each result has one line");
+        let path = self.path.join(LINES);
+        self.lines.write_all(format!("{line}\n").as_bytes()).map_err(StoreError::refused("write", &path))
+    }
+
+    /// Returns the folder of the stored failure with this name, or `None` if it is not stored.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the name leads out of the soak's folder.
+    pub fn failure(&self, name: &str) -> Result<Option<PathBuf>, StoreError> {
+        let folder = below(&below(&self.path, FAILURES)?, name)?;
+        Ok(Some(folder).filter(|folder| folder.exists()))
+    }
+
+    /// Stores a failing run in full, in a folder with this name. If the folder exists, it is kept: it belongs to the same
+    /// run, and the soak was killed before it could write the line of the seed.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if it cannot be written completely.
+    pub fn add_failure(&self, name: &str, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
+        RunPlace::Soak(self, name).write("", run, &run.invocation())
+    }
+
+    /// Ends the soak: writes the pages, then the summary.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if they cannot be written.
+    pub fn finish(self, pages: &SoakPages) -> Result<PathBuf, StoreError> {
+        let lines = self.path.join(LINES);
+        self.lines.sync_all().map_err(StoreError::refused("write", &lines))?;
+        write_pages(&self.path, pages)?;
+        Ok(self.path)
+    }
+}
+
+/// Writes the pages of a soak, the summary last.
+pub(super) fn write_pages(folder: &Path, pages: &SoakPages) -> Result<(), StoreError> {
+    let others = pages.others.iter().map(|(name, text)| (*name, text));
+    for (name, text) in others.chain(pages.summary.iter().map(|text| (SUMMARY, text))) {
+        write_file(&below(folder, name)?, text.as_bytes())?;
+    }
+    sync_folder(folder)
+}
+
+/// Reads the records of the failures that are stored in the folder of a soak, in the order of their names.
+///
+/// # Errors
+///
+/// Returns an error if a record cannot be read or parsed.
+pub fn read_failures(soak: &Path) -> Result<Vec<(PathBuf, RunRecord)>, StoreError> {
+    let failures = below(soak, FAILURES)?;
+    if !failures.try_exists().map_err(StoreError::refused("read", &failures))? {
+        return Ok(Vec::new());
+    }
+    let mut folders = folders(&failures)?;
+    folders.retain(|path| !file_name(path).starts_with('.'));
+    folders.into_iter().map(|path| read_record(&path).map(|record| (path, record))).collect()
+}
+
+fn open_lines(folder: &Path) -> Result<File, StoreError> {
+    let path = below(folder, LINES)?;
+    let opened = OpenOptions::new().append(true).create(true).open(&path);
+    opened.map_err(StoreError::refused("write", &path))
+}
+
+pub(super) fn read_record(folder: &Path) -> Result<RunRecord, StoreError> {
+    let bytes = read_below(folder, "run.json")?;
+    serde_json::from_slice(&bytes).map_err(StoreError::malformed(&folder.join("run.json")))
+}
+
+/// Lists the folders directly below a folder, in the order of their names. Links are left out.
+pub(super) fn folders(parent: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    let refused = || StoreError::refused("list", parent);
+    let mut found = Vec::new();
+    for entry in fs::read_dir(parent).map_err(refused())? {
+        let entry = entry.map_err(refused())?;
+        if entry.file_type().map_err(refused())?.is_dir() {
+            found.push(entry.path());
+        }
+    }
+    found.sort();
+    Ok(found)
+}
+
+/// Removes the incomplete runs that a killed process left in the folder of a soak.
+fn remove_unfinished(soak: &Path) -> Result<(), StoreError> {
+    let failures = below(soak, FAILURES)?;
+    let runs = if failures.exists() { folders(&failures)? } else { Vec::new() };
+    // A complete failure may hold an incomplete shrunk run.
+    let shrunk: Vec<Vec<PathBuf>> = runs.iter().map(|run| folders(run)).collect::<Result<_, _>>()?;
+    for path in shrunk.iter().flatten().chain(&runs) {
+        if file_name(path).starts_with(".unfinished-") {
+            fs::remove_dir_all(path).map_err(StoreError::refused("remove", path))?;
+        }
+    }
+    Ok(())
+}

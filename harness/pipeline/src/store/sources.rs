@@ -1,0 +1,44 @@
+//! Reads and writes the sources of Rust packages.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::error::StoreError;
+use super::files::{create_folder, files_below};
+use super::unfinished::{Unfinished, parent};
+
+/// The deepest level of modules that is read.
+const DEPTH_MAX: usize = 16;
+
+/// The texts of files, by their relative paths.
+pub type SourceFiles = BTreeMap<PathBuf, String>;
+
+/// Reads the manifest of a package, and all files in its folder `src`.
+pub fn read_sources(package: &Path) -> Result<SourceFiles, StoreError> {
+    let read = |path: PathBuf| {
+        let text = fs::read_to_string(&path).map_err(StoreError::refused("read", &path))?;
+        Ok((path.strip_prefix(package).expect("a file of the package").to_owned(), text))
+    };
+    files_below(&package.join("src"), DEPTH_MAX)?
+        .into_iter()
+        .chain([package.join("Cargo.toml")])
+        .map(read)
+        .collect()
+}
+
+/// Writes files to a folder, which appears when it is complete. Does nothing if the folder exists.
+pub fn write_sources(folder: &Path, files: &SourceFiles) -> Result<(), StoreError> {
+    if folder.is_dir() {
+        return Ok(());
+    }
+    create_folder(parent(folder))?;
+    let unfinished = Unfinished::folder(folder)?;
+    for (path, text) in files {
+        let path = unfinished.path().join(path);
+        create_folder(parent(&path))?;
+        fs::write(&path, text).map_err(StoreError::refused("write", &path))?;
+    }
+    // Another process may have written the same folder in the meantime.
+    unfinished.finish(folder).or_else(|error| if folder.is_dir() { Ok(()) } else { Err(error) })
+}

@@ -1,0 +1,371 @@
+//! Finds the act that explains a violation, and the server or client that did it.
+//!
+//! The rules are tried in order. Each one is a contradiction that the record shows, so that none of them guesses.
+
+use squall_checker::Violation;
+use squall_model::breach::breach_name;
+use squall_model::ids::TransactionId;
+
+use squall_engine::sim::TraceEntry;
+use squall_engine::trial::{RunPhase, StoryStep};
+
+use super::record::{Answer, Ending, RecordedOperation, RecordedRun};
+use super::{MissedWrite, named_operations};
+
+/// The number of elections after which a cluster that does not recover is described by them.
+const ELECTIONS_MIN: usize = 3;
+/// The number of steps of the last elections that the story shows.
+const SHOWN_ELECTION_STEPS: usize = 5;
+
+/// The act that explains a violation.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Cause {
+    /// The name of the rule that found the act, by which failures are grouped; empty if no rule explains it.
+    pub(super) name: &'static str,
+    /// The server or client that acted: `n2`, `client 5`.
+    pub(super) party: String,
+    /// The act in words; empty if no rule explains it.
+    pub(super) text: String,
+    pub(super) at_us: u64,
+    /// The events that show the act.
+    pub(super) evidence: Vec<StoryStep>,
+}
+
+impl Cause {
+    pub(super) fn new(party: String, text: String, at_us: u64) -> Self {
+        Self { name: "", party, text, at_us, evidence: Vec::new() }
+    }
+
+    /// Adds an event that shows the act.
+    pub(super) fn shown_by(mut self, at_us: u64, text: String) -> Self {
+        self.evidence.push(StoryStep { at_us, text });
+        self
+    }
+}
+
+/// Returns the act that explains a violation, if a rule finds one.
+pub(super) fn find_cause(
+    run: &RecordedRun<'_>,
+    violation: &Violation,
+    missed: Option<MissedWrite>,
+) -> Option<Cause> {
+    if violation.check == "panic" {
+        return panicking_server(run, violation);
+    }
+    let names_no_operation = violation.operations.is_empty() && violation.check != "monitor";
+    let named = named_operations(run, violation).into_iter().map(|id| &run.operations[id]);
+    let concerned: Vec<&RecordedOperation> =
+        if names_no_operation { run.operations.iter().collect() } else { named.collect() };
+    let of_client = CLIENT_RULES.iter().find_map(|(name, rule)| {
+        Some(Cause { name, ..concerned.iter().find_map(|operation| rule(run, operation))? })
+    });
+    let answered = || concerned.iter().rev().find_map(|operation| answerer(operation));
+    of_client
+        .or_else(|| broken_invariant(run, if names_no_operation { &[] } else { &concerned }))
+        .or_else(|| {
+            concerned
+                .iter()
+                .filter(|_| !names_no_operation)
+                .find_map(|operation| commit_without_effect(run, operation))
+        })
+        .or_else(|| missed.and_then(|missed| answer_without_write(run, missed)))
+        .or_else(|| match violation.kind.as_str() {
+            "hang" => elections(run).or_else(|| outdated_view(run)).or_else(|| silent_server(run)),
+            _ if names_no_operation => None,
+            _ => answered(),
+        })
+}
+
+/// The server that a panic names, with its last restart and its last message. The run ends in the millisecond of the panic.
+fn panicking_server(run: &RecordedRun<'_>, violation: &Violation) -> Option<Cause> {
+    let outcome = run.outcome;
+    let (server, _) = violation.message.split_once(" panicked")?;
+    let index = outcome.nodes.iter().position(|node| node == server)?;
+    let at_us = outcome.simulated_us.saturating_sub(1_000);
+    let received = run.received_before(server, outcome.trace.len()).filter(|message| message.time == at_us);
+    let text = match received.and_then(|message| message.peer.as_deref()) {
+        Some(peer) => format!("{server} receives a message from {}, and panics", run.name(peer)),
+        None => format!("{server} panics"),
+    };
+    let cause = Cause::new(server.into(), String::new(), at_us).shown_by(at_us, text);
+    let crash = outcome.node_events.iter().rfind(|event| event.server == index && event.kind == "crash");
+    Some(
+        crash
+            .into_iter()
+            .fold(cause, |cause, crash| cause.shown_by(crash.time.0, format!("{server} crashes"))),
+    )
+}
+
+/// A rule that finds the mistake of a client in one of its operations.
+type ClientRule = fn(&RecordedRun<'_>, &RecordedOperation) -> Option<Cause>;
+
+/// The rules about clients, with their names.
+const CLIENT_RULES: [(&str, ClientRule); 4] = [
+    ("answer-of-another-request", foreign_answer),
+    ("request-number-reused", reused_number),
+    ("repeated-as-new-request", sent_anew),
+    ("effect-reported-as-failure", denied_effect),
+];
+
+/// The client took the answer to another request for the answer to this one.
+fn foreign_answer(_: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
+    let Answer { request, server, .. } = operation.answer.as_ref()?;
+    if operation.requests.is_empty() || operation.requests.contains(request.as_ref()?) {
+        return None;
+    }
+    let party = format!("client {}", operation.client);
+    let text = format!(
+        "{party} took the answer of {server} to another request for the answer to {}",
+        operation.call
+    );
+    let (at_us, taken) =
+        (operation.ended_us?, format!("{party} takes this answer for the answer to {}", operation.call));
+    Some(Cause::new(party, text, at_us).shown_by(at_us, taken))
+}
+
+/// The client gave two operations the same number, so that servers take the second one for a repetition of the first.
+fn reused_number(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
+    let owner = |request| run.owner(request).filter(|owner| owner.invoked_us < operation.invoked_us);
+    let earlier = operation.requests.iter().find_map(|request| owner(*request))?;
+    let party = format!("client {}", operation.client);
+    let text = format!("{party} gave {} the same number as its earlier {}", operation.call, earlier.call);
+    let (at_us, begins) = (operation.invoked_us, format!("{party} begins {}", operation.call));
+    let earlier_begins = format!("{party} begins {}", earlier.call);
+    Some(Cause::new(party, text, at_us).shown_by(earlier.invoked_us, earlier_begins).shown_by(at_us, begins))
+}
+
+/// The client repeated an operation under a new number, so that servers took it for another one.
+fn sent_anew(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
+    let executed = |request: &&TransactionId| !run.executions(**request).is_empty();
+    let mut executed = operation.requests.iter().filter(executed);
+    // An operation may need several requests, but then its client waits for the answer to each one.
+    let first = executed.find(|request| !run.is_answered(**request))?;
+    let (first_server, first_us) = run.executions(*first).first()?;
+    let (server, at_us) = run.executions(*executed.next()?).first()?;
+    let party = format!("client {}", operation.client);
+    let text = format!(
+        "{party} repeated {} under a new number, so that {server} took it for another operation",
+        operation.call
+    );
+    let executes = |server| format!("{server} executes {} of {party}", operation.call);
+    let evidence = [(*first_us, executes(first_server)), (*at_us, executes(server) + " again")];
+    let cause = Cause::new(party, text, *at_us);
+    Some(evidence.into_iter().fold(cause, |cause, (at_us, text)| cause.shown_by(at_us, text)))
+}
+
+/// The client reported that an operation had failed, although a server executed it.
+fn denied_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
+    if operation.ending != Ending::Failed {
+        return None;
+    }
+    let (server, executed_us) =
+        operation.requests.iter().find_map(|request| run.executions(*request).first())?;
+    let (party, at_us) = (format!("client {}", operation.client), operation.ended_us?);
+    let call = &operation.call;
+    let text = format!("{party} reported that {call} had failed, although {server} executed it");
+    let (executes, reports) =
+        (format!("{server} executes {call} of {party}"), format!("{party} reports that {call} failed"));
+    Some(Cause::new(party, text, at_us).shown_by(*executed_us, executes).shown_by(at_us, reports))
+}
+
+/// A server broke an invariant of its protocol, before the last answer that the violation is about.
+fn broken_invariant(run: &RecordedRun<'_>, concerned: &[&RecordedOperation]) -> Option<Cause> {
+    let (position, breach) = run.breach()?;
+    let answers = concerned.iter().filter_map(|operation| operation.answer.as_ref());
+    let last = answers.map(|answer| answer.position).max();
+    if last.is_some_and(|last| last < position) {
+        return None;
+    }
+    let cause = [foreign_data, sent_twice, misled].into_iter().find_map(|rule| rule(run, position, breach));
+    let cause = cause.unwrap_or_else(|| Cause::new(breach.node.clone(), breach.detail.clone(), breach.time));
+    Some(Cause { name: breach_name(breach.kind).unwrap_or(breach.kind), ..cause })
+}
+
+/// The data of a server differs from that of the others, and came from another server.
+fn foreign_data(run: &RecordedRun<'_>, position: usize, breach: &TraceEntry) -> Option<Cause> {
+    let is_takeover = |entry: &TraceEntry| {
+        entry.node == breach.node && ["snapshot-installed", "state-installed"].contains(&entry.kind)
+    };
+    let takeover = run.outcome.trace[..position].iter().rposition(is_takeover)?;
+    let sender = run.received_before(&breach.node, takeover)?.peer.as_ref()?;
+    if !breach.detail.contains("has other data") || !run.outcome.nodes.contains(sender) {
+        return None;
+    }
+    let text = format!("{sender} sent data to {} that differs: {}", breach.node, breach.detail);
+    Some(Cause::new(sender.clone(), text, breach.time))
+}
+
+/// A server broke an invariant by following a message. The sender had the wrong data, decision or acknowledgement.
+fn misled(run: &RecordedRun<'_>, position: usize, breach: &TraceEntry) -> Option<Cause> {
+    let (earlier, node) = (&run.outcome.trace[..position], &breach.node);
+    let last = |what: &str, kind: &str, end: usize| {
+        earlier[..end].iter().rposition(|entry| {
+            entry.node == *node
+                && entry.what == what
+                && entry.kind == kind
+                && entry.requests == breach.requests
+        })
+    };
+    let (at, content) = match breach_name(breach.kind)? {
+        "shard-changed-in-transfer" => {
+            (last("receive", "shard-transfer", position)?, "the copy of the shard")
+        }
+        // After an acknowledgement, a coordinator rightly forgets a commit.
+        "decision-not-followed" if last("send", "transaction-finished", position).is_none() => {
+            let at = last("receive", "transaction-decision", position)?;
+            (earlier[at].detail.contains("commit: None").then_some(at)?, "the order to abort")
+        }
+        "view-changed-too-early" => {
+            // The last announcement is the one that breaks the invariant.
+            let announced = last("event", "view-chosen", last("event", "view-chosen", position)?)?;
+            let acknowledged = last("event", "view-acked", position).filter(|at| *at > announced)?;
+            (
+                last("receive", "ping", acknowledged)?,
+                "an acknowledgement of a view in which it did not serve yet",
+            )
+        }
+        _ => return None,
+    };
+    let sender = earlier[at].peer.as_ref().filter(|sender| *sender != node)?;
+    let text = format!("{sender} sent {node} {content}: {}", breach.detail);
+    let arrival = format!("{node} receives from {sender} {content}");
+    Some(Cause::new(sender.clone(), text, breach.time).shown_by(earlier[at].time, arrival))
+}
+
+/// A server committed its part of a transaction that only writes, but executed nothing of it.
+fn commit_without_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -> Option<Cause> {
+    let is_write = operation.ending == Ending::Answered && operation.result.is_none();
+    let request = *operation.requests.last().filter(|_| is_write)?;
+    let commit = run.outcome.trace.iter().find(|entry| {
+        entry.kind == "transaction-finished"
+            && entry.requests == [request]
+            && entry.words.starts_with("commits")
+            && run.executions(request).iter().all(|(server, _)| *server != entry.node)
+    })?;
+    let text = format!("{} committed its part of {}, but never executed it", commit.node, operation.call);
+    let cause =
+        Cause::new(commit.node.clone(), text, commit.time).shown_by(commit.time, run.in_words(commit));
+    Some(Cause { name: "missed-write", ..cause })
+}
+
+/// A member of the last view restarted. The view was acknowledged, so another one could have followed, but none did.
+fn outdated_view(run: &RecordedRun<'_>) -> Option<Cause> {
+    let trace = &run.outcome.trace;
+    let since = &trace[trace.iter().rposition(|entry| entry.kind == "view-chosen")?..];
+    let view = since.first().filter(|_| since.iter().any(|entry| entry.kind == "view-acked"))?;
+    let is_member = |server: &str| view.words.contains(&format!(" {server}."));
+    let restart = since.iter().find(|entry| entry.kind == "server-started" && is_member(&entry.node))?;
+    let text =
+        format!("{} announced no new view after {} had restarted without its data", view.node, restart.node);
+    let cause = Cause::new(view.node.clone(), text, restart.time).shown_by(view.time, run.in_words(view));
+    Some(cause.shown_by(restart.time, run.in_words(restart)))
+}
+
+/// A server executed a request again because another server had sent it again.
+fn sent_twice(run: &RecordedRun<'_>, position: usize, breach: &TraceEntry) -> Option<Cause> {
+    let message = run.received_before(&breach.node, position)?;
+    let sender = message.peer.as_ref().filter(|peer| run.outcome.nodes.contains(peer))?;
+    let request = *breach.requests.first()?;
+    let is_repeated = run.executions(request).iter().filter(|(node, _)| **node == breach.node).count() > 1;
+    if message.time != breach.time || !message.requests.contains(&request) || !is_repeated {
+        return None;
+    }
+    let call = run.owner(request).map_or("a request", |operation| &operation.call);
+    let text = format!("{sender} sent {call} to {} again, which executed it a second time", breach.node);
+    Some(Cause::new(sender.clone(), text, breach.time))
+}
+
+/// A server answered without a write that was complete.
+fn answer_without_write(run: &RecordedRun<'_>, missed: MissedWrite) -> Option<Cause> {
+    let (write, reader) = (run.operations.get(missed.write)?, run.operations.get(missed.reader)?);
+    let Answer { at_us, server, .. } = reader.answer.as_ref()?;
+    let executed: Vec<u64> = write
+        .requests
+        .iter()
+        .flat_map(|request| run.executions(*request))
+        .filter(|(node, _)| node == server)
+        .map(|(_, at_us)| *at_us)
+        .collect();
+    let started_us = run.last_start(server, *at_us);
+    let is_known = executed.iter().any(|executed_us| (started_us..=*at_us).contains(executed_us));
+    let (call, reader_call) = (&write.call, &reader.call);
+    let later_us = executed.iter().find(|executed_us| *executed_us > at_us);
+    let text = if !run.shows_executions() || is_known {
+        format!("{server} answered {reader_call} without {call}")
+    } else if executed.iter().any(|executed_us| *executed_us < started_us) {
+        let restart_ms = started_us / 1_000;
+        format!(
+            "{server} had executed {call} before its restart at {restart_ms} ms, and answered {reader_call} without it"
+        )
+    } else if let Some(later_us) = later_us {
+        let (answered_ms, later_ms) = (at_us / 1_000, later_us / 1_000);
+        format!(
+            "{server} answered {reader_call} at {answered_ms} ms, and executed {call} only at {later_ms} ms"
+        )
+    } else if run.has_taken_over_data(server) {
+        format!("{server} answered {reader_call} without {call}")
+    } else {
+        format!("{server} answered {reader_call} without {call}, which it never executed")
+    };
+    Some(Cause { name: "missed-write", ..Cause::new(server.clone(), text, *at_us) })
+}
+
+/// The server that gave the last answer. No rule explains it, so the cause has no text.
+fn answerer(operation: &RecordedOperation) -> Option<Cause> {
+    let Answer { at_us, server, .. } = operation.answer.as_ref()?;
+    Some(Cause::new(server.clone(), String::new(), *at_us))
+}
+
+/// An operation got no answer: its client asked a server that did not lead, or the leader was silent.
+fn silent_server(run: &RecordedRun<'_>) -> Option<Cause> {
+    let waiting = run.unanswered()?;
+    let trace = &run.outcome.trace;
+    let is_asked = |entry: &&TraceEntry| {
+        let is_own = entry.requests.iter().any(|request| waiting.requests.contains(request));
+        entry.what == "send" && entry.kind == "request" && is_own
+    };
+    let asked = trace.iter().rev().find(is_asked)?;
+    let server = asked.peer.clone()?;
+    let (call, client) = (&waiting.call, waiting.client);
+    let leads = |entry: &&TraceEntry| {
+        ["leader-elected", "view-acknowledged"].contains(&entry.kind) && entry.time <= asked.time
+    };
+    if let Some(leader) = trace.iter().rev().find(leads).filter(|leader| leader.node != server)
+        && !trace.iter().any(|entry| is_asked(&entry) && entry.peer.as_ref() == Some(&leader.node))
+    {
+        let (party, since_ms) = (format!("client {client}"), leader.time / 1_000);
+        let text =
+            format!("{party} never asked {} for {call}, although it led since {since_ms} ms", leader.node);
+        return Some(Cause::new(party, text, asked.time));
+    }
+    let text = format!("{server} gave no answer to {call} of client {client}");
+    Some(Cause::new(server, text, asked.time))
+}
+
+/// After all faults had ended, servers stood for election again and again.
+fn elections(run: &RecordedRun<'_>) -> Option<Cause> {
+    let healed = run.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness);
+    let healed_us = healed.map(|(_, at_us)| *at_us)?;
+    let later = run.outcome.trace.iter().filter(|entry| entry.time >= healed_us);
+    let candidates: Vec<&str> =
+        later.clone().filter(|entry| entry.kind == "candidate").map(|entry| entry.node.as_str()).collect();
+    let count = |node: &str| candidates.iter().filter(|candidate| **candidate == node).count();
+    let party = run.outcome.nodes.iter().max_by_key(|node| count(node))?;
+    if count(party) < ELECTIONS_MIN {
+        return None;
+    }
+    let elected =
+        later.clone().filter(|entry| entry.kind == "leader-elected" && entry.node == *party).count();
+    let text = format!(
+        "{party} stood for election {} times after all faults had ended, and became leader {elected} times",
+        count(party)
+    );
+    let changes = later.filter(|entry| ["candidate", "leader-elected"].contains(&entry.kind));
+    let cause = Cause::new(party.clone(), text, healed_us);
+    Some(
+        changes
+            .rev()
+            .take(SHOWN_ELECTION_STEPS)
+            .fold(cause, |cause, step| cause.shown_by(step.time, run.in_words(step))),
+    )
+}

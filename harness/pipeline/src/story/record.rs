@@ -1,0 +1,289 @@
+//! The record of a run, indexed for the rules of a story: operations with their requests and answers, executions, restarts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_model::ids::TransactionId;
+
+use squall_engine::sim::TraceEntry;
+use squall_engine::trial::{Actor, HistoryLine, Outcome, RunPhase};
+
+use super::words::{call, result};
+
+/// The way in which an operation ended for its client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ending {
+    /// The system answered.
+    Answered,
+    /// The client reported that the operation had no effect, without an answer.
+    Failed,
+    /// The outcome is unknown.
+    Unknown,
+}
+
+/// The answer that a client took for the answer to an operation.
+#[derive(Clone, Debug)]
+pub(super) struct Answer {
+    /// The time at which the server sent it.
+    pub(super) at_us: u64,
+    /// The position of the sending in the trace.
+    pub(super) position: usize,
+    pub(super) server: String,
+    /// The request that the server answered; `None` for bytes on a socket.
+    pub(super) request: Option<TransactionId>,
+}
+
+/// An operation of the history, with its requests and its answer in the trace.
+#[derive(Clone, Debug)]
+pub(super) struct RecordedOperation {
+    pub(super) client: u64,
+    /// The operation in words: `append k0 23`.
+    pub(super) call: String,
+    /// The result, if the operation returned one.
+    pub(super) result: Option<String>,
+    pub(super) invoked_us: u64,
+    pub(super) ended_us: Option<u64>,
+    pub(super) ending: Ending,
+    /// The requests that the client sent for the operation, in order.
+    pub(super) requests: Vec<TransactionId>,
+    /// The servers that the client asked, in order. Repetitions in a row count once.
+    pub(super) asked: Vec<String>,
+    pub(super) answer: Option<Answer>,
+}
+
+/// The replies of servers with their positions in the trace, by server, client and request.
+type SentReplies<'a> = BTreeMap<(&'a str, &'a str, TransactionId), Vec<(usize, &'a TraceEntry)>>;
+
+/// A recorded run, indexed by requests.
+pub(super) struct RecordedRun<'a> {
+    pub(super) outcome: &'a Outcome,
+    pub(super) clients: u64,
+    pub(super) operations: Vec<RecordedOperation>,
+    /// The operation for which each request was sent first.
+    owners: BTreeMap<TransactionId, usize>,
+    /// The executions of each request: the server and the time.
+    executions: BTreeMap<TransactionId, Vec<(&'a str, u64)>>,
+    /// The requests whose answers their clients took.
+    answered: BTreeSet<TransactionId>,
+}
+
+impl<'a> RecordedRun<'a> {
+    pub(super) fn new(outcome: &'a Outcome, clients: u64) -> Self {
+        let operations = operations(&outcome.lines, clients.max(1));
+        let (owners, executions, answered) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+        let mut run = Self { outcome, clients, operations, owners, executions, answered };
+        run.add_requests();
+        run.add_answers();
+        for entry in outcome.trace.iter().filter(|entry| is_execution(entry)) {
+            for request in &entry.requests {
+                run.executions.entry(*request).or_default().push((&entry.node, entry.time));
+            }
+        }
+        run
+    }
+
+    /// Assigns the requests of clients to their operations.
+    fn add_requests(&mut self) {
+        let mut of_client: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+        for (index, operation) in self.operations.iter().enumerate() {
+            of_client.entry(format!("c{}", operation.client)).or_default().push(index);
+        }
+        let sent = |entry: &&TraceEntry| entry.what == "send" && entry.kind == "request";
+        for entry in self.outcome.trace.iter().filter(sent) {
+            let Some(own) = of_client.get(&entry.node) else { continue };
+            // A client has one operation at a time: the last one that it has begun.
+            let begun = own.partition_point(|index| self.operations[*index].invoked_us <= entry.time);
+            let Some(index) = begun.checked_sub(1).map(|last| own[last]) else { continue };
+            for request in &entry.requests {
+                let owner = *self.owners.entry(*request).or_insert(index);
+                // At the time at which an operation ends, the client may still repeat its request.
+                let is_repetition =
+                    self.operations[owner].ended_us.is_none_or(|ended_us| entry.time <= ended_us);
+                let index = if is_repetition { owner } else { index };
+                if !self.operations[index].requests.contains(request) {
+                    self.operations[index].requests.push(*request);
+                }
+                let asked = &mut self.operations[index].asked;
+                asked.extend(entry.peer.clone().filter(|server| asked.last() != Some(server)));
+            }
+        }
+    }
+
+    /// Finds the answer with which each operation ended.
+    fn add_answers(&mut self) {
+        let mut ended: BTreeMap<(String, u64), usize> = BTreeMap::new();
+        for (index, operation) in self.operations.iter().enumerate() {
+            if let (Some(at_us), Ending::Answered) = (operation.ended_us, operation.ending) {
+                ended.entry((format!("c{}", operation.client), at_us)).or_insert(index);
+            }
+        }
+        let mut sent: SentReplies<'_> = BTreeMap::new();
+        // The position and time of the last sending, by sender, receiver and content.
+        let mut sent_data: BTreeMap<(&str, &str, &str), (usize, u64)> = BTreeMap::new();
+        let is_data = |entry: &TraceEntry| ["tcp-data", "udp"].contains(&entry.kind);
+        let mut received: BTreeMap<&str, &TraceEntry> = BTreeMap::new();
+        for (position, entry) in self.outcome.trace.iter().enumerate() {
+            match (entry.what, entry.peer.as_deref(), entry.requests.first()) {
+                ("send", Some(peer), Some(request)) if entry.kind == "reply" => {
+                    sent.entry((&entry.node, peer, *request)).or_default().push((position, entry));
+                }
+                ("send", Some(peer), None) if is_data(entry) => {
+                    sent_data.insert((&entry.node, peer, &entry.detail), (position, entry.time));
+                }
+                // On sockets, the answer is the data at whose arrival the operation ends.
+                ("receive", Some(server), None) if is_data(entry) => {
+                    let index = ended.get(&(entry.node.clone(), entry.time));
+                    let sending = sent_data.get(&(server, entry.node.as_str(), entry.detail.as_str()));
+                    if let (Some(index), Some(&(position, at_us))) = (index, sending) {
+                        self.operations[*index].answer =
+                            Some(Answer { at_us, position, server: server.into(), request: None });
+                    }
+                }
+                ("receive", ..) => {
+                    received.insert(&entry.node, entry);
+                }
+                ("answer", ..) => {
+                    let Some(reply) = received.get(entry.node.as_str()) else { continue };
+                    let (Some(server), Some(request)) = (&reply.peer, reply.requests.first()) else {
+                        continue;
+                    };
+                    self.answered.insert(*request);
+                    let Some(index) = ended.get(&(entry.node.clone(), entry.time)) else { continue };
+                    let sendings = sent.get(&(server.as_str(), entry.node.as_str(), *request));
+                    let sending =
+                        sendings.into_iter().flatten().find(|(_, one)| one.arrivals.contains(&reply.time));
+                    let (position, at_us) =
+                        sending.map_or((position, entry.time), |(at, one)| (*at, one.time));
+                    let answer = Answer { at_us, position, server: server.clone(), request: Some(*request) };
+                    self.operations[*index].answer = Some(answer);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns the first event that broke an invariant inside the system, with its position in the trace.
+    pub(super) fn breach(&self) -> Option<(usize, &'a TraceEntry)> {
+        self.outcome.trace.iter().enumerate().find(|(_, entry)| entry.what == "breach")
+    }
+
+    /// Returns the operation for which a request was sent first.
+    pub(super) fn owner(&self, request: TransactionId) -> Option<&RecordedOperation> {
+        self.owner_id(request).map(|id| &self.operations[id])
+    }
+
+    /// Returns the id of the operation for which a request was sent first.
+    pub(super) fn owner_id(&self, request: TransactionId) -> Option<usize> {
+        self.owners.get(&request).copied()
+    }
+
+    /// Returns the name of a node as people read it: `client 7` for `c7`. The client behind the last one changes configurations.
+    pub(super) fn name(&self, node: &str) -> String {
+        let is_server = self.outcome.nodes.iter().any(|server| server == node);
+        match node.strip_prefix('c').and_then(|number| number.parse::<u64>().ok()).filter(|_| !is_server) {
+            Some(client) if client < self.clients => format!("client {client}"),
+            Some(_) => "admin".into(),
+            None => node.into(),
+        }
+    }
+
+    /// Describes an event of a server, with the operation that it is about.
+    pub(super) fn in_words(&self, entry: &TraceEntry) -> String {
+        let mut words = entry.words.clone();
+        if let Some(operation) = entry.requests.first().and_then(|request| self.owner(*request)) {
+            let named = format!("{} of client {}", operation.call, operation.client);
+            words = words.replace("a request", &named).replace("a transaction", &named);
+        }
+        format!("{} {words}", entry.node)
+    }
+
+    /// Returns the servers and times at which a request was executed, in order.
+    pub(super) fn executions(&self, request: TransactionId) -> &[(&'a str, u64)] {
+        self.executions.get(&request).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns true if the client took the answer to a request.
+    pub(super) fn is_answered(&self, request: TransactionId) -> bool {
+        self.answered.contains(&request)
+    }
+
+    /// Returns true if the trace shows when servers execute requests.
+    pub(super) fn shows_executions(&self) -> bool {
+        !self.executions.is_empty()
+    }
+
+    /// Returns the last time at or before `at_us` at which a server started; 0 if it never restarted.
+    pub(super) fn last_start(&self, server: &str, at_us: u64) -> u64 {
+        let is_start = |entry: &&TraceEntry| {
+            entry.node == server && ["booted", "server-started"].contains(&entry.kind) && entry.time <= at_us
+        };
+        self.outcome.trace.iter().filter(is_start).map(|entry| entry.time).next_back().unwrap_or(0)
+    }
+
+    /// Returns the first operation after the end of all faults that never got an answer. If the run ended before, returns the
+    /// first one that never got an answer at all.
+    pub(super) fn unanswered(&self) -> Option<&RecordedOperation> {
+        let healed = self.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness);
+        let healed_us = healed.map_or(0, |(_, at_us)| *at_us);
+        let mut later = self.operations.iter().filter(|operation| operation.invoked_us >= healed_us);
+        later.find(|operation| operation.ending != Ending::Answered)
+    }
+
+    /// Returns the last message that a node received before a position in the trace.
+    pub(super) fn received_before(&self, node: &str, position: usize) -> Option<&'a TraceEntry> {
+        let earlier = self.outcome.trace.iter().take(position).rev();
+        earlier.into_iter().find(|entry| entry.what == "receive" && entry.node == node)
+    }
+
+    /// Returns true if a server has taken over data from another one or from its disk. Its executions then do not show
+    /// everything that it knows.
+    pub(super) fn has_taken_over_data(&self, server: &str) -> bool {
+        let takes_over = |entry: &TraceEntry| {
+            entry.node == server && entry.what == "event" && !is_execution(entry) && entry.version.is_some()
+        };
+        self.outcome.trace.iter().any(takes_over)
+    }
+}
+
+/// Returns true if an entry says that a server executed a request.
+pub(super) fn is_execution(entry: &TraceEntry) -> bool {
+    entry.what == "event" && ["executed", "shard-executed"].contains(&entry.kind)
+}
+
+/// Pairs the lines of a history up to operations, in the order of their invocations.
+pub(super) fn operations(lines: &[HistoryLine], clients: u64) -> Vec<RecordedOperation> {
+    let mut operations: Vec<RecordedOperation> = Vec::new();
+    let mut open: BTreeMap<u64, (usize, &HistoryLine)> = BTreeMap::new();
+    for line in lines {
+        let Actor::Process(process) = line.process else { continue };
+        if line.kind == "invoke" {
+            open.insert(process, (operations.len(), line));
+            operations.push(RecordedOperation {
+                client: process % clients,
+                call: call(line),
+                result: None,
+                invoked_us: line.time / 1_000,
+                ended_us: None,
+                ending: Ending::Unknown,
+                requests: Vec::new(),
+                asked: Vec::new(),
+                answer: None,
+            });
+            continue;
+        }
+        let Some((index, invocation)) = open.remove(&process) else { continue };
+        let operation = &mut operations[index];
+        operation.ended_us = Some(line.time / 1_000);
+        operation.ending = match (line.kind, line.error.as_deref()) {
+            ("ok", _) | ("fail", Some("precondition")) => Ending::Answered,
+            ("fail", _) => Ending::Failed,
+            _ => Ending::Unknown,
+        };
+        if line.kind == "ok" && (["read", "txn"].contains(&line.f.as_str()) || line.value != invocation.value)
+        {
+            operation.result = result(line);
+        } else if line.error.as_deref() == Some("precondition") {
+            operation.result = Some("the comparison failed".into());
+        }
+    }
+    operations
+}

@@ -1,0 +1,215 @@
+//! Operations, values, faults and times of a story in plain English.
+
+use serde_json::Value;
+
+use squall_engine::trial::{FaultRecord, HistoryLine};
+
+/// The number of characters of a value that a story shows.
+const VALUE_CHARS_MAX: usize = 60;
+
+/// Formats an operation: `append k0 23`, `cas k0 23 -> 33`.
+pub(super) fn call(line: &HistoryLine) -> String {
+    if let Some(steps) = steps_of(line) {
+        let step = |step: &[Value]| match (whole_value(&step[0]).as_str(), &step[2]) {
+            ("r" | "read", _) => format!("read {}", whole_value(&step[1])),
+            ("w", new) => format!("write {} {}", whole_value(&step[1]), value(new)),
+            (name, argument) => format!("{name} {} {}", whole_value(&step[1]), value(argument)),
+        };
+        return format!("({})", steps.iter().map(|one| step(one)).collect::<Vec<_>>().join(", "));
+    }
+    if let Some(own) = own_operation(line) {
+        return value(&own.into());
+    }
+    let argument = match (&line.value, line.f.as_str()) {
+        (Value::Null, _) => None,
+        (Value::Array(pair), "cas") if pair.len() == 2 => {
+            Some(format!("{} -> {}", value(&pair[0]), value(&pair[1])))
+        }
+        (fields @ Value::Object(_), "transfer") => {
+            Some(format!("{} from {} to {}", fields["amount"], fields["from"], fields["to"]))
+        }
+        (other, _) => Some(value(other)),
+    };
+    [Some(line.f.clone()), line.key.clone(), argument].into_iter().flatten().collect::<Vec<_>>().join(" ")
+}
+
+/// Formats an operation that has the default encoding of workloads.
+pub fn own_operation(line: &HistoryLine) -> Option<String> {
+    (line.f == "operation" && line.key.is_none()).then(|| as_variant(&line.value))
+}
+
+/// Formats the JSON of an enum as `Debug` formats the enum: `Claim`, `Add(5)`, `Put { key: "a" }`.
+fn as_variant(json: &Value) -> String {
+    let variant = json.as_object().filter(|object| object.len() == 1).and_then(|object| object.iter().next());
+    match variant {
+        None => whole_value(json),
+        Some((name, Value::Object(fields))) => {
+            let fields: Vec<String> =
+                fields.iter().map(|(field, value)| format!("{field}: {value}")).collect();
+            format!("{name} {{ {} }}", fields.join(", "))
+        }
+        Some((name, Value::Array(fields))) => {
+            format!("{name}({})", fields.iter().map(Value::to_string).collect::<Vec<_>>().join(", "))
+        }
+        Some((name, field)) => format!("{name}({field})"),
+    }
+}
+
+/// Returns the steps of an operation on several keys, each with its name, its key and its value.
+fn steps_of(line: &HistoryLine) -> Option<Vec<&[Value]>> {
+    let steps = line.value.as_array().filter(|_| line.f == "txn")?;
+    steps.iter().map(|step| step.as_array().map(Vec::as_slice).filter(|step| step.len() == 3)).collect()
+}
+
+/// Formats the result of an operation: the value that it read, or `k0 = 1, k1 = nil` if it read several.
+pub(super) fn result(line: &HistoryLine) -> Option<String> {
+    let Some(steps) = steps_of(line) else { return Some(value(&line.value)) };
+    let reads = steps.iter().filter(|step| ["r", "read"].contains(&whole_value(&step[0]).as_str()));
+    let reads: Vec<String> =
+        reads.map(|step| format!("{} = {}", whole_value(&step[1]), value(&step[2]))).collect();
+    Some(reads.join(", ")).filter(|text| !text.is_empty())
+}
+
+/// Formats a value. The middle of a long one is left out.
+pub(super) fn value(value: &Value) -> String {
+    let text = whole_value(value);
+    let count = text.chars().count();
+    if count <= VALUE_CHARS_MAX {
+        return text;
+    }
+    let half = VALUE_CHARS_MAX / 2;
+    let (start, end): (String, String) =
+        (text.chars().take(half).collect(), text.chars().skip(count - half).collect());
+    format!("{start} … {end}")
+}
+
+fn whole_value(value: &Value) -> String {
+    match value {
+        Value::Null => "nil".into(),
+        Value::String(text) => text.clone(),
+        Value::Array(items) => format!("[{}]", items.iter().map(whole_value).collect::<Vec<_>>().join(", ")),
+        other => other.to_string(),
+    }
+}
+
+/// Formats a duration: `74 ms`, `2.5 s`. Empty if it is less than a millisecond.
+pub fn duration(us: u64) -> String {
+    match us / 1_000 {
+        0 => String::new(),
+        ms @ 1..10_000 => format!("{ms} ms"),
+        ms => format!("{}.{} s", ms / 1_000, ms / 100 % 10),
+    }
+}
+
+/// Makes a sentence of a text: the first letter becomes a capital, and a full stop ends it. A name of a node stays as it is.
+pub fn capitalized(text: &str) -> String {
+    let first = text.split(' ').next().unwrap_or("");
+    let is_name = first.chars().any(|letter| letter.is_ascii_digit());
+    let mut letters = text.chars();
+    let Some(letter) = letters.next() else { return String::new() };
+    let start = if is_name { letter.to_string() } else { letter.to_uppercase().to_string() };
+    let end = if text.ends_with('.') { "" } else { "." };
+    format!("{start}{}{end}", letters.as_str())
+}
+
+/// Replaces the numbers of processes in a message by those of their clients.
+pub fn with_clients(message: &str, clients: u64) -> String {
+    let mut parts = message.split("process ");
+    let mut text = parts.next().unwrap_or("").to_owned();
+    for part in parts {
+        let end = part.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(part.len());
+        match part[..end].parse::<u64>() {
+            Ok(process) => text.push_str(&format!("client {}{}", process % clients.max(1), &part[end..])),
+            Err(_) => text.push_str(&format!("process {part}")),
+        }
+    }
+    text
+}
+
+/// Describes a fault: `n5 stands still for 207 ms`.
+pub fn fault(fault: &FaultRecord) -> String {
+    // The description ends with the leader of that time and the servers that clients still reach. A story needs neither.
+    let text = fault.description.split(" (").next().unwrap_or("");
+    let text = text.split(", clients ").next().unwrap_or("");
+    let (kind, rest) = text.split_once(' ').unwrap_or((text, ""));
+    let node = fault.targets.first().map_or("a server", String::as_str);
+    let lasted = fault.end_us.map(|end_us| duration(end_us.saturating_sub(fault.start_us).max(1_000)));
+    let time = lasted.map_or("until the end of the run".into(), |lasted| format!("for {lasted}"));
+    let loses = rest.contains("unsynced");
+    let (amount, scope) = amount_and_scope(rest);
+    match kind {
+        "pause" => format!("{node} stands still {time}"),
+        "crash" if loses => format!("{node} crashes without its unsynced writes, and is down {time}"),
+        "crash" => format!("{node} crashes, and is down {time}"),
+        "crash-all" if loses => {
+            format!("all servers crash without their unsynced writes, and are down {time}")
+        }
+        "crash-all" => format!("all servers crash, and are down {time}"),
+        "rolling-restart" if loses => {
+            format!("one server after the other restarts without its unsynced writes {time}")
+        }
+        "rolling-restart" => format!("one server after the other crashes and restarts {time}"),
+        "isolate" => format!("{node} and the other servers cannot reach each other {time}"),
+        "mute" => format!("the other servers receive nothing from {node} {time}"),
+        "deaf" => format!("{node} receives nothing from the other servers {time}"),
+        "split" => {
+            let side = |side: &str| if side.contains(',') { format!("({side})") } else { side.to_owned() };
+            format!(
+                "no message passes between {} {time}",
+                rest.split(" | ").map(side).collect::<Vec<_>>().join(" and ")
+            )
+        }
+        "flapping" => format!("{node} is cut off from the other servers again and again {time}"),
+        "client-cut" => {
+            format!("{} cannot reach each other {time}", with_clients_named(&rest.replace(" from ", " and ")))
+        }
+        "delay" => {
+            format!("{scope} take {} longer {time}", amount.replace("ms..", " to ").replace("ms", " ms"))
+        }
+        "duplication" => format!("{amount} of the {scope} arrive twice {time}"),
+        "loss" => format!("{amount} of the {scope} are lost {time}"),
+        "reordering" => format!("{amount} of the {scope} overtake others {time}"),
+        "bit-flip" => format!("one bit on the disk of {node} flips"),
+        "wipe" => format!("{node} loses everything on its disk"),
+        "disk-full" => format!("the disk of {node} is full {time}"),
+        "lose-unsynced" => format!("{node} has slow fsyncs {time}, and a power loss half-way"),
+        "torn-write" => format!("{node} has slow fsyncs {time}, and a power loss half-way during a write"),
+        "slow-sync" => format!("{node} has slow fsyncs {time}"),
+        "failed-sync" => format!("the fsyncs of {node} fail {time}"),
+        "slow" => format!("{node} runs slowly {time}"),
+        "stop" => format!("the operator stops {rest} {time}"),
+        "transfer" => format!("the operator takes the leadership from {rest}"),
+        "rejoin" => format!("the operator removes {rest} from the cluster {time}"),
+        "upgrade" => format!("the operator stops {rest} {time}, and upgrades it"),
+        "crash-loop" => format!("{node} crashes again and again {time}"),
+        "client-crash" => format!("{} crashes", with_clients_named(rest)),
+        "join" | "leave" | "move" => format!("the admin requests: {text}"),
+        "storm" => format!("the admin requests: {rest}"),
+        _ => format!("the fault \"{text}\" acts {time}"),
+    }
+}
+
+/// Replaces the short names of clients: `c7` becomes `client 7`.
+pub fn with_clients_named(text: &str) -> String {
+    let is_number = |text: &str| text.trim_end_matches(',').parse::<u32>().is_ok();
+    let named = |word: &str| match word.strip_prefix('c').filter(|number| is_number(number)) {
+        Some(number) => format!("client {number}"),
+        None => word.to_owned(),
+    };
+    text.split(' ').map(named).collect::<Vec<_>>().join(" ")
+}
+
+/// Splits the words of a fault of messages, such as `38.2958% on replies`, into `38%` and `replies`.
+fn amount_and_scope(words: &str) -> (String, String) {
+    let (amount, scope) = words.split_once(' ').unwrap_or((words, ""));
+    let percent = amount.strip_suffix('%').and_then(|number| number.parse::<f64>().ok());
+    let amount = percent.map_or(amount.to_owned(), |number| format!("{number:.0}%"));
+    let (links, kinds) = scope.split_once("only ").unwrap_or((scope, ""));
+    let links = match links.trim() {
+        "" | "on all links" => "messages".into(),
+        "on requests" => "requests".into(),
+        "on replies" => "replies".into(),
+        other => format!("messages {other}"),
+    };
+    (amount, if kinds.is_empty() { links } else { format!("{links} ({kinds})") })
+}
