@@ -6,6 +6,8 @@
 //! networks.
 
 pub mod bank;
+#[doc(hidden)]
+pub mod choice;
 pub mod client;
 pub mod config;
 pub mod counter;

@@ -15,6 +15,7 @@ use squall_checker::transactions::{
 };
 use squall_checker::{Bounds, Check, CheckOutcome, Completion, History, Pruning, Spec, Value};
 
+use crate::choice::{WorkloadChoice, WorkloadSettings};
 use crate::decide::Decide;
 use crate::lost_writes;
 use crate::script::{Keys, drawn_scripts, element, weighted};
@@ -30,7 +31,8 @@ const DRAWN_MAX: u64 = 4;
 pub struct Transactions {
     keys: Keys,
     level: ConsistencyLevel,
-    /// The name of the workload. It has the level, so that a stored plan is judged as its run was.
+    is_level_chosen: bool,
+    /// The name of the workload, with the level if one was chosen.
     name: Cow<'static, str>,
 }
 
@@ -43,6 +45,7 @@ pub fn transactions(keys: u32) -> Transactions {
     Transactions {
         keys: Keys::new(keys),
         level: IsolationLevel::StrictSerializable.into(),
+        is_level_chosen: false,
         name: "transactions".into(),
     }
 }
@@ -52,7 +55,7 @@ impl Transactions {
     #[must_use]
     pub fn at_level(self, level: impl Into<ConsistencyLevel>) -> Self {
         let level = level.into();
-        Self { level, name: format!("transactions:{level}").into(), ..self }
+        Self { level, is_level_chosen: true, name: format!("transactions:{level}").into(), ..self }
     }
 }
 
@@ -261,6 +264,14 @@ impl Workload for Transactions {
     type Spec = ListTransactions;
     type Step = TransactionStep;
     type Memory = ();
+
+    fn choice(&self) -> WorkloadChoice {
+        let settings = WorkloadSettings {
+            level: self.is_level_chosen.then_some(self.level),
+            ..WorkloadSettings::default()
+        };
+        WorkloadChoice { name: "transactions".into(), settings }
+    }
 
     fn name(&self) -> &str {
         &self.name

@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use squall_checker::{Check, ProcessId, Spec};
 
+use crate::choice::WorkloadChoice;
 use crate::decide::Decide;
 
 #[doc(hidden)]
@@ -66,6 +67,12 @@ pub trait Workload: Sync + 'static {
 
     /// Returns the name of the workload on the command line, such as `register`.
     fn name(&self) -> &str;
+
+    /// Returns the name and the settings by which a plan chooses this workload.
+    #[doc(hidden)]
+    fn choice(&self) -> WorkloadChoice {
+        WorkloadChoice::parse(self.name())
+    }
 
     /// Returns the number of keys in use at a time, or 0 if the workload has no keys.
     fn keys(&self) -> u32 {

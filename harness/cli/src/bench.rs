@@ -62,7 +62,7 @@ impl BenchCommand {
         });
         progress.finish();
         let speeds = speeds?;
-        let config = experiment.config();
+        let config = experiment.settings();
         let ratio = ratio(&speeds);
         console.heading(&format!(
             "{} {}, {} nodes, {} clients, {} ms, faults {}; on one thread, checks included",
@@ -73,7 +73,7 @@ impl BenchCommand {
         if self.output.json {
             console.json(&BenchJson {
                 schema: 1,
-                mode: config.mode.clone(),
+                mode: config.mode.to_string(),
                 workload: config.workload.clone(),
                 speeds: speeds.iter().map(speed_json).collect(),
                 event_loop_times_turmoil: (ratio * 10.0).round() / 10.0,

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
-use squall_programs::with_debugger;
+use squall_engine::trial::DebuggerStop;
 
-use squall_engine::trial::{MAELSTROM_MODE, SERVERS_MODE};
-use squall_pipeline::replay::StoredPlan;
+use squall_engine::trial::{RunContext, SystemMode};
+use squall_pipeline::replay::LoadedPlan;
 
 use super::console::print_line;
 use super::exit::Exit;
@@ -35,16 +35,17 @@ pub(super) struct DebugFlags {
 
 impl DebugFlags {
     /// Runs a plan until the debugger has ended. Returns `None` if none was requested.
-    pub(super) fn execute(&self, stored: &StoredPlan) -> anyhow::Result<Option<Exit>> {
+    pub(super) fn execute(&self, stored: &LoadedPlan) -> anyhow::Result<Option<Exit>> {
         let (Some(name), Some(at)) = (self.debug.clone(), self.at) else { return Ok(None) };
         let (mode, nodes) = (&stored.plan.config.mode, u64::from(stored.plan.config.nodes));
         ensure!(
-            [SERVERS_MODE, MAELSTROM_MODE].contains(&mode.as_str()),
+            mode.nodes().has_programs,
             "--debug is for programs, and this run is of mode {mode}; start the whole replay in a debugger instead"
         );
         let number = name.strip_prefix('n').and_then(|number| number.parse().ok());
         // Maelstrom's first node is the last one of the simulated world.
-        let number = number.map(|number| if number == 0 && mode == MAELSTROM_MODE { nodes } else { number });
+        let number =
+            number.map(|number| if number == 0 && *mode == SystemMode::Maelstrom { nodes } else { number });
         let number = number.filter(|number| (1..=nodes).contains(number));
         let number = number
             .with_context(|| format!("--debug {name}: the run has {nodes} nodes; name one, such as n1"))?;
@@ -64,7 +65,10 @@ impl DebugFlags {
             ));
             let _ = send.send(Command::new(&words[0]).args(&words[1..]).args(["-p", &all[0]]).status());
         };
-        let outcome = with_debugger(number, at, Box::new(debugger), || stored.experiment.run(&stored.plan));
+        let debugger = Some(DebuggerStop::new(number, at, Box::new(debugger)));
+        let outcome = stored
+            .experiment
+            .execute_in(&stored.plan, &RunContext { debugger, ..stored.experiment.options().into() });
         match ended.try_recv() {
             Ok(Ok(_)) => Ok(Some(Exit::Valid)),
             Ok(Err(error)) => {

@@ -4,6 +4,7 @@
 
 use std::path::PathBuf;
 
+use squall_engine::trial::Simulator;
 use squall_pipeline::experiment::{ExperimentConfig, TestedSystem, parse_bug};
 use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::report::soak::duration;
@@ -41,7 +42,7 @@ pub(super) fn run_demo() -> anyhow::Result<Exit> {
     let summary = soak(&store)?;
     let is_found = find_bug(&console, &store)?;
     console.say("");
-    console.heading("2. Run the same cluster without the bug, under all faults");
+    console.heading("2. Run the same cluster inside turmoil without the bug, under all faults");
     let SoakSummary { verdict, seeds, mode, operations, faults, .. } = &summary;
     let faults: u64 = faults.values().map(|counts| counts.injected).sum();
     let simulated = duration(summary.simulated_ms);
@@ -58,12 +59,17 @@ pub(super) fn run_demo() -> anyhow::Result<Exit> {
     Ok(if exit_code(&summary) == Exit::Valid && is_found { Exit::Valid } else { Exit::Invalid })
 }
 
+/// Returns the usual configuration of the built-in cluster, inside turmoil.
+fn in_turmoil() -> ExperimentConfig {
+    ExperimentConfig { simulator: Some(Simulator::Turmoil.name().into()), ..ExperimentConfig::default() }
+}
+
 /// Runs seeds of the cluster without bugs under all faults. Prints only failures.
 fn soak(store: &Store) -> anyhow::Result<SoakSummary> {
     let job = SoakJob {
         console: &Console::new(true, false),
         system: &TestedSystem::built_in(),
-        requested: ExperimentConfig::default(),
+        requested: in_turmoil(),
         known: KnownCauses::default(),
         seeds: Seeds::all(0..SEEDS),
         upload: None,
@@ -81,17 +87,14 @@ fn soak(store: &Store) -> anyhow::Result<SoakSummary> {
 
 /// Searches for the planted bug, explains it and stores the run. Returns true if the bug was found.
 fn find_bug(console: &Console, store: &Store) -> anyhow::Result<bool> {
-    let requested = ExperimentConfig {
-        workload: Some("register".into()),
-        bugs: vec![BUG.into()],
-        ..ExperimentConfig::default()
-    };
+    let requested =
+        ExperimentConfig { workload: Some("register".into()), bugs: vec![BUG.into()], ..in_turmoil() };
     let experiment = TestedSystem::built_in().experiment(&requested)?;
     console.heading(&format!("1. Find a planted bug, {BUG}: {}", parse_bug(BUG)?.summary()));
     for seed in 0..BUG_SEEDS {
-        let run = FinishedRun::execute(&experiment, experiment.plan(seed), false);
+        let run = FinishedRun::execute(&experiment, experiment.spec(seed), false);
         // Monitors inside the cluster name no operations. The demonstration shows a violation that clients notice.
-        if run.outcome.violations.first().is_none_or(|first| first.operations.is_empty()) {
+        if run.outcome.first_violation().is_none_or(|first| first.operations.is_empty()) {
             continue;
         }
         let kept = with_shrink_budget(console, processors(), None, |budget| run.keep(store, budget))?;

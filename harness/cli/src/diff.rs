@@ -10,7 +10,7 @@ use squall_pipeline::story::difference;
 use super::exit::Exit;
 use super::flags::OutputFlags;
 use super::program_flag::ProgramFlag;
-use super::traced_run::TracedRun;
+use super::shown_run::ShownRun;
 
 /// Compare two stored runs: the first event that differs, and the ones after it
 #[derive(Args, Debug)]
@@ -33,13 +33,15 @@ pub(super) struct DiffCommand {
 impl DiffCommand {
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        let system = self.program.system_of(system, &self.first)?;
-        let (first, second) = (TracedRun::new(&system, &self.first)?, TracedRun::new(&system, &self.second)?);
+        let (first, second) = (
+            ShownRun::new(system, &self.program, &self.first)?,
+            ShownRun::new(system, &self.program, &self.second)?,
+        );
         if let Some(exit) = first.print_difference().or_else(|| second.print_difference()) {
             return Ok(exit);
         }
         let found = difference(&first.events(), &second.events(), self.events);
-        let verdicts = [first.outcome.verdict, second.outcome.verdict];
+        let verdicts = [first.outcome.verdict(), second.outcome.verdict()];
         if self.output.json {
             console.json(&serde_json::json!({ "schema": 1, "verdicts": verdicts, "difference": found }))?;
         } else if found.different == 0 {

@@ -12,7 +12,7 @@ use super::exit::Exit;
 use super::flags::OutputFlags;
 use super::open::shrunk_or_original;
 use super::program_flag::ProgramFlag;
-use super::traced_run::TracedRun;
+use super::shown_run::ShownRun;
 
 /// Explain a failing run: the violation, its cause, and the events that led to it
 #[derive(Args, Debug)]
@@ -34,12 +34,11 @@ impl ExplainCommand {
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
         let path = shrunk_or_original(&self.path)?;
-        let system = self.program.system_of(system, &path)?;
-        let run = TracedRun::new(&system, &path)?;
+        let run = ShownRun::new(system, &self.program, &path)?;
         // The story of a failure that repeats is worth reading even if bytes differ.
         let differs = run.print_difference();
         let still_fails =
-            |exit: &Exit| *exit == Exit::NotDeterministic && run.outcome.verdict == Verdict::Invalid;
+            |exit: &Exit| *exit == Exit::NotDeterministic && run.outcome.verdict() == Verdict::Invalid;
         if let Some(exit) = differs.filter(|exit| !still_fails(exit)) {
             return Ok(exit);
         }
@@ -47,7 +46,7 @@ impl ExplainCommand {
             print_error(&format!(
                 "there is nothing to explain in {}, because the run did not fail: the verdict is {}",
                 path.display(),
-                run.outcome.verdict
+                run.outcome.verdict()
             ));
             return Ok(Exit::Usage);
         };

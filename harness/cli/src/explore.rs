@@ -13,6 +13,7 @@ use squall_explore::{
 };
 use squall_model::node::NodeId;
 
+use squall_engine::trial::SwitchedBug;
 use squall_engine::trial::run_summary::pluralize;
 use squall_pipeline::clocks::{Stopwatch, process_cpu_time, saturated};
 use squall_pipeline::experiment::{TestedSystem, UnknownName, parse_mode};
@@ -132,7 +133,7 @@ impl ExploreCommand {
             "{open} operations could be open at once, and {OPEN_OPERATIONS_MAX} can be judged; use fewer clients or --connections"
         );
         if let Some(path) = &self.from {
-            let run = RecordedRun::new(
+            let run = RecordedRun::from_spec(
                 replay::read_for(&TestedSystem::built_in(), path)?.plan,
                 self.ops.as_deref(),
             )?;
@@ -245,8 +246,8 @@ impl ExploreCommand {
             return Ok(None);
         };
         let store = self.results.store()?;
-        let (system, outcome) = (TestedSystem::built_in(), (confirmed.outcome, None));
-        let run = FinishedRun::new(&system, confirmed.plan, outcome, stopwatch.wall_ms());
+        let (system, outcome) = (TestedSystem::built_in(), (confirmed.outcome.into(), None));
+        let run = FinishedRun::new(&system, confirmed.plan.into(), outcome, stopwatch.wall_ms());
         let (folder, record) = run.store(RunPlace::Results(&store))?;
         let folder = folder.display().to_string();
         if !confirmed.impossible_timers.is_empty() {
@@ -273,7 +274,7 @@ fn verdict(result: &Exploration, limit: Option<Limit>) -> Verdict {
 
 /// Describes the cluster and its clients in a line.
 fn cluster(origin: &Origin) -> String {
-    let config = origin.config();
+    let config = origin.settings();
     let clients = origin.script().iter().enumerate().filter(|(_, script)| !script.steps.is_empty());
     let steps = clients.map(|(client, script)| {
         let words: Vec<&str> =
@@ -445,7 +446,7 @@ struct ExploreJson<'a> {
     verdict: Verdict,
     mode: &'a str,
     nodes: u32,
-    bugs: &'a [String],
+    bugs: &'a [SwitchedBug],
     random_schedules: u64,
     random_steps: u64,
     levels: Vec<LevelJson>,
@@ -471,7 +472,7 @@ struct LevelJson {
 
 impl<'a> ExploreJson<'a> {
     fn new(origin: &'a Origin, result: &'a Exploration, verdict: Verdict, cpu_ms: u64) -> Self {
-        let (config, search) = (origin.config(), result.search.as_ref());
+        let (config, search) = (origin.settings(), result.search.as_ref());
         let level = |level: &FaultLevel| {
             let FaultLevel { faults, worlds, transitions, .. } = *level;
             LevelJson { faults, worlds, transitions, depth: level.widths.len() }
@@ -479,7 +480,7 @@ impl<'a> ExploreJson<'a> {
         Self {
             schema: 1,
             verdict,
-            mode: &config.mode,
+            mode: config.mode.name(),
             nodes: config.nodes,
             bugs: &config.bugs,
             random_schedules: result.walks.schedules,

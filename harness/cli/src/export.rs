@@ -11,7 +11,7 @@ use squall_pipeline::store::{ensure_different, write_file};
 use super::console::Console;
 use super::exit::Exit;
 use super::program_flag::ProgramFlag;
-use super::traced_run::TracedRun;
+use super::shown_run::ShownRun;
 
 /// Write all events of a stored run for other tools, such as a trace viewer
 #[derive(Args, Debug)]
@@ -40,14 +40,13 @@ enum ExportFormat {
 
 impl ExportCommand {
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
-        let system = self.program.system_of(system, &self.path)?;
-        let run = TracedRun::new(&system, &self.path)?;
+        let run = ShownRun::new(system, &self.program, &self.path)?;
         if let Some(exit) = run.print_difference() {
             return Ok(exit);
         }
         let (console, events) = (Console::new(false, false), run.events());
         // These say if the trace has reached its bound.
-        run.outcome.remarks.iter().for_each(|remark| console.say(remark));
+        run.outcome.findings.remarks().iter().for_each(|remark| console.say(remark));
         let text = match self.to {
             ExportFormat::Perfetto => perfetto(&events),
             ExportFormat::Jsonl => {
@@ -56,7 +55,7 @@ impl ExportCommand {
         };
         match &self.output_file {
             Some(path) => {
-                ensure_different(path, &run.stored.path).and_then(|()| write_file(path, text.as_bytes()))?
+                ensure_different(path, &run.path).and_then(|()| write_file(path, text.as_bytes()))?
             }
             None => console.data(&text)?,
         }

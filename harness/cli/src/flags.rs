@@ -14,34 +14,37 @@ use squall_pipeline::store::Store;
 
 use super::console::Console;
 
+/// The heading of the flags that are only for the built-in cluster.
+const BUILT_IN: &str = "The built-in cluster";
+
 /// The flags that select an experiment. Together the defaults make a good run.
 #[derive(Args, Clone, Debug)]
-#[command(next_help_heading = "What to run")]
+#[command(next_help_heading = "What to run, on any system")]
 pub(crate) struct ExperimentFlags {
     /// The kind of cluster, such as paxos or sharded; `squall list modes` shows all modes [default: paxos]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
     mode: Option<String>,
-    /// The operations that clients issue; `squall list workloads` shows all workloads [default: append]
+    /// The operations that clients issue; `squall list workloads` shows all workloads [default: append; for servers, that of their file]
     #[arg(long, value_name = "NAME")]
     pub(super) workload: Option<String>,
     /// The faults to inject: all, none, or a list such as partition,kill,latency; `squall list faults` shows all names [default: all]
     #[arg(long, value_name = "FAULTS")]
     pub(super) nemesis: Option<String>,
     /// A prepared sequence of faults, instead of --nemesis; `squall list scenarios` shows all scenarios
-    #[arg(long, value_name = "NAME", conflicts_with = "nemesis")]
+    #[arg(long, value_name = "NAME", conflicts_with = "nemesis", help_heading = BUILT_IN)]
     scenario: Option<String>,
     /// A fixed schedule of faults instead of --nemesis: a file with lines such as `at 1s: crash n1 for 300ms`. `squall run`
     /// also takes the plan.json of a stored run, which replaces all other flags of this section
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nemesis", "scenario"], value_parser = plan_text)]
     plan: Option<PlanText>,
-    /// The number of servers [default: 5; 1 in mode single, 7 in mode sharded]
+    /// The number of servers [default: 5; 1 in mode single, 7 in mode sharded; for servers, that of their file]
     #[arg(long, value_name = "N")]
     pub(super) nodes: Option<u32>,
     /// The number of concurrent clients [default: 10]
     #[arg(long, value_name = "N")]
     pub(super) clients: Option<u32>,
     /// The number of keys in use at the same time [default: 5]
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", help_heading = BUILT_IN)]
     keys: Option<u32>,
     /// The number of operations of all clients together, instead of --duration
     #[arg(long, value_name = "N")]
@@ -50,21 +53,21 @@ pub(crate) struct ExperimentFlags {
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     pub(super) duration: Option<u64>,
     /// How the built-in Paxos serves reads: through the log, by read-index, or by lease [default: log]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
     reads: Option<String>,
     /// The time within which the cluster must serve again after all faults have ended; a run that takes longer is invalid
-    /// [default: 2s; 5s in mode sharded; 10s for servers]
+    /// [default: 2s; 5s in mode sharded; 10s for programs and servers]
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     recovery: Option<u64>,
     /// A deliberate bug of the built-in cluster to switch on, to see it found; repeat the flag for several; `squall list bugs`
     /// shows all bugs
-    #[arg(long = "bug", value_name = "NAME")]
+    #[arg(long = "bug", value_name = "NAME", help_heading = BUILT_IN)]
     bugs: Vec<String>,
     #[command(flatten)]
     simulator: SimulatorFlag,
     /// End each run as soon as an internal invariant of the built-in cluster is broken; faster, but the history ends before
     /// clients see the effect
-    #[arg(long)]
+    #[arg(long, help_heading = BUILT_IN)]
     until_breach: bool,
 }
 
@@ -100,9 +103,9 @@ impl ExperimentFlags {
 /// The flag that selects the simulator.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SimulatorFlag {
-    /// The simulator that runs the built-in cluster: Squall's own (event-loop), or the crate turmoil, which gives the same runs
-    /// more slowly [default: event-loop]
-    #[arg(long, value_name = "NAME")]
+    /// The simulator: the crate turmoil, or Squall's own event-loop, which gives the same runs faster [default: turmoil for
+    /// `squall run`; otherwise event-loop]
+    #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
     simulator: Option<String>,
 }
 

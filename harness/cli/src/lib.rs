@@ -34,12 +34,13 @@ mod replay;
 mod report;
 mod run;
 mod run_output;
+mod shown_run;
 mod shrink;
 mod shrunk_run;
 mod signals;
 mod soak;
 mod test;
-mod traced_run;
+
 mod verify;
 
 use std::ffi::OsString;

@@ -11,8 +11,9 @@ use squall_checker::transactions::ConsistencyLevel;
 use squall_cluster::bugs::Bug;
 use squall_workloads::MaelstromWorkload;
 
+use squall_engine::built_in::built_in_workloads;
 use squall_engine::nemesis;
-use squall_pipeline::experiment::{MODES, SCENARIOS, cluster_workloads, parse_bug};
+use squall_pipeline::experiment::{MODES, SCENARIOS, parse_bug};
 use squall_pipeline::mutants::Lesson;
 use squall_pipeline::report::bugs_page;
 use squall_pipeline::store::write_file;
@@ -63,7 +64,7 @@ impl Topic {
     fn entries(self) -> Vec<(&'static str, &'static str)> {
         match self {
             Self::Modes => MODES.iter().map(|(_, name, about)| (*name, *about)).collect(),
-            Self::Workloads => cluster_workloads().iter().map(|(_, name, about)| (*name, *about)).collect(),
+            Self::Workloads => built_in_workloads().iter().map(|(_, name, about)| (*name, *about)).collect(),
             Self::Faults => nemesis::list(),
             Self::Bugs => Bug::ALL.iter().map(|bug| (bug.name(), bug.summary())).collect(),
             Self::Models => Model::all().iter().map(|model| (model.name(), model.description())).collect(),

@@ -6,19 +6,19 @@ mod flags;
 
 use std::fmt::Write as _;
 
-use clap::Args;
+use clap::{Arg, Args};
 use squall_workloads::MaelstromWorkload;
 
 use squall_engine::trial::record::RunLine;
-use squall_engine::trial::{MAELSTROM_MODE, Outcome};
-use squall_pipeline::experiment::{ClusterPlan, TestedSystem};
-use squall_pipeline::programs::{Figures, figures};
+use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::figures::{Figures, figures};
 
 use super::console::Console;
 use super::exit::Exit;
 use super::open::OpenCommand;
 use super::soak::SoakCommand;
 use flags::MaelstromFlags;
+use squall_engine::trial::{RunResult, RunSpec};
 
 /// Test a program in any language that speaks Maelstrom's protocol
 #[derive(Args, Debug)]
@@ -30,8 +30,7 @@ use flags::MaelstromFlags;
     squall maelstrom test -w broadcast --bin ./node --node-count 25 --time-limit 20 --rate 100\n  \
     squall maelstrom --workload broadcast --nodes 5 --nemesis partition -- python3 broadcast.py\n  \
     squall maelstrom --workload lin-kv --nemesis partition,pause --seeds 0..100 -- node raft.js",
-    mut_arg("workload", |flag| flag.short('w')),
-    mut_arg("nodes", |flag| flag.value_parser(flags::nodes))
+    mut_args(for_maelstrom)
 )]
 pub(super) struct MaelstromCommand {
     /// `test` with the arguments of the program, or `serve`, which shows the latest report
@@ -78,6 +77,19 @@ impl MaelstromCommand {
     }
 }
 
+/// Adapts a flag of `squall soak` to Maelstrom nodes: it gets their defaults, or is hidden if it is for other systems.
+fn for_maelstrom(flag: Arg) -> Arg {
+    match flag.get_id().as_str() {
+"workload" => flag.short('w').help("The exercise, such as broadcast or lin-kv; --tutorial shows all"),
+"nemesis" => flag.help("The faults to inject: all, none, or a list such as partition,pause [default: all; none with Maelstrom's flags]"),
+"nodes" => flag.value_parser(flags::nodes).help("The number of nodes [default: 5; 1 for echo without Maelstrom's flags]"),
+"clients" => flag.help("The number of concurrent clients [default: 10; one per node with Maelstrom's flags]"),
+"duration" => flag.help("The time during which clients and faults are active, in simulated time [default: 10s; 60s with Maelstrom's flags]"),
+"recovery" => flag.help("The time within which the nodes must serve again after all faults have ended [default: 10s; a minute with Maelstrom's flags]"),
+"mode" | "scenario" | "keys" | "reads" | "bugs" | "simulator" | "until_breach" | "programs" | "model_command" => flag.hide(true),
+_ => flag, }
+}
+
 /// Returns the flags with which an exercise is tested.
 fn flags_of(workload: MaelstromWorkload) -> &'static str {
     use MaelstromWorkload as W;
@@ -109,23 +121,23 @@ fn exercises() -> String {
 }
 
 /// Prints what the nodes of a run have logged, if the user has asked for that.
-pub(super) fn print_log(console: &Console, plan: &ClusterPlan, outcome: &Outcome) {
+pub(super) fn print_log(console: &Console, plan: &RunSpec, outcome: &RunResult) {
     // Verbose output has the whole log of the run.
-    if plan.config.mode != MAELSTROM_MODE || console.is_verbose() {
+    if !plan.config.mode.traits().is_graded || console.is_verbose() {
         return;
     }
-    for event in outcome.node_events.iter().filter(|event| event.kind == "log") {
+    for event in outcome.node_events.iter().filter(|event| event.what.is_log()) {
         console.say(format!(
             "{:>7} ms  {} {}",
-            event.time.0 / 1_000,
+            event.time_us / 1_000,
             outcome.nodes[event.server],
-            event.detail
+            event.what.detail()
         ));
     }
 }
 
 /// Prints the figures by which Maelstrom's exercises are graded, if the run has them.
-pub(super) fn print_figures(console: &Console, plan: &ClusterPlan, outcome: &Outcome) {
+pub(super) fn print_figures(console: &Console, plan: &RunSpec, outcome: &RunResult) {
     let Some(figures) = figures(&plan.config, outcome) else { return };
     let Figures { messages_per_operation, server_messages, operations, .. } = figures;
     console.say(format!(
@@ -151,7 +163,7 @@ pub(super) struct GradedLine<'a> {
 }
 
 impl<'a> GradedLine<'a> {
-    pub(super) fn new(line: &'a RunLine, plan: &ClusterPlan, outcome: &Outcome) -> Self {
+    pub(super) fn new(line: &'a RunLine, plan: &RunSpec, outcome: &RunResult) -> Self {
         Self { line, figures: figures(&plan.config, outcome) }
     }
 }

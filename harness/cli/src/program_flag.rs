@@ -4,15 +4,16 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use squall_engine::trial::{MAELSTROM_MODE, SERVERS_MODE};
+use squall_engine::trial::{RunSettings, SystemMode};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::model_program::ModelCommand;
 use squall_pipeline::programs::{Programs, tested_system};
 use squall_pipeline::replay;
+use squall_workloads::choice::WorkloadChoice;
 
 /// The program under test, if it is none of squall's own clusters.
 #[derive(Args, Clone, Debug)]
-#[command(next_help_heading = "What to run")]
+#[command(next_help_heading = "Your programs or servers")]
 pub(super) struct ProgramFlag {
     /// A program that speaks Maelstrom's protocol, with its arguments; every node runs it
     #[arg(last = true, value_name = "PROGRAM")]
@@ -45,6 +46,14 @@ impl ProgramFlag {
         default: &TestedSystem,
         workload: Option<&str>,
     ) -> anyhow::Result<TestedSystem> {
+        self.system_under(default, workload.map(WorkloadChoice::parse).as_ref())
+    }
+
+    fn system_under(
+        &self,
+        default: &TestedSystem,
+        workload: Option<&WorkloadChoice>,
+    ) -> anyhow::Result<TestedSystem> {
         if let Some(servers) = &self.programs {
             self.model_command.iter().try_for_each(ModelCommand::try_out)?;
             let model = self.model_command.as_ref();
@@ -67,24 +76,41 @@ impl ProgramFlag {
 
     /// Returns the given programs under the workload of a stored run, or else the `default` system.
     pub(super) fn system_of(&self, default: &TestedSystem, path: &Path) -> anyhow::Result<TestedSystem> {
-        let (mode, workload) = replay::read_mode(path)?;
-        let (is_program, are_servers) = (mode == MAELSTROM_MODE, mode == SERVERS_MODE);
+        let config = replay::read_files(path)?.1.config;
+        self.check_fits(&config, path)?;
         let path = path.display();
-        if is_program && self.program.is_empty() {
+        if config.mode == SystemMode::Maelstrom && self.program.is_empty() {
             anyhow::bail!(
                 "{path} tested your own program, and a stored run does not say how to start it: add -- and the program with its arguments"
             );
         }
-        if are_servers && self.programs.is_none() {
+        if config.mode == SystemMode::Servers && self.programs.is_none() {
             anyhow::bail!(
                 "{path} tested your own servers, and a stored run does not say how to start them: add --programs with their cluster file (TOML)"
             );
         }
-        if (!is_program && self.is_given()) || (!are_servers && self.programs.is_some()) {
+        self.system_under(default, Some(&config.workload_choice()))
+    }
+
+    /// Returns true if a program or a cluster file was given.
+    pub(super) fn names_programs(&self) -> bool {
+        self.is_given() || self.programs.is_some()
+    }
+
+    /// Checks that the given programs are of the kind that a stored run has tested.
+    pub(super) fn check_fits(&self, config: &RunSettings, path: &Path) -> anyhow::Result<()> {
+        let (mode, path) = (&config.mode, path.display());
+        if (*mode != SystemMode::Maelstrom && self.is_given())
+            || (*mode != SystemMode::Servers && self.programs.is_some())
+        {
             anyhow::bail!(
                 "{path} is a run of mode {mode}, which starts no such program; remove the program from the command"
             );
         }
-        self.system(default, Some(&workload))
+        anyhow::ensure!(
+            !self.real_time || self.names_programs(),
+            "--real-time is for programs: name one behind --, or servers by --programs"
+        );
+        Ok(())
     }
 }

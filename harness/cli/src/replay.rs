@@ -6,14 +6,14 @@ use anyhow::Context;
 use clap::Args;
 use squall_checker::Verdict;
 
-use squall_engine::trial::Outcome;
+use squall_engine::trial::RunResult;
 use squall_engine::trial::record::RunLine;
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::pipeline::FinishedRun;
-use squall_pipeline::programs::experiment_with;
-use squall_pipeline::replay::{self, Comparison, StoredPlan};
+use squall_pipeline::programs::experiment_of_build;
+use squall_pipeline::replay::{self, Comparison, LoadedPlan};
 use squall_pipeline::shrink::Cause;
-use squall_pipeline::store::{RunPlace, Store, have_other_files, plan_text};
+use squall_pipeline::store::{RunPlace, Store, have_other_files, spec_text};
 
 use super::console::{Console, print_error};
 use super::debug_flags::DebugFlags;
@@ -82,7 +82,7 @@ impl ReplayCommand {
         if comparison == Comparison::Same {
             console.say(format!("  same run as stored: digest {}", run.outcome.digest));
         }
-        Ok(print_difference(comparison).unwrap_or(run.outcome.verdict.into()))
+        Ok(print_difference(comparison).unwrap_or(run.outcome.verdict().into()))
     }
 
     /// Runs the plan with other builds of the program, and prints for each whether it fails like the stored run.
@@ -97,14 +97,14 @@ impl ReplayCommand {
         };
         let mut exit = Exit::Valid;
         for build in &self.builds {
-            let experiment = experiment_with(build, &plan.config.mode, &plan.config.workload)?;
-            let outcome = experiment.for_plan(&plan)?.run(&plan);
-            let result = match Cause::from_outcome(&outcome) {
-                Some(_) if cause.occurs_in(&outcome) => "fails in the same way".to_owned(),
+            let experiment = experiment_of_build(build, &plan.config.mode, &plan.config.workload_choice())?;
+            let outcome = experiment.for_spec(&plan)?.execute(&plan);
+            let result = match Cause::from_result(&outcome) {
+                Some(_) if cause.is_in(&outcome) => "fails in the same way".to_owned(),
                 Some(other) => format!("fails in another way: {} {}", other.check, other.kind),
-                None => outcome.verdict.to_string(),
+                None => outcome.verdict().to_string(),
             };
-            if outcome.verdict == Verdict::Invalid {
+            if outcome.verdict() == Verdict::Invalid {
                 exit = Exit::Invalid;
             }
             console.data(&format!("{build}: {result}\n"))?;
@@ -113,7 +113,7 @@ impl ReplayCommand {
     }
 
     /// Returns the line of the run. A plan without stored results gets its own folder.
-    fn line(&self, stored: &StoredPlan, run: &FinishedRun) -> anyhow::Result<RunLine> {
+    fn line(&self, stored: &LoadedPlan, run: &FinishedRun) -> anyhow::Result<RunLine> {
         if let Some(folder) = &stored.folder {
             let folder = folder.display().to_string();
             let line = run.line(run.system.invocation().replay(&folder));
@@ -136,12 +136,12 @@ pub(super) fn print_difference(comparison: Comparison) -> Option<Exit> {
 }
 
 /// Saves the plan without its minimum of operations and faults, which only serve to judge drawn plans.
-fn save(console: &Console, folder: &Path, stored: &StoredPlan, outcome: &Outcome) -> anyhow::Result<()> {
+fn save(console: &Console, folder: &Path, stored: &LoadedPlan, outcome: &RunResult) -> anyhow::Result<()> {
     let mut plan = stored.plan.clone();
     plan.minima = None;
-    let check = outcome.violations.first().map_or(String::new(), |first| format!("-{}", first.check));
-    let name = format!("{}{check}-{}-{:#x}", plan.config.workload_name(), plan.config.mode, plan.seed);
-    let path = Store::save_plan(folder, &name, &plan_text(&plan))
+    let check = outcome.first_violation().map_or(String::new(), |first| format!("-{}", first.check));
+    let name = format!("{}{check}-{}-{:#x}", plan.config.workload, plan.config.mode, plan.seed);
+    let path = Store::save_plan(folder, &name, &spec_text(&plan))
         .context("cannot save the run's plan in the directory of --save")?;
     console.say(format!("  saved as   {}", path.display()));
     Ok(())

@@ -1,11 +1,11 @@
-//! `squall report`: writes the report of a stored run again, by running its plan.
+//! `squall report`: writes the report of a stored run again.
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::report::{Shrinking, report_page};
+use squall_pipeline::report::{Shrinking, run_page};
 use squall_pipeline::store::{below, ensure_different, write_file};
 
 use super::console::print_line;
@@ -13,7 +13,7 @@ use super::exit::Exit;
 use super::flags::OutputFlags;
 use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
-use super::traced_run::TracedRun;
+use super::shown_run::ShownRun;
 
 /// Write the HTML report of a stored run again
 #[derive(Args, Debug)]
@@ -35,23 +35,25 @@ pub(super) struct ReportCommand {
 impl ReportCommand {
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
-        let system = self.program.system_of(system, &self.path)?;
-        let run = TracedRun::new(&system, &self.path)?;
-        let stored = &run.stored;
-        let folder = stored.path.parent().unwrap_or(Path::new(""));
-        let path = self.output_file.map_or_else(|| below(folder, "report.html"), Ok)?;
-        ensure_different(&path, &stored.path)?;
+        let run = ShownRun::new(system, &self.program, &self.path)?;
+
+        let folder = run.path.parent().unwrap_or(Path::new(""));
+        // The report that the run itself has written shows more than its other files hold.
+        let name = if run.is_partial && below(folder, "report.html")?.exists() {
+            "report-partial.html"
+        } else {
+            "report.html"
+        };
+        let path = self.output_file.map_or_else(|| below(folder, name), Ok)?;
+        ensure_different(&path, &run.path)?;
         if let Some(exit) = run.print_difference() {
             print_line("the report was not written, because it would show another run");
             return Ok(exit);
         }
-        let replay = stored.experiment.system().invocation().replay(&self.path.display().to_string());
-        let has_shrunk_run = stored.folder.is_some() && below(folder, "shrunk")?.is_dir();
+
+        let has_shrunk_run = run.record.is_some() && below(folder, "shrunk")?.is_dir();
         let shrinking = if has_shrunk_run { Shrinking::Original } else { Shrinking::None };
-        write_file(
-            &path,
-            report_page(&stored.plan, &run.outcome, run.story(), shrinking, &replay).as_bytes(),
-        )?;
+        write_file(&path, run_page(&run.plan, &run.outcome, run.story(), shrinking, &run.replay).as_bytes())?;
         self.open.show(&path);
         console.say(format!("report: {}", path.display()));
         if self.output.json {

@@ -5,7 +5,8 @@ use std::path::Path;
 use clap::Args;
 use squall_checker::Verdict;
 
-use squall_pipeline::experiment::{ClusterPlan, Experiment, ExperimentConfig, PlanText, TestedSystem};
+use squall_engine::trial::RunSpec;
+use squall_pipeline::experiment::{Experiment, ExperimentConfig, PlanText, TestedSystem};
 use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::replay;
 use squall_pipeline::soak::processors;
@@ -66,7 +67,7 @@ impl RunCommand {
     }
 
     /// Returns the plan of the seed, or the plan that `--plan` gives completely.
-    fn plan(&self, system: &TestedSystem) -> anyhow::Result<(Experiment, ClusterPlan)> {
+    fn plan(&self, system: &TestedSystem) -> anyhow::Result<(Experiment, RunSpec)> {
         let requested = self.experiment.requested();
         if let Some(plan) = requested.plan.clone().filter(PlanText::is_whole) {
             let options = ExperimentConfig {
@@ -86,13 +87,15 @@ impl RunCommand {
             return Ok((experiment, stored.plan));
         }
         let experiment = system.experiment(&requested)?;
-        let plan = experiment.plan(self.seed);
+        let plan = experiment.spec(self.seed);
         Ok((experiment, plan))
     }
 
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
         let (experiment, plan) = self.plan(&self.program.system(system, self.experiment.workload())?)?;
+        let has_simulator = self.experiment.requested().simulator.is_some();
+        let experiment = if has_simulator { experiment } else { experiment.in_reference_simulator() };
         let store = self.results.store()?;
         let run = FinishedRun::execute(&experiment, plan, self.check_determinism);
         match with_shrink_budget(&console, processors(), self.shrink.shrink, |budget| {
@@ -108,13 +111,13 @@ impl RunCommand {
             Err(error) => {
                 print_run(&console, &run, None, None);
                 // A violation decides the exit code even if the run cannot be stored.
-                if run.outcome.verdict != Verdict::Invalid {
+                if run.outcome.verdict() != Verdict::Invalid {
                     return Err(error.into());
                 }
                 print_error(&error.to_string());
             }
         }
-        Ok(print_not_deterministic(&run).unwrap_or(run.outcome.verdict.into()))
+        Ok(print_not_deterministic(&run).unwrap_or(run.outcome.verdict().into()))
     }
 }
 

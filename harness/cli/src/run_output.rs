@@ -2,11 +2,11 @@
 
 use squall_checker::{Verdict, Violation};
 
-use squall_engine::trial::Outcome;
-use squall_engine::trial::run_summary::shell_quote;
-use squall_pipeline::experiment::ClusterPlan;
+use squall_engine::facts::Happening;
+use squall_engine::trial::run_summary::{pluralize, shell_quote};
+use squall_engine::trial::{RunResult, RunSpec};
 use squall_pipeline::pipeline::{FinishedRun, KeptRun, ShrunkRun};
-use squall_pipeline::story::{fault_in_words, log_text};
+use squall_pipeline::story::{fault_in_words, run_log};
 
 use super::console::Console;
 use super::maelstrom::{print_figures, print_log};
@@ -27,19 +27,25 @@ pub(super) fn print_run(
 ) {
     let FinishedRun { system, plan, outcome, .. } = run;
     let mut text = run.summary(shrunk);
-    if let Some(folder) = results.filter(|_| outcome.verdict != Verdict::Valid) {
+    if let Some(folder) = results.filter(|_| outcome.verdict() != Verdict::Valid) {
         let keep =
             system.invocation().command(&format!("replay {} --save tests/regressions", shell_quote(folder)));
         text += &format!("{}\n  keep it:   {keep}", system.invocation().links(folder));
     }
     print_log(console, plan, outcome);
-    console.verdict(outcome.verdict, &text);
+    console.verdict(outcome.verdict(), &text);
+    if outcome.turmoil_datagrams > 0 {
+        console.say(format!(
+            "  simulator: turmoil, which carried {}",
+            pluralize(outcome.turmoil_datagrams, "datagram")
+        ));
+    }
     print_figures(console, plan, outcome);
-    if outcome.verdict == Verdict::Valid {
+    if outcome.verdict() == Verdict::Valid {
         if let Some(results) = results {
             console.say(format!("  report:    {results}/report.html"));
         }
-        for remark in &outcome.remarks {
+        for remark in outcome.findings.remarks() {
             console.say(format!("  {remark}"));
         }
     }
@@ -51,19 +57,27 @@ pub(super) fn print_run(
     }
 }
 
-fn print_details(console: &Console, plan: &ClusterPlan, outcome: &Outcome) {
-    for violation in &outcome.violations {
+fn print_details(console: &Console, plan: &RunSpec, outcome: &RunResult) {
+    for violation in outcome.findings.violations() {
         print_explanation(console, violation);
     }
-    if outcome.node_events.iter().any(|event| ["log", "show"].contains(&event.kind)) {
-        console.detail(log_text(&plan.config, outcome).trim_end());
+    if outcome
+        .node_events
+        .iter()
+        .any(|event| event.what.is_log() || matches!(event.what, Happening::Show { .. }))
+    {
+        console.detail(run_log(&plan.config, outcome).trim_end());
     }
     for fault in &outcome.faults {
         let effect = match &fault.withheld {
             Some(reason) => format!("withheld: {reason}"),
             None => format!("messages or steps changed: {}", fault.effective),
         };
-        let words = if fault.withheld.is_some() { fault.description.clone() } else { fault_in_words(fault) };
+        let words = if fault.withheld.is_some() {
+            fault.description.clone()
+        } else {
+            fault_in_words(fault, &outcome.nodes)
+        };
         console.detail(format!("  {:>7} ms  fault {}: {words} ({effect})", fault.start_us / 1_000, fault.id));
     }
     let counts = outcome.operations;

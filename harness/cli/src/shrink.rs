@@ -46,14 +46,14 @@ impl ShrinkCommand {
         let stored = replay::read_for(&self.program.system_of(system, &self.path)?, &self.path)?;
         let run = FinishedRun::execute(&stored.experiment, stored.plan.clone(), false);
         let (outcome, differs) = (&run.outcome, print_not_deterministic(&run));
-        if outcome.verdict != Verdict::Invalid {
+        if outcome.verdict() != Verdict::Invalid {
             if let Some(exit) = differs.or_else(|| print_difference(stored.compare(outcome))) {
                 return Ok(exit);
             }
             print_error(&format!(
                 "cannot shrink {}, because it does not fail: the verdict is {}; give a plan that fails",
                 self.path.display(),
-                outcome.verdict
+                outcome.verdict()
             ));
             return Ok(Exit::Usage);
         }

@@ -35,7 +35,6 @@
 //!
 //! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
-mod activity;
 mod command;
 mod machine_faults;
 mod writers;
@@ -49,8 +48,6 @@ mod platform;
 mod platform;
 
 #[doc(hidden)]
-pub use activity::{DiskError, Loss, StallPlace, Wait, WaitReason};
-#[doc(hidden)]
 pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};
 #[doc(hidden)]
@@ -60,6 +57,8 @@ pub use platform::{DATA_DIRECTORY, HostFiles, NetworkCard, Routes, SealedMachine
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_processor_time, widen};
 #[doc(hidden)]
 pub use squall_durability::{Rules as DiskRules, Tearing};
+#[doc(hidden)]
+pub use squall_model::machine::{DiskError, Loss, StallPlace, Wait, WaitReason};
 #[doc(hidden)]
 pub use writers::WriterFiles;
 

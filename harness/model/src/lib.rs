@@ -24,6 +24,8 @@ pub mod encoding;
 pub mod explored;
 #[doc(hidden)]
 pub mod ids;
+#[doc(hidden)]
+pub mod machine;
 pub mod node;
 #[doc(hidden)]
 pub mod protocols;

@@ -6,14 +6,13 @@
 use std::fmt;
 
 use squall_checker::Verdict;
-use squall_programs::{RecordedCall, record_calls};
-use squall_workloads::Workload;
 
-use squall_engine::sim::TraceEntry;
-use squall_engine::trial::{Actor, HistoryLine, Outcome, Plan, RunOptions, SystemUnderTest};
+use squall_engine::facts::{TraceEvent, TraceStep};
+use squall_engine::trial::{Actor, CallRecord, HistoryLine, RecordedCall, RunOptions};
+use squall_engine::trial::{RunContext, RunResult};
 
 #[doc(hidden)]
-pub use crate::compat::names::in_determinism::*;
+pub use crate::compat::{names::in_determinism::*, runs::rerun};
 
 /// The largest number of equal events that a [`Divergence`] keeps from before the first different one.
 const EVENTS_BEFORE: usize = 5;
@@ -98,72 +97,56 @@ impl fmt::Display for Difference {
     }
 }
 
-/// Runs a plan again with these options. Returns the second outcome if both runs are equal.
-///
-/// # Errors
-///
-/// The first event that differs between the runs.
-pub fn rerun<S: SystemUnderTest<W>, W: Workload>(
-    system: &S,
-    workload: &W,
-    plan: &Plan<W::Step>,
-    first: &Outcome,
-    options: RunOptions,
-) -> Result<Outcome, Box<NotDeterministic>> {
-    rerun_with(&|options| system.run(workload, plan, options), first, options)
-}
-
 /// The outcome of a plan, and the difference from its second run if there is one.
-pub type ConfirmedRun = (Outcome, Option<Box<NotDeterministic>>);
+pub type ConfirmedRun = (RunResult, Option<Box<NotDeterministic>>);
 
 /// Runs a plan a second time if its first run has failed, with every message and event recorded, or if `is_repeated`. Returns
 /// the second outcome if both runs are equal or fail in the same way, and otherwise the first one.
 pub fn confirm(
-    run: &dyn Fn(RunOptions) -> Outcome,
+    run: &dyn Fn(&RunContext) -> RunResult,
     options: RunOptions,
-    first: Outcome,
+    first: RunResult,
     is_repeated: bool,
 ) -> ConfirmedRun {
-    let has_failed = first.verdict == Verdict::Invalid;
+    let has_failed = first.verdict() == Verdict::Invalid;
     let is_worth_a_run =
         if has_failed { has_simulated_time(&first) } else { is_repeated && first.is_repeatable };
     if !is_worth_a_run {
         return (first, None);
     }
     let options = if has_failed { options.traced() } else { options };
-    let second = run(options);
+    let second = run(&options.into());
     let difference = compare(run, &first, &second, options);
     let is_equal = difference.is_none() && first.is_repeatable && second.is_repeatable;
     (if is_equal || fail_alike(&first, &second) { second } else { first }, difference)
 }
 
 /// Returns false for a run of programs in real time, which has no digest of calls. Other runs can be repeated, at least nearly.
-pub(crate) fn has_simulated_time(outcome: &Outcome) -> bool {
+pub(crate) fn has_simulated_time(outcome: &RunResult) -> bool {
     outcome.is_repeatable || outcome.calls_digest != 0
 }
 
 /// Returns true if both runs fail the same check first.
-fn fail_alike(one: &Outcome, other: &Outcome) -> bool {
-    let check = |outcome: &Outcome| {
+fn fail_alike(one: &RunResult, other: &RunResult) -> bool {
+    let check = |outcome: &RunResult| {
         outcome
-            .violations
-            .first()
-            .filter(|_| outcome.verdict == Verdict::Invalid)
+            .first_violation()
+            .filter(|_| outcome.verdict() == Verdict::Invalid)
             .map(|first| first.check.clone())
     };
     check(one).is_some() && check(one) == check(other)
 }
 
-/// Repeats a run by calling `run`, and compares both runs like [`rerun`]. Runs that are not repeatable are not compared.
+/// Repeats a run by calling `run`, and compares both runs to the last event. Runs that are not repeatable are not compared.
 pub(crate) fn rerun_with(
-    run: &dyn Fn(RunOptions) -> Outcome,
-    first: &Outcome,
+    run: &dyn Fn(&RunContext) -> RunResult,
+    first: &RunResult,
     options: RunOptions,
-) -> Result<Outcome, Box<NotDeterministic>> {
+) -> Result<RunResult, Box<NotDeterministic>> {
     if !first.is_repeatable {
         return Ok(first.clone());
     }
-    let second = run(options);
+    let second = run(&options.into());
     match compare(run, first, &second, options) {
         Some(difference) => Err(difference),
         // A run that is not repeatable says so itself, and shows nothing about the first one.
@@ -173,19 +156,19 @@ pub(crate) fn rerun_with(
 
 /// Returns the difference between two repeatable runs of a plan, for which it makes further runs. `None` if they are equal.
 fn compare(
-    run: &dyn Fn(RunOptions) -> Outcome,
-    first: &Outcome,
-    second: &Outcome,
+    run: &dyn Fn(&RunContext) -> RunResult,
+    first: &RunResult,
+    second: &RunResult,
     options: RunOptions,
 ) -> Option<Box<NotDeterministic>> {
-    let is_equal = second.digest == first.digest && second.verdict == first.verdict;
+    let is_equal = second.digest == first.digest && second.verdict() == first.verdict();
     if is_equal || !first.is_repeatable || !second.is_repeatable {
         return None;
     }
     let recorded = || {
-        let mut outcome = None;
-        let calls = record_calls(|| outcome = Some(run(options.traced())));
-        (outcome.expect("it has run"), calls)
+        let calls = CallRecord::default();
+        let outcome = run(&RunContext { calls: Some(calls.clone()), ..options.traced().into() });
+        (outcome, calls.take())
     };
     let event = (0..ATTEMPTS).find_map(|_| {
         let ((one, calls), (other, other_calls)) = (recorded(), recorded());
@@ -205,8 +188,8 @@ fn compare(
 }
 
 /// Returns a copy of an outcome without its trace, because only one of two runs may have one.
-fn without_trace(outcome: &Outcome) -> Outcome {
-    Outcome { trace: Vec::new(), ..outcome.clone() }
+fn without_trace(outcome: &RunResult) -> RunResult {
+    RunResult { trace: Vec::new(), ..outcome.clone() }
 }
 
 /// An event of a trace or of a history, as the description of a difference needs it.
@@ -216,10 +199,10 @@ struct DescribedEvent {
     text: String,
 }
 
-fn traced_event(entry: &TraceEntry) -> DescribedEvent {
-    let TraceEntry { time, node, what, detail, faults, .. } = entry;
+fn traced_event(entry: &TraceEvent) -> DescribedEvent {
+    let TraceEvent { time, node, what, detail, faults, .. } = entry;
     let link = match &entry.peer {
-        Some(peer) if *what == "send" => {
+        Some(peer) if *what == TraceStep::Send => {
             let after_ms: Vec<u64> = entry.arrivals.iter().map(|arrival| (arrival - time) / 1_000).collect();
             format!("to {peer}, arriving after {after_ms:?} ms, faults {faults:?}: ")
         }
@@ -227,7 +210,8 @@ fn traced_event(entry: &TraceEntry) -> DescribedEvent {
         None => String::new(),
     };
     // Without bytes, only its kind tells a message from another.
-    let detail = if detail.is_empty() { entry.kind } else { detail };
+    let detail = if detail.is_empty() { &*entry.kind } else { detail };
+    let what = what.name();
     let text = format!("{} {node} {what} {link}{detail}", seconds(*time));
     DescribedEvent { time_us: entry.time, node: entry.node.clone(), text }
 }
@@ -247,7 +231,7 @@ fn history_event(line: &HistoryLine) -> DescribedEvent {
 }
 
 /// Returns the first event that differs between two runs, in the traces or in the histories, whichever is earlier.
-fn divergence(one: &Outcome, other: &Outcome) -> Option<Divergence> {
+fn divergence(one: &RunResult, other: &RunResult) -> Option<Divergence> {
     let in_traces = first_difference(&one.trace, &other.trace, traced_event);
     let in_histories = first_difference(&one.lines, &other.lines, history_event);
     // Of two events at the same time, the event in the trace wins: `min_by_key` returns the first minimum.

@@ -13,6 +13,8 @@ pub mod determinism;
 pub mod experiment;
 pub mod explore;
 #[doc(hidden)]
+pub mod figures;
+#[doc(hidden)]
 pub mod guided;
 #[doc(hidden)]
 pub mod invocation;

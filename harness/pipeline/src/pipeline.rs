@@ -9,14 +9,17 @@ use squall_checker::Verdict;
 
 use crate::clocks::{Stopwatch, Timestamp};
 use crate::determinism::{ConfirmedRun, NotDeterministic};
-use crate::experiment::{ClusterPlan, Experiment, TestedSystem};
-use crate::report::{Shrinking, link_to_shrunk_run, report_page};
-use crate::shrink::{Effort, PlanSize, RUNS_MAX, ShrinkLimit, ShrinkOptions, Shrunk, regression, shrink};
-use crate::store::{RunPlace, Store, StoreError, StoredRun, plan_text};
-use crate::story::tell;
+use crate::experiment::{Experiment, TestedSystem};
+use crate::report::{Shrinking, link_to_shrunk_run, run_page};
+use crate::shrink::{
+    Effort, PlanSize, RUNS_MAX, ShrinkLimit, ShrinkOptions, ShrunkPlan, regression, shrink_plan,
+};
+use crate::store::{RunFiles, RunPlace, Store, StoreError, spec_text};
+use crate::story::find_story;
+use squall_engine::trial::Story;
 use squall_engine::trial::record::{RunLine, RunRecord};
-use squall_engine::trial::run_summary::{RunSummary, pluralize};
-use squall_engine::trial::{Outcome, Story};
+use squall_engine::trial::run_summary::{ResultSummary, pluralize};
+use squall_engine::trial::{RunResult, RunSpec};
 
 /// The time and the runs for finding what a failure needs, even if shrinking has used up its limit.
 const EXPLAINING_MIN: Duration = Duration::from_secs(1);
@@ -29,8 +32,8 @@ type Stored = Result<(PathBuf, RunRecord), StoreError>;
 #[derive(Debug)]
 pub struct FinishedRun {
     pub system: TestedSystem,
-    pub plan: ClusterPlan,
-    pub outcome: Outcome,
+    pub plan: RunSpec,
+    pub outcome: RunResult,
     /// The difference between two runs of the plan.
     pub difference: Option<Box<NotDeterministic>>,
     began: Timestamp,
@@ -59,7 +62,7 @@ pub struct KeptRun {
 /// A shrunk failure that is stored, with its folder and record.
 #[derive(Debug)]
 pub struct ShrunkRun {
-    pub shrunk: Shrunk,
+    pub shrunk: ShrunkPlan,
     pub folder: PathBuf,
     pub record: RunRecord,
     /// True if the folder has a test that replays the plan.
@@ -77,14 +80,14 @@ struct Explanation {
 
 impl FinishedRun {
     /// Runs a plan; a second time if it fails or `is_repeated`.
-    pub fn execute(experiment: &Experiment, plan: ClusterPlan, is_repeated: bool) -> Self {
+    pub fn execute(experiment: &Experiment, plan: RunSpec, is_repeated: bool) -> Self {
         let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
-        let run = experiment.confirm(&plan, experiment.run(&plan), is_repeated);
+        let run = experiment.confirm(&plan, experiment.execute(&plan), is_repeated);
         Self { began, ..Self::new(experiment.system(), plan, run, stopwatch.wall_ms()) }
     }
 
     /// Takes a run that the caller has made.
-    pub fn new(system: &TestedSystem, plan: ClusterPlan, run: ConfirmedRun, elapsed_ms: u64) -> Self {
+    pub fn new(system: &TestedSystem, plan: RunSpec, run: ConfirmedRun, elapsed_ms: u64) -> Self {
         let (outcome, difference) = run;
         Self { system: system.clone(), plan, outcome, difference, began: Timestamp::now(), elapsed_ms }
     }
@@ -93,7 +96,7 @@ impl FinishedRun {
     pub fn keep(&self, store: &Store, budget: ShrinkBudget<'_>) -> Result<KeptRun, StoreError> {
         // The run is stored first, so that nothing is lost if shrinking is killed.
         let (folder, record) = self.store(RunPlace::Results(store))?;
-        let can_shrink = self.outcome.verdict == Verdict::Invalid;
+        let can_shrink = self.outcome.verdict() == Verdict::Invalid;
         let shrink = || ShrunkRun::new(&self.system, &self.plan, &record.run, &folder, budget);
         let shrunk = if can_shrink { shrink() } else { Ok(None) };
         Ok(KeptRun { record, shrunk })
@@ -101,7 +104,7 @@ impl FinishedRun {
 
     /// Stores the run with its story.
     pub fn store(&self, place: RunPlace<'_>) -> Stored {
-        let story = tell(&self.plan.config, &self.outcome);
+        let story = find_story(&self.plan.config, &self.outcome);
         self.store_explained(place, Explanation { story, ..Explanation::default() })
     }
 
@@ -109,13 +112,13 @@ impl FinishedRun {
         let Self { system, plan, outcome, began, .. } = self;
         let Explanation { story, shrunk_from, rust_test, changed_plans } = explanation;
         let line = self.line(String::new());
-        let record = RunRecord::new(system.build(), began.text.clone(), line, plan.config.clone(), outcome);
+        let record = RunRecord::from_result(system.build(), began.text.clone(), line, &plan.config, outcome);
         let shrinking = shrunk_from.map_or(Shrinking::None, Shrinking::Result);
-        let run = StoredRun {
+        let run = RunFiles {
             record: &RunRecord { story: story.clone(), ..record },
-            plan: &plan_text(plan),
+            plan: &spec_text(plan),
             outcome,
-            report: &|replay| report_page(plan, outcome, story.clone(), shrinking, replay),
+            report: &|replay| run_page(plan, outcome, story.clone(), shrinking, replay),
             rust_test: rust_test.as_deref(),
             changed_plans: &changed_plans,
         };
@@ -124,16 +127,16 @@ impl FinishedRun {
 
     /// Returns the run as one line of JSON, with the command that repeats it.
     pub fn line(&self, replay: String) -> RunLine {
-        RunLine::new(&self.plan.config, self.plan.seed, &self.outcome, self.elapsed_ms, replay)
+        RunLine::from_result(&self.plan.config, self.plan.seed, &self.outcome, self.elapsed_ms, replay)
     }
 
     /// Returns the verdict and the story in a few lines. The story of the shrunk run is the shorter one.
     pub fn summary(&self, shrunk: Option<&ShrunkRun>) -> String {
         let (config, outcome) = (&self.plan.config, &self.outcome);
         let size = shrunk.map(ShrunkRun::size);
-        let story = shrunk.and_then(|run| run.record.story.clone()).or_else(|| tell(config, outcome));
+        let story = shrunk.and_then(|run| run.record.story.clone()).or_else(|| find_story(config, outcome));
         let (seed, shrunk, story) = (self.plan.seed, size.as_deref(), story.as_ref());
-        RunSummary { config, seed, outcome, results: None, shrunk, story }.to_string()
+        ResultSummary { config, seed, outcome, results: None, shrunk, story }.to_string()
     }
 }
 
@@ -155,7 +158,7 @@ impl ShrunkRun {
     /// does not fail, or there is no time, or the caller has interrupted the work.
     pub fn new(
         system: &TestedSystem,
-        plan: &ClusterPlan,
+        plan: &RunSpec,
         original: &RunLine,
         folder: &Path,
         budget: ShrinkBudget<'_>,
@@ -176,7 +179,7 @@ impl ShrunkRun {
             _ => (RUNS_MAX, &should_stop),
         };
         let options = ShrinkOptions { jobs, runs_max, should_stop: should_stop_shrinking, on_progress };
-        let Some(shrunk) = shrink(&experiment, plan, &options) else { return Ok(None) };
+        let Some(shrunk) = shrink_plan(&experiment, plan, &options) else { return Ok(None) };
         let shrinking = effort();
         let should_stop = || {
             let Effort { wall, runs, .. } = effort();
@@ -189,11 +192,11 @@ impl ShrunkRun {
         let explanation = Explanation {
             story,
             shrunk_from: Some(PlanSize::from_run(&plan.config, original)),
-            rust_test: has_test.then(|| regression::rust_test(&shrunk.plan, &shrunk.cause)),
+            rust_test: has_test.then(|| regression::replay_test(&shrunk.plan, &shrunk.cause)),
             changed_plans: changed
                 .into_iter()
                 .flatten()
-                .map(|(name, plan)| (name, plan_text(&plan)))
+                .map(|(name, plan)| (name, spec_text(&plan)))
                 .collect(),
         };
         let run = FinishedRun::new(
@@ -209,7 +212,7 @@ impl ShrunkRun {
 
     /// Returns the size in words. It counts as the report does, and says how many operations are those of the plan.
     pub fn size(&self) -> String {
-        let size = PlanSize::from_run(&self.record.config, &self.record.run);
+        let size = PlanSize::from_run(&self.shrunk.plan.config, &self.record.run);
         let planned = PlanSize::from(&self.shrunk.plan).operations;
         size.with_operations(&format!("{} ({planned} planned)", pluralize(size.operations, "operation")))
     }

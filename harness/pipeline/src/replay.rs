@@ -9,14 +9,18 @@ use std::path::{Path, PathBuf};
 
 use squall_checker::Verdict;
 
-use crate::experiment::{ClusterPlan, Experiment, ExperimentError, TestedSystem};
+use crate::experiment::{Experiment, ExperimentError, TestedSystem};
 use crate::store::{StoreError, below};
 use squall_engine::trial::record::RunRecord;
-use squall_engine::trial::run_summary::RunSummary;
-use squall_engine::trial::{DRIVEN_MODE, HOSTED_MODE, OWN_MODE, Outcome};
 
+use squall_engine::trial::SCHEMA_LATEST;
+use squall_engine::trial::{RunResult, RunSpec};
+
+#[cfg(feature = "built-in")]
 #[doc(hidden)]
-pub use crate::compat::names::in_replay::*;
+pub use crate::compat::stored::{compare, read};
+#[doc(hidden)]
+pub use crate::compat::{names::in_replay::*, stored::StoredPlan};
 
 /// The largest accepted size of a file with a plan or with the record of a run.
 pub const BYTES_MAX: u64 = 256 << 20;
@@ -24,11 +28,11 @@ pub const BYTES_MAX: u64 = 256 << 20;
 /// A plan that was read from a file, with the record of its run.
 #[derive(Clone, Debug)]
 #[doc(hidden)]
-pub struct StoredPlan {
+pub struct LoadedPlan {
     /// The file that holds the plan.
     pub path: PathBuf,
     /// The plan that the file holds.
-    pub plan: ClusterPlan,
+    pub plan: RunSpec,
     /// The experiment that runs the plan.
     pub experiment: Experiment,
     /// The contents of `run.json` in the same folder, if the file exists.
@@ -37,9 +41,9 @@ pub struct StoredPlan {
     pub folder: Option<PathBuf>,
 }
 
-impl StoredPlan {
+impl LoadedPlan {
     /// Compares a new run of the plan with the stored one.
-    pub fn compare(&self, outcome: &Outcome) -> Comparison {
+    pub fn compare(&self, outcome: &RunResult) -> Comparison {
         compare_for(self.experiment.system(), self.record.as_ref(), outcome)
     }
 }
@@ -115,23 +119,16 @@ pub enum Comparison {
     OtherBuild(String),
 }
 
-/// Reads a stored plan, and the record of its run from the same folder. `path` is that folder or the file of the plan.
-///
-/// # Errors
-///
-/// Returns an error if the plan cannot be read, parsed or run.
+/// Reads a stored plan of this system or of the built-in cluster, and the record of its run from the same folder. `path` is
+/// that folder or the file of the plan.
 #[doc(hidden)]
-pub fn read(path: &Path) -> Result<StoredPlan, ReplayError> {
-    read_for(&TestedSystem::implied(), path)
-}
-
-/// Does the same as [`read`] for a run of this system, or of the built-in cluster.
-pub fn read_for(system: &TestedSystem, path: &Path) -> Result<StoredPlan, ReplayError> {
-    let (path, plan, record) = read_files(path)?;
+pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, ReplayError> {
+    let (path, mut plan, record) = read_files(path)?;
+    system.add_rules_to(&mut plan);
     let folder = record.as_ref().and(path.parent()).map(Path::to_owned);
-    let is_of_a_test = [OWN_MODE, HOSTED_MODE, DRIVEN_MODE].contains(&plan.config.mode.as_str());
+    let is_of_a_test = plan.config.mode.traits().is_of_a_test;
     match system.experiment_of(&plan) {
-        Ok(experiment) => Ok(StoredPlan { path, plan, experiment, record, folder }),
+        Ok(experiment) => Ok(LoadedPlan { path, plan, experiment, record, folder }),
         // Only the test of the system knows it.
         Err(_) if is_of_a_test => {
             let command = match record {
@@ -144,18 +141,9 @@ pub fn read_for(system: &TestedSystem, path: &Path) -> Result<StoredPlan, Replay
     }
 }
 
-/// Reads the mode and the workload of a stored plan.
-///
-/// # Errors
-///
-/// Returns an error if the plan cannot be read or parsed.
-pub fn read_mode(path: &Path) -> Result<(String, String), ReplayError> {
-    let (_, plan, _) = read_files(path)?;
-    Ok((plan.config.mode, plan.config.workload))
-}
-
 /// Reads a plan and the record beside it. Also returns the path of the file with the plan.
-pub fn read_files(path: &Path) -> Result<(PathBuf, ClusterPlan, Option<RunRecord>), ReplayError> {
+#[doc(hidden)]
+pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), ReplayError> {
     let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
     let plan = read_plan(&path)?;
     let folder = path.parent().unwrap_or(Path::new(""));
@@ -171,13 +159,15 @@ pub fn read_files(path: &Path) -> Result<(PathBuf, ClusterPlan, Option<RunRecord
 /// # Panics
 ///
 /// Panics if the text is not a possible plan, or the run is not valid. The message describes the problem.
+#[cfg(feature = "built-in")]
 pub fn assert_valid(plan: &str) {
-    let plan: ClusterPlan = serde_json::from_slice(plan.as_bytes())
+    let plan: RunSpec = serde_json::from_slice(plan.as_bytes())
         .unwrap_or_else(|error| panic!("the text is not a plan: {error}"));
-    let experiment =
-        Experiment::from_plan(&plan).unwrap_or_else(|error| panic!("the plan cannot run: {error}"));
-    let outcome = experiment.run(&plan);
-    let account = RunSummary {
+    let experiment = TestedSystem::implied()
+        .experiment_of(&plan)
+        .unwrap_or_else(|error| panic!("the plan cannot run: {error}"));
+    let outcome = experiment.execute(&plan);
+    let account = squall_engine::trial::run_summary::ResultSummary {
         config: &plan.config,
         seed: plan.seed,
         outcome: &outcome,
@@ -185,10 +175,10 @@ pub fn assert_valid(plan: &str) {
         shrunk: None,
         story: None,
     };
-    assert!(outcome.verdict == Verdict::Valid, "{account}");
+    assert!(outcome.verdict() == Verdict::Valid, "{account}");
 }
 
-fn read_plan(path: &Path) -> Result<ClusterPlan, ReplayError> {
+fn read_plan(path: &Path) -> Result<RunSpec, ReplayError> {
     /// The field of a plan that holds the version of its format.
     #[derive(serde::Deserialize)]
     struct PlanHead {
@@ -196,18 +186,18 @@ fn read_plan(path: &Path) -> Result<ClusterPlan, ReplayError> {
     }
     let bytes = read_bytes(path, "a plan")?;
     serde_json::from_slice(&bytes).map_err(|error| match serde_json::from_slice::<PlanHead>(&bytes) {
-        Ok(PlanHead { schema }) if schema != squall_engine::trial::plan::SCHEMA => {
+        Ok(PlanHead { schema }) if !(1..=SCHEMA_LATEST).contains(&schema) => {
             let source =
                 ExperimentError::InvalidPlan(squall_engine::trial::InvalidPlan::Schema { found: schema });
             ReplayError::Impossible { path: path.to_owned(), source }
         }
-        _ => malformed(path, &error, "a plan"),
+        _ => ReplayError::malformed(path, &error, "a plan"),
     })
 }
 
 fn read_json<T: serde::de::DeserializeOwned>(path: &Path, what: &'static str) -> Result<T, ReplayError> {
     let bytes = read_bytes(path, what)?;
-    serde_json::from_slice(&bytes).map_err(|error| malformed(path, &error, what))
+    serde_json::from_slice(&bytes).map_err(|error| ReplayError::malformed(path, &error, what))
 }
 
 fn read_bytes(path: &Path, what: &'static str) -> Result<Vec<u8>, ReplayError> {
@@ -219,28 +209,15 @@ fn read_bytes(path: &Path, what: &'static str) -> Result<Vec<u8>, ReplayError> {
     fs::read(path).map_err(unreadable)
 }
 
-fn malformed(path: &Path, error: &serde_json::Error, what: &'static str) -> ReplayError {
-    let (line, column) = (error.line(), error.column());
-    let text = error.to_string();
-    let position = format!(" at line {line} column {column}");
-    let message = text.strip_suffix(&position).unwrap_or(&text).to_owned();
-    ReplayError::Malformed { path: path.to_owned(), line, column, message, what }
-}
-
-/// Compares a run with the stored record of the same plan.
+/// Compares a run of this system with the stored record of the same plan.
 #[doc(hidden)]
-pub fn compare(record: Option<&RunRecord>, outcome: &Outcome) -> Comparison {
-    compare_for(&TestedSystem::implied(), record, outcome)
-}
-
-/// Does the same as [`compare`] for a run of this system.
-pub fn compare_for(system: &TestedSystem, record: Option<&RunRecord>, outcome: &Outcome) -> Comparison {
+pub fn compare_for(system: &TestedSystem, record: Option<&RunRecord>, outcome: &RunResult) -> Comparison {
     let Some(record) = record else { return Comparison::NothingStored };
     let stored = &record.run;
-    if stored.digest == outcome.digest && stored.verdict == outcome.verdict {
+    if stored.digest == outcome.digest && stored.verdict == outcome.verdict() {
         return Comparison::Same;
     }
-    let verdicts = match (stored.verdict, outcome.verdict) {
+    let verdicts = match (stored.verdict, outcome.verdict()) {
         (Verdict::Invalid, Verdict::Invalid) => "it still fails".to_owned(),
         (Verdict::Invalid, now) => format!("it no longer fails: the verdict is {now}, not invalid"),
         (was, now) if was != now => format!("the verdict is {now}, not {was}"),
@@ -254,4 +231,15 @@ pub fn compare_for(system: &TestedSystem, record: Option<&RunRecord>, outcome: &
     }
     let stored = &record.build;
     Comparison::OtherBuild(format!("the run differs from the stored one of build {stored}; {difference}"))
+}
+
+impl ReplayError {
+    /// Returns the error for a file that the JSON parser refuses.
+    pub(crate) fn malformed(path: &Path, error: &serde_json::Error, what: &'static str) -> Self {
+        let (line, column) = (error.line(), error.column());
+        let text = error.to_string();
+        let position = format!(" at line {line} column {column}");
+        let message = text.strip_suffix(&position).unwrap_or(&text).to_owned();
+        Self::Malformed { path: path.to_owned(), line, column, message, what }
+    }
 }

@@ -7,11 +7,9 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::Value as Json;
-use squall_checker::{CheckOutcome, Verdict};
-use squall_engine::trial::Outcome;
+use squall_engine::facts::{self, Finding, Unmet};
+use squall_engine::trial::RunResult;
 
-/// The beginning of the name of a check that stands for an assertion. It is vacuous if the assertion was not met.
-pub const ASSERTION_CHECK: &str = "the assertion ";
 /// The most assertions that are remembered.
 const ASSERTIONS_MAX: usize = 10_000;
 /// The most characters of an assertion's details that a failure shows.
@@ -54,17 +52,17 @@ enum AssertType {
 /// What the programs of a run have asserted and signalled.
 #[derive(Debug, Default)]
 pub(crate) struct Assertions {
-    /// The assertions that must hold or be reached at least once, by the names of their checks: what is missing, if anything.
-    wanted: BTreeMap<String, Option<String>>,
+    /// The assertions that must hold or be reached at least once, by their messages: what is missing, if anything.
+    wanted: BTreeMap<String, Option<Unmet>>,
     /// True when a program has signalled `setup_complete`.
     pub(crate) is_set_up: bool,
 }
 
 impl Assertions {
-    fn want(&mut self, name: String, missing: Option<String>) {
+    fn want(&mut self, name: String, missing: Option<Unmet>) {
         if self.wanted.len() < ASSERTIONS_MAX || self.wanted.contains_key(&name) {
-            let known = self.wanted.entry(name).or_insert_with(|| missing.clone());
-            *known = known.take().and(missing);
+            let known = self.wanted.entry(name).or_insert(missing);
+            *known = known.and(missing);
         }
     }
 
@@ -75,9 +73,9 @@ impl Assertions {
         let Assertion { hit, must_hit, assert_type, message, condition, details } = line.antithesis_assert?;
         let is_sometimes = assert_type == AssertType::Sometimes;
         if is_sometimes || must_hit {
-            let missing = if is_sometimes { "never held" } else { "was never reached" };
+            let missing = if is_sometimes { Unmet::NeverHeld } else { Unmet::NeverReached };
             let is_met = hit && (condition || !is_sometimes);
-            self.want(format!("{ASSERTION_CHECK}{message:?}"), (!is_met).then(|| missing.into()));
+            self.want(message.clone(), (!is_met).then_some(missing));
         }
         let is_broken = match assert_type {
             AssertType::Always => hit && !condition,
@@ -93,38 +91,33 @@ impl Assertions {
         is_broken.then(|| format!("broke its assertion {message:?}{details}"))
     }
 
-    /// Returns a sentence for each assertion that has not held, or was not reached.
-    fn unmet(&self) -> impl Iterator<Item = String> {
-        self.wanted.iter().filter_map(|(name, missing)| Some(format!("{name} {}", missing.as_ref()?)))
+    /// Adds a finding for each assertion to the result of the run.
+    pub(crate) fn complete(&self, outcome: &mut RunResult) {
+        if self.wanted.len() == ASSERTIONS_MAX {
+            outcome.findings.add(Finding::remark(format!(
+                "only the first {ASSERTIONS_MAX} assertions are listed if they are not met"
+            )));
+        }
+        self.add_findings(outcome);
     }
 
-    /// Adds a check for each assertion to the outcome of the run, and a remark for each that was not met.
-    pub(crate) fn complete(&self, outcome: &mut Outcome) {
-        outcome.remarks.extend(self.unmet());
-        if self.wanted.len() == ASSERTIONS_MAX {
+    fn add_findings(&self, outcome: &mut RunResult) {
+        for (message, unmet) in &self.wanted {
             outcome
-                .remarks
-                .push(format!("only the first {ASSERTIONS_MAX} assertions are listed if they are not met"));
+                .findings
+                .add(Finding::Assertion(facts::Assertion { message: message.clone(), unmet: *unmet }));
         }
-        outcome.checks.extend(self.wanted.iter().map(|(name, missing)| CheckOutcome {
-            check: name.clone(),
-            verdict: if missing.is_some() { Verdict::Vacuous } else { Verdict::Valid },
-            violations: Vec::new(),
-            reason: missing.clone(),
-            partitions: Vec::new(),
-        }));
     }
 }
 
 /// Lets the assertions that another branch of a run has met count in this outcome.
-pub(crate) fn merge_assertions(outcome: &mut Outcome, other: &Outcome) {
+pub(crate) fn merge_assertions(outcome: &mut RunResult, other: &RunResult) {
     let mut all = Assertions::default();
-    let checks =
-        outcome.checks.iter().chain(&other.checks).filter(|check| check.check.starts_with(ASSERTION_CHECK));
-    checks.for_each(|check| all.want(check.check.clone(), check.reason.clone()));
-    outcome.checks.retain(|check| !check.check.starts_with(ASSERTION_CHECK));
-    outcome.remarks.retain(|remark| !remark.starts_with(ASSERTION_CHECK));
-    all.complete(outcome);
+    for assertion in outcome.findings.assertions().chain(other.findings.assertions()) {
+        all.want(assertion.message.clone(), assertion.unmet);
+    }
+    outcome.findings.0.retain(|finding| !matches!(finding, Finding::Assertion(_)));
+    all.add_findings(outcome);
 }
 
 #[cfg(test)]
@@ -156,7 +149,11 @@ mod tests {
     #[test]
     fn what_has_not_happened_is_named() {
         let mut assertions = Assertions::default();
-        let unmet = |assertions: &Assertions| assertions.unmet().collect::<Vec<_>>();
+        let unmet = |assertions: &Assertions| {
+            let mut result = RunResult::empty(Vec::new());
+            assertions.complete(&mut result);
+            result.findings.remarks()
+        };
         for kind in ["always", "sometimes", "reachability"] {
             assertions.note(&line(kind, true, false, false));
         }

@@ -7,7 +7,8 @@ use std::fmt;
 use std::time::Duration;
 
 use squall_checker::Spec;
-use squall_engine::driven::RequestId;
+use squall_engine::driven::{Blame, RequestId};
+use squall_engine::facts::GapCause;
 use squall_workloads::OpError;
 
 use crate::calls::{Call, Reply, shortened};
@@ -15,7 +16,7 @@ use crate::client_connections::{ClientConnection, KeptConnections, closed};
 use crate::client_protocol::ClientProtocol;
 use crate::http_client::{HttpStep, keeps_connection};
 use crate::machine::{Machine, MachineProgram};
-use crate::program_run::CLIENT_OUTPUT;
+
 use crate::served_workloads::{OpOf, ServedWorkload};
 use crate::{line_client, redis_client};
 
@@ -94,7 +95,12 @@ impl<W: ServedWorkload> WorkloadClients<W> {
             Reply::Info(text) => return Err(OpError::Indeterminate(text)),
             Reply::Unusable(complaint) => complaint,
         };
-        machine.fail(CLIENT_OUTPUT, format!("has a client that {complaint}"));
+        // The system under test is not to blame for the output of its client.
+        machine.fail_for(
+            Blame::Gap(GapCause::Client),
+            "client-output",
+            format!("has a client that {complaint}"),
+        );
         Err(OpError::Indeterminate(complaint))
     }
 }

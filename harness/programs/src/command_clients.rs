@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use squall_checker::ProcessId;
 use squall_conductor::End;
+use squall_engine::driven::Blame;
 use squall_engine::driven::RequestId;
 use squall_workloads::OpError;
 use squall_workloads::test_commands::{CommandEnd, CommandKind, CommandSpec, RunCommand};
@@ -19,8 +20,6 @@ use crate::program_run::ProgramRun;
 const RETRY: Duration = Duration::from_millis(5);
 /// The code that stands for the end of a command by a signal, together with the number of the signal, as in shells.
 const KILLED: i32 = 128;
-/// The name of the failure that ends a run whose `first_` command has failed.
-pub(crate) const FIRST_FAILED: &str = "first-command";
 
 /// The settings under which the commands of a run begin and end.
 #[derive(Clone, Copy, Debug, Default)]
@@ -174,7 +173,12 @@ impl Ticket {
             gate.failure.get_or_insert_with(|| (Arc::clone(&self.name), end.clone()));
         }
         if end.code != 0 && self.kind == CommandKind::First {
-            machine.fail(FIRST_FAILED, format!("ran {}, which exited with code {}", self.name, end.code));
+            // The branch makes the violation from the failure that the gate has.
+            machine.fail_for(
+                Blame::Elsewhere,
+                "first-command",
+                format!("ran {}, which exited with code {}", self.name, end.code),
+            );
         }
         Ok(Some(end))
     }

@@ -6,7 +6,9 @@
 use std::sync::Arc;
 
 use squall_checker::{Check, ProcessId, Verdict};
-use squall_engine::trial::{Outcome, Plan, RunConfig, RunOptions};
+use squall_engine::facts::Finding;
+use squall_engine::trial::RunContext;
+use squall_engine::trial::{RunOptions, RunResult, RunSettings, RunSpec};
 use squall_workloads::test_commands::{
     CommandEnd, CommandKind, CommandSpec, CommandStep, RunCommand, TestCommands, failed_command,
 };
@@ -15,7 +17,7 @@ use squall_workloads::{ClientScript, Decide, Encoded, IssueContext, ScriptSize, 
 
 use super::ServerSystem;
 use crate::assertions::merge_assertions;
-use crate::command_clients::{CommandClients, FIRST_FAILED, Gate, GateRules};
+use crate::command_clients::{CommandClients, Gate, GateRules};
 
 /// The time that servers have after the last fault and before a `finally_` command, in simulated milliseconds.
 const CONVERGENCE_MS: u64 = 5_000;
@@ -44,9 +46,9 @@ impl ServerSystem {
     pub(crate) fn run_commands(
         &self,
         commands: &TestCommands,
-        plan: &Plan<CommandStep>,
-        options: RunOptions,
-    ) -> Outcome {
+        plan: &RunSpec<CommandStep>,
+        context: &RunContext,
+    ) -> RunResult {
         let mut plan = plan.clone();
         plan.config.nodes += u32::from(self.cluster.has_test_machine());
         let waits_for_setup = *self
@@ -56,16 +58,16 @@ impl ServerSystem {
         let limit_ms = u64::try_from(self.cluster.command_timeout.as_millis()).expect("a bounded time");
         let setup_ms = waits_for_setup.then_some(limit_ms);
         let (first, endings) = commands.frame(&plan.script, &Decide::new(plan.key));
-        let run = |last| self.run_branch(commands, (first.clone(), last), setup_ms, &plan, options).0;
+        let run = |last| self.run_branch(commands, (first.clone(), last), setup_ms, &plan, context).0;
         let mut endings = endings.into_iter();
         let mut outcome = run(endings.next());
         for last in endings {
-            if outcome.verdict > Verdict::Vacuous {
+            if outcome.verdict() > Verdict::Vacuous {
                 break;
             }
             let mut other = run(Some(last));
             // A branch that fails is shown, and else one that counts.
-            if other.verdict != Verdict::Vacuous {
+            if other.verdict() != Verdict::Vacuous {
                 std::mem::swap(&mut outcome, &mut other);
             }
             outcome.processor_time += other.processor_time;
@@ -76,11 +78,11 @@ impl ServerSystem {
     }
 
     /// Starts the cluster without commands and faults. Returns true if it signals `setup_complete` soon.
-    fn signals_setup(&self, commands: &TestCommands, plan: &Plan<CommandStep>) -> bool {
-        let RunConfig { mode, nodes, clients, .. } = plan.config.clone();
-        let idle = Plan {
+    fn signals_setup(&self, commands: &TestCommands, plan: &RunSpec<CommandStep>) -> bool {
+        let RunSettings { mode, nodes, clients, .. } = plan.config.clone();
+        let idle = RunSpec {
             key: 0,
-            config: RunConfig { mode, nodes, clients, duration_ms: 1, ..RunConfig::default() },
+            config: RunSettings { mode, nodes, clients, duration_ms: 1, ..RunSettings::default() },
             faults: Vec::new(),
             schedule: None,
             lost_messages: Vec::new(),
@@ -89,7 +91,7 @@ impl ServerSystem {
         };
         let options =
             RunOptions { simulator: squall_engine::trial::Simulator::EventLoop, ..RunOptions::default() };
-        self.run_branch(commands, (None, None), Some(PROBE_EXTRA_MS), &idle, options).1
+        self.run_branch(commands, (None, None), Some(PROBE_EXTRA_MS), &idle, &options.into()).1
     }
 
     /// Runs a plan with this first and last command. With `setup_ms`, they wait that long for `setup_complete`. Returns the
@@ -99,9 +101,9 @@ impl ServerSystem {
         commands: &TestCommands,
         (first, last): (Option<Arc<str>>, Option<Arc<str>>),
         setup_ms: Option<u64>,
-        plan: &Plan<CommandStep>,
-        options: RunOptions,
-    ) -> (Outcome, bool) {
+        plan: &RunSpec<CommandStep>,
+        context: &RunContext,
+    ) -> (RunResult, bool) {
         let has_test_machine = self.cluster.has_test_machine();
         let gate = Gate::new(GateRules {
             waits_for_setup: setup_ms.is_some(),
@@ -114,24 +116,24 @@ impl ServerSystem {
         let branch = Branch { commands: commands.clone(), first, last, gate: gate.clone(), rules };
         let of_clients = gate.clone();
         let mut outcome =
-            self.run(&branch, plan, options, move |programs| CommandClients::new(&of_clients, programs));
+            self.run(&branch, plan, context, move |programs| CommandClients::new(&of_clients, programs));
         let mut state = gate.lock();
-        outcome.remarks.append(&mut state.remarks);
+        outcome.findings.add_remarks(state.remarks.drain(..));
         if setup_ms.is_some() && !state.has_begun {
             let text = "; no program has signalled setup_complete, for which the test commands wait";
-            outcome
-                .violations
-                .iter_mut()
-                .filter(|one| one.check == "start")
-                .for_each(|one| one.message += text);
+            for finding in &mut outcome.findings.0 {
+                if let Finding::Violation { violation, .. } = finding
+                    && violation.check == "start"
+                {
+                    violation.message += text;
+                }
+            }
         }
         // The history lacks the `first_` command, and those whose client was cut off or had crashed.
         if let Some((name, end)) = state.failure.take()
-            && outcome.violations.iter().all(|violation| violation.check != "commands")
+            && outcome.findings.violations().all(|violation| violation.check != "commands")
         {
-            outcome.violations.retain(|violation| violation.kind != FIRST_FAILED);
-            outcome.violations.insert(0, failed_command(&name, &end));
-            outcome.verdict = Verdict::Invalid;
+            outcome.findings.0.insert(0, failed_command(&name, &end).into());
         }
         (outcome, state.has_begun)
     }

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
 
-use squall_checker::Verdict;
 use squall_conductor::LaunchError;
-use squall_engine::trial::Outcome;
+use squall_engine::facts::GapCause;
+use squall_engine::trial::RunResult;
 
 /// The gaps that the nodes of a run have found.
 #[derive(Debug, Default)]
@@ -45,14 +45,9 @@ impl Gaps {
         lock(&self.remarks).insert(sentence);
     }
 
-    /// Takes the verdict from a run that has gaps. Its violations may follow from the end of the program.
-    pub(crate) fn complete(&self, outcome: &mut Outcome) {
-        outcome.remarks.extend(lock(&self.remarks).iter().cloned());
-        let sentences = lock(&self.fatal);
-        if !sentences.is_empty() {
-            outcome.verdict = Verdict::Unknown;
-            outcome.violations.clear();
-            outcome.remarks.splice(0..0, sentences.iter().cloned());
-        }
+    /// Adds the gaps to the findings of a run. Its violations may follow from the end of the program.
+    pub(crate) fn complete(&self, outcome: &mut RunResult) {
+        outcome.findings.add_remarks(lock(&self.remarks).iter().cloned());
+        outcome.findings.add_gaps(GapCause::NotSimulated, lock(&self.fatal).iter().cloned());
     }
 }

@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use squall_conductor::{
-    DiskConditions, DiskRules, FileDamage, Program, SealedMachine, SpanKind, StallChoice, Stalls, Tearing,
+    DiskConditions, DiskRules, FileDamage, Program, SealedMachine, StallChoice, Stalls, Tearing,
 };
+use squall_engine::facts::{Happening, WaitReason};
 use squall_engine::nemesis::{Action, DiskEffect, DiskLoss, Family, Fault, FaultId};
-use squall_engine::sim::{MachineReport, Machines};
-use squall_engine::trial::{Plan, RunOptions};
+use squall_engine::nemesis::{CueEvent, ServerFault};
+use squall_engine::sim::{MachineNews, ServerMachines};
+use squall_engine::trial::{RunOptions, RunSpec};
 use squall_workloads::Decide;
 
 use crate::cluster_file::ClusterFile;
@@ -56,7 +58,7 @@ struct NodeHardware {
 impl Hardware {
     pub(crate) fn new<T>(
         run: &Arc<ProgramRun>,
-        plan: &Plan<T>,
+        plan: &RunSpec<T>,
         options: RunOptions,
         cluster: Option<&ClusterFile>,
     ) -> Arc<Self> {
@@ -71,7 +73,7 @@ impl Hardware {
                 .faults
                 .iter()
                 .flat_map(|fault| &fault.on)
-                .any(|on| on.event.starts_with("log ")),
+                .any(|on| matches!(on.event, CueEvent::Line { .. })),
             actions: operator.map(|operator| operator.actions()).unwrap_or_default(),
             servers,
             traffic: Mutex::new(Traffic::new(servers)),
@@ -148,15 +150,19 @@ impl Hardware {
     }
 }
 
-impl Machines for Hardware {
-    fn supports(&self, fault: &Fault) -> bool {
-        if let Some((action, _)) = Action::of(fault).filter(|(action, _)| !self.actions.contains(action)) {
-            let name = action.name();
+impl ServerMachines for Hardware {
+    fn supports_server_fault(&self, fault: &ServerFault) -> bool {
+        let is_possible = fault.action().is_some_and(|action| self.actions.contains(&action));
+        if !is_possible {
+            let name = fault.name();
             self.run.gaps.remark(format!(
                 "the fault {name} did not happen: it needs simulated time, and its command in [operator]"
             ));
-            return false;
         }
+        is_possible
+    }
+
+    fn supports(&self, fault: &Fault) -> bool {
         match fault.family() {
             Family::Disk => self.file_system.is_some() && self.run.real_time.is_none(),
             Family::Clock => self.run.real_time.is_none(),
@@ -190,7 +196,7 @@ impl Machines for Hardware {
         self.change(server, |own| own.stalls = stalls);
     }
 
-    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<String> {
+    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<Happening> {
         self.traffic().forget(server);
         let tearing = match (loss, self.file_system) {
             (DiskLoss::Nothing, _) | (_, None) => return Vec::new(),
@@ -210,10 +216,7 @@ impl Machines for Hardware {
             )),
             Err(error) => gaps.note(format!("the power loss of n{node} was not simulated: {error}")),
         }
-        let with_text = |(words, text): (String, String)| {
-            if text.is_empty() { words } else { format!("{words}: {text}") }
-        };
-        machine.take_losses().into_iter().map(with_text).collect()
+        machine.take_lost_changes().into_iter().map(Happening::Lost).collect()
     }
 
     fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {
@@ -232,32 +235,41 @@ impl Machines for Hardware {
         })
     }
 
-    fn begin_action(&self, server: usize, fault: FaultId, action: Action) -> bool {
-        server < self.servers as usize
-            && self.machines().entry(server).or_default().agenda.begin(fault, action)
+    fn begin(&self, server: usize, id: FaultId, fault: &ServerFault) -> bool {
+        let Some(action) = fault.action().filter(|_| server < self.servers as usize) else { return false };
+        self.machines().entry(server).or_default().agenda.begin(id, action)
     }
 
-    fn end_action(&self, server: usize, fault: FaultId) {
-        self.machines().get_mut(&server).into_iter().for_each(|own| own.agenda.end(fault));
+    fn end(&self, server: usize, id: FaultId) {
+        if let Some(own) = self.machines().get_mut(&server) {
+            own.agenda.end(id);
+        }
     }
 
     fn likely_leader(&self) -> Option<usize> {
         self.traffic().hub()
     }
 
-    fn take_report(&self, server: usize) -> MachineReport {
-        let mut report = MachineReport::default();
-        if let Some(activity) = self.machine(server).map(|machine| machine.take_activity()) {
-            (report.is_disk_disturbed, report.disk_error) = (activity.is_disk_disturbed, activity.disk_error);
-            (report.has_begun_sync, report.is_syncing) = (activity.has_begun_sync, activity.is_syncing);
-            (report.has_renamed, report.has_synced_after_stall) =
-                (activity.has_renamed, activity.has_synced_after_stall);
-            report.has_stalled = activity.spans.iter().any(|span| span.kind == SpanKind::Stall);
-            let kind = |kind| if kind == SpanKind::Sync { "sync" } else { "stall" };
-            report.spans = activity.spans.into_iter().map(|span| (kind(span.kind), span.words)).collect();
-        }
-        report.lines =
+    fn take_news(&self, server: usize) -> MachineNews {
+        let lines =
             self.machines().get_mut(&server).map(|own| std::mem::take(&mut own.lines)).unwrap_or_default();
-        report
+        let Some(machine) = self.machine(server) else {
+            return MachineNews { lines, ..MachineNews::default() };
+        };
+        let (waits, disk_error) = (machine.take_waits(), machine.take_disk_error());
+        let activity = machine.take_activity();
+        MachineNews {
+            is_disk_disturbed: activity.is_disk_disturbed,
+            disk_error: disk_error.map(Happening::DiskError),
+            has_stalled: waits
+                .iter()
+                .any(|wait| matches!(wait.reason, WaitReason::Stall { is_by_fault: true, .. })),
+            events: waits.into_iter().map(Happening::Wait).collect(),
+            lines,
+            has_begun_sync: activity.has_begun_sync,
+            has_synced_after_stall: activity.has_synced_after_stall,
+            is_syncing: activity.is_syncing,
+            has_renamed: activity.has_renamed,
+        }
     }
 }

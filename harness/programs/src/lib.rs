@@ -9,7 +9,6 @@
 
 mod assertion_file;
 mod assertions;
-mod call_record;
 mod calls;
 mod client_connections;
 mod client_protocol;
@@ -18,10 +17,9 @@ mod cluster_file;
 mod command_clients;
 mod command_run;
 mod connection;
-mod debugger;
 mod disk_keys;
 mod errand;
-mod figures;
+
 mod gaps;
 mod hardware;
 mod http_client;
@@ -38,6 +36,7 @@ mod node;
 mod node_program;
 mod operator;
 mod own_network;
+mod packed;
 mod packets;
 mod payloads;
 mod peers;
@@ -67,9 +66,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use squall_conductor::{Command, check_own_addresses, self_check};
-use squall_engine::driven::{Boot, driven};
+use squall_engine::driven::{Boot, Driven, driven};
 use squall_engine::trial::{
-    MAELSTROM_MODE, Outcome, Plan, RunOptions, SERVERS_MODE, Simulator, SystemUnderTest,
+    RunContext, RunOptions, RunResult, RunSpec, Simulator, SystemMode, SystemUnderTest,
 };
 use squall_workloads::test_commands::TestCommands;
 use squall_workloads::{
@@ -77,18 +76,12 @@ use squall_workloads::{
     SetWorkload, Transactions, Workload,
 };
 
-#[doc(hidden)]
-pub use assertions::ASSERTION_CHECK;
-#[doc(hidden)]
-pub use call_record::{RecordedCall, record_calls};
 use clients::{Clients, WorkloadClients};
 pub use cluster_file::{ClusterFile, ClusterFileError};
-#[doc(hidden)]
-pub use debugger::with_debugger;
-#[doc(hidden)]
-pub use figures::{Figures, Quantiles};
+
 use hardware::Hardware;
 pub use maelstrom_tests::MaelstromTestSystem;
+use packed::{AnyClients, NewClients, Packed};
 use ports::Ports;
 use program_run::ProgramRun;
 use readiness::Readiness;
@@ -99,7 +92,14 @@ use server_node::ServerNode;
 use server_run::ServerRun;
 use setup::Setup;
 #[doc(hidden)]
-pub use sights::line_shape;
+pub use squall_engine::compat::runs::{record_calls, with_debugger};
+#[doc(hidden)]
+pub use squall_engine::compat::sentences::ASSERTION_CHECK;
+#[doc(hidden)]
+pub use squall_engine::facts::line_shape;
+use squall_engine::released_run_functions;
+#[doc(hidden)]
+pub use squall_engine::trial::RecordedCall;
 
 /// A cluster of programs that speak Maelstrom's protocol.
 #[derive(Clone)]
@@ -131,7 +131,7 @@ impl MaelstromSystem {
 
 impl SystemUnderTest<MaelstromWorkload> for MaelstromSystem {
     fn mode(&self) -> String {
-        MAELSTROM_MODE.into()
+        SystemMode::Maelstrom.into()
     }
 
     fn nodes(&self) -> u32 {
@@ -143,13 +143,15 @@ impl SystemUnderTest<MaelstromWorkload> for MaelstromSystem {
         nodes > 0
     }
 
-    fn run(
+    released_run_functions!(MaelstromWorkload);
+
+    fn run_spec(
         &self,
         workload: &MaelstromWorkload,
-        plan: &Plan<<MaelstromWorkload as Workload>::Step>,
-        options: RunOptions,
-    ) -> Outcome {
-        self.run_test(&MaelstromTest::first_revision(*workload), plan, options)
+        plan: &RunSpec<<MaelstromWorkload as Workload>::Step>,
+        context: &RunContext,
+    ) -> RunResult {
+        self.run_test(&MaelstromTest::first_revision(*workload), plan, context)
     }
 
     fn default_simulator(&self) -> Simulator {
@@ -157,8 +159,8 @@ impl SystemUnderTest<MaelstromWorkload> for MaelstromSystem {
     }
 }
 
-/// Returns the options of a run of programs, after checking that this machine can have such a run.
-fn program_options(options: RunOptions, is_in_real_time: bool) -> RunOptions {
+/// Returns the context of a run of programs, after checking that this machine can have such a run.
+fn program_context(context: &RunContext, is_in_real_time: bool) -> RunContext {
     static IS_ABLE: OnceLock<Result<(), String>> = OnceLock::new();
     if !is_in_real_time {
         let is_able = IS_ABLE.get_or_init(|| self_check().map_err(|error| error.to_string()));
@@ -168,7 +170,9 @@ fn program_options(options: RunOptions, is_in_real_time: bool) -> RunOptions {
     }
     // A run ends when a program fails: later errors of clients would only follow from that. A run that cannot be repeated must be
     // recorded at once.
-    RunOptions { until_breach: true, trace: options.trace || is_in_real_time, ..options }
+    let options =
+        RunOptions { until_breach: true, trace: context.options.trace || is_in_real_time, ..context.options };
+    RunContext { options, ..context.clone() }
 }
 
 /// A cluster of servers that speak TCP.
@@ -240,10 +244,26 @@ impl ServerSystem {
     fn run<C: Clients, W: Workload<Spec = C::Spec> + Clone>(
         &self,
         workload: &W,
-        plan: &Plan<W::Step>,
-        options: RunOptions,
+        plan: &RunSpec<W::Step>,
+        context: &RunContext,
         clients: impl Fn(&Arc<ProgramRun>) -> C + Send + Sync + 'static,
-    ) -> Outcome {
+    ) -> RunResult {
+        let clients =
+            move |programs: &Arc<ProgramRun>| -> Box<dyn AnyClients> { Box::new(clients(programs)) };
+        self.run_servers(&plan.without_script(), context, Box::new(clients), &|system, context| {
+            system.run_translated(workload, plan, context, Packed::new, Packed::into_inner)
+        })
+    }
+
+    /// Sets up the servers of a plan, lets `simulate` run them, and adds what they have shown. It knows no workload, so that the
+    /// simulation of servers is compiled once.
+    fn run_servers(
+        &self,
+        plan: &RunSpec<()>,
+        context: &RunContext,
+        clients: NewClients,
+        simulate: &dyn Fn(&Driven<ServerNode>, &RunContext) -> RunResult,
+    ) -> RunResult {
         let data = self
             .is_in_real_time
             .then(|| tempfile::Builder::new().prefix("squall-servers-").tempdir())
@@ -258,9 +278,9 @@ impl ServerSystem {
         let ports = ports.unwrap_or_else(|error| panic!("the servers have no ports: {error}"));
         let duties = (1..=nodes).map(|node| (node, self.cluster.duty(node, &ports)));
         let readiness = Arc::new(Readiness::new(duties, &self.cluster.life_cycle));
-        let programs = ProgramRun::new(self.is_in_real_time);
-        let options = program_options(options, self.is_in_real_time);
-        let hardware = Hardware::new(&programs, plan, options, Some(&self.cluster));
+        let programs = ProgramRun::new(self.is_in_real_time, context);
+        let context = program_context(context, self.is_in_real_time);
+        let hardware = Hardware::new(&programs, plan, context.options, Some(&self.cluster));
         let run = Arc::new(ServerRun {
             cluster: Arc::clone(&self.cluster),
             programs: Arc::clone(&programs),
@@ -274,9 +294,9 @@ impl ServerSystem {
             hardware: Arc::clone(&hardware),
         });
         let start = move |boot: Boot<()>| ServerNode::new(&boot, &run, clients(&run.programs));
-        let system = driven(nodes, start).ordered_links().on_machines(hardware);
+        let system = driven(nodes, start).ordered_links().with_machines(hardware);
         let system = system.serving(self.cluster.servers, self.cluster.life_cycle.ready_timeout);
-        readiness.complete(programs.complete(system.run(workload, plan, options)))
+        readiness.complete(programs.complete(simulate(&system, &context)))
     }
 }
 
@@ -285,12 +305,12 @@ impl ServerSystem {
     fn run_calls<W: ServedWorkload>(
         &self,
         workload: &W,
-        plan: &Plan<W::Step>,
-        options: RunOptions,
-    ) -> Outcome {
+        plan: &RunSpec<W::Step>,
+        context: &RunContext,
+    ) -> RunResult {
         let (own, protocol) = (workload.clone(), self.cluster.protocol().clone());
         let timeout = Duration::from_millis(plan.config.timeout_ms);
-        self.run(workload, plan, options, move |_| {
+        self.run(workload, plan, context, move |_| {
             WorkloadClients::new(own.clone(), protocol.clone(), timeout)
         })
     }
@@ -301,7 +321,7 @@ macro_rules! test_servers {
     ($($workload:ty: $run:ident),*) => {$(
         impl SystemUnderTest<$workload> for ServerSystem {
             fn mode(&self) -> String {
-                SERVERS_MODE.into()
+                SystemMode::Servers.into()
             }
 
             fn nodes(&self) -> u32 {
@@ -312,13 +332,15 @@ macro_rules! test_servers {
                 nodes == self.cluster.nodes
             }
 
-            fn run(
+            released_run_functions!($workload);
+
+            fn run_spec(
                 &self,
                 workload: &$workload,
-                plan: &Plan<<$workload as Workload>::Step>,
-                options: RunOptions,
-            ) -> Outcome {
-                self.$run(workload, plan, options)
+                plan: &RunSpec<<$workload as Workload>::Step>,
+                context: &RunContext,
+            ) -> RunResult {
+                self.$run(workload, plan, context)
             }
 
             fn default_simulator(&self) -> Simulator {

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use squall_conductor::{Command, SealedMachine};
+use squall_engine::driven::Blame;
 
 use crate::assertion_file::AssertionFile;
 use crate::client_protocol::Words;
@@ -64,7 +65,7 @@ pub(crate) struct Machine {
     /// True if a program may have sent something since the connections were read.
     pub(crate) may_have_sent: bool,
     /// A failure of a program besides its end: a broken assertion.
-    failure: Option<(&'static str, String)>,
+    failure: Option<(Blame, &'static str, String)>,
 }
 
 impl Machine {
@@ -223,7 +224,7 @@ impl Machine {
         }
         for line in running.assertions.take_lines() {
             if let Some(broken) = self.run.programs.note_assertion(&line) {
-                self.failure.get_or_insert(("assertion", broken));
+                self.failure.get_or_insert((Blame::Node, "assertion", broken));
             }
         }
         (output, has_acted)
@@ -337,13 +338,18 @@ impl Machine {
     }
 
     /// Returns the failure of a program that still runs.
-    pub(crate) fn take_failure(&mut self) -> Option<(&'static str, String)> {
+    pub(crate) fn take_failure(&mut self) -> Option<(Blame, &'static str, String)> {
         self.failure.take()
     }
 
     /// Notes that a program which Squall needs has failed.
     pub(crate) fn fail(&mut self, kind: &'static str, text: String) {
-        self.failure.get_or_insert((kind, text));
+        self.fail_for(Blame::Node, kind, text);
+    }
+
+    /// Notes a failure for which the server may not be to blame.
+    pub(crate) fn fail_for(&mut self, blame: Blame, kind: &'static str, text: String) {
+        self.failure.get_or_insert((blame, kind, text));
     }
 
     /// Opens a connection to one of the server's two ports.

@@ -2,16 +2,16 @@
 
 use std::sync::{Arc, Mutex};
 
-use squall_checker::Verdict;
 use squall_engine::driven::driven;
+use squall_engine::released_run_functions;
 use squall_engine::sim::MessageCounts;
-use squall_engine::trial::{Outcome, Plan, RunOptions, Simulator, SystemUnderTest};
+use squall_engine::trial::{RunContext, RunResult, RunSpec, Simulator, SystemUnderTest};
 use squall_workloads::maelstrom::MaelstromStep;
 use squall_workloads::{Decide, MaelstromTest};
 
-use super::{MaelstromSystem, program_options};
+use super::{MaelstromSystem, program_context};
 use crate::hardware::Hardware;
-use crate::node::{FLOOD, Names, NodeRun, ProgramNode};
+use crate::node::{Names, NodeRun, ProgramNode};
 use crate::program_run::ProgramRun;
 
 /// A cluster of programs under a [`MaelstromTest`]. [`MaelstromSystem::for_tests`] creates it.
@@ -27,19 +27,19 @@ impl MaelstromSystem {
     pub(crate) fn run_test(
         &self,
         test: &MaelstromTest,
-        plan: &Plan<MaelstromStep>,
-        options: RunOptions,
-    ) -> Outcome {
+        plan: &RunSpec<MaelstromStep>,
+        context: &RunContext,
+    ) -> RunResult {
         let folder = tempfile::Builder::new().prefix("squall-nodes-").tempdir();
         let folder = folder
             .unwrap_or_else(|error| panic!("the nodes have no directory for their assertions: {error}"));
         let pace = test.pace();
         let names = Names { first: pace.map_or(1, |pace| pace.first_node), nodes: plan.config.nodes.into() };
-        let programs = ProgramRun::new(self.is_in_real_time);
+        let programs = ProgramRun::new(self.is_in_real_time, context);
         let run = Arc::new(NodeRun {
             test: test.clone(),
             command: (*self.command).clone(),
-            hardware: Hardware::new(&programs, plan, options, None),
+            hardware: Hardware::new(&programs, plan, context.options, None),
             programs,
             names,
             clients: plan.config.clients,
@@ -49,20 +49,15 @@ impl MaelstromSystem {
         });
         let of_nodes = Arc::clone(&run);
         let system = driven(plan.config.nodes, move |boot| ProgramNode::new(&boot, &of_nodes));
-        let system = system.server_latency(pace.map(|pace| pace.latency)).on_machines(run.hardware.clone());
+        let system = system.server_latency(pace.map(|pace| pace.latency)).with_machines(run.hardware.clone());
         let mut outcome =
-            system.run(test, &names.to_world(plan), program_options(options, self.is_in_real_time));
+            system.run_spec(test, &names.to_world(plan), &program_context(context, self.is_in_real_time));
         names.rename(&mut outcome);
         let transits = std::mem::take(&mut run.shared().transits).into_iter();
         outcome
             .messages
             .extend(transits.map(|(kind, sent)| (kind, MessageCounts { sent, ..Default::default() })));
-        // The user has chosen the rate and the topology, so many messages are no mistake of the program.
-        if pace.is_some() && matches!(&outcome.violations[..], [only] if only.kind == FLOOD) {
-            let text = outcome.violations.remove(0).message;
-            outcome.remarks.insert(0, format!("{text}; lower --rate or --time-limit"));
-            outcome.verdict = Verdict::Unknown;
-        }
+
         run.programs.complete(outcome)
     }
 }
@@ -80,8 +75,15 @@ impl SystemUnderTest<MaelstromTest> for MaelstromTestSystem {
         self.0.can_have(nodes)
     }
 
-    fn run(&self, test: &MaelstromTest, plan: &Plan<MaelstromStep>, options: RunOptions) -> Outcome {
-        self.0.run_test(test, plan, options)
+    released_run_functions!(MaelstromTest);
+
+    fn run_spec(
+        &self,
+        test: &MaelstromTest,
+        plan: &RunSpec<MaelstromStep>,
+        context: &RunContext,
+    ) -> RunResult {
+        self.0.run_test(test, plan, context)
     }
 
     fn default_simulator(&self) -> Simulator {

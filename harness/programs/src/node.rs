@@ -25,8 +25,9 @@ use crate::site::Site;
 
 pub(crate) use names::Names;
 use routing::Transit;
-pub(crate) use shared::{FLOOD, NodeRun};
+pub(crate) use shared::NodeRun;
 use shared::{OpenRequest, Shared};
+use squall_engine::driven::Blame;
 
 /// The time in which a node must answer `init` and `topology`, and that at Maelstrom's pace.
 const INIT_MAX: Duration = Duration::from_secs(5);
@@ -282,10 +283,14 @@ impl ProgramNode {
 
     /// Reports a failure of the program, with what it wrote last, and ends it.
     fn fail(&mut self, kind: &'static str, text: String, io: &mut Io<Self>) {
+        self.fail_for(Blame::Node, kind, text, io);
+    }
+
+    fn fail_for(&mut self, blame: Blame, kind: &'static str, text: String, io: &mut Io<Self>) {
         if self.stage == Stage::Ended {
             return;
         }
-        io.fail(kind, text + &self.program.stop());
+        io.fail_for(blame, kind, text + &self.program.stop());
         self.stage = Stage::Ended;
     }
 }

@@ -137,7 +137,11 @@ impl NodeProgram {
         let [output, errors] = match &mut self.running {
             Some(Running::Simulated(program)) => {
                 if self.log.as_ref().is_none_or(StreamLog::is_of_server) {
-                    self.run.debugger.iter().for_each(|stop| stop.offer(self.node, program));
+                    if let Some(stop) = &self.run.debugger
+                        && program.end().is_none()
+                    {
+                        stop.offer(self.node, || program.give_to_debugger());
+                    }
                 }
                 program.set_wall_offset_ns(now.wall_ahead_ns);
                 program.run(now.steady_ns());

@@ -1,12 +1,14 @@
 //! The bytes that servers exchange, as people read them.
 
+use squall_engine::facts::Excerpt;
+
 /// The most bytes that are looked at, and the most characters that are shown.
 const READ_BYTES_MAX: usize = 4_096;
 const SHOWN_CHARS_MAX: usize = 400;
 
 /// Returns the text in the bytes of a message: of HTTP its first line and its body, of Redis' protocol its words. A dot stands for
 /// bytes that are no text.
-pub(crate) fn payload_text(bytes: &[u8]) -> String {
+pub(crate) fn excerpt(bytes: &[u8]) -> Excerpt {
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(READ_BYTES_MAX)]);
     let text = of_http(&text).or_else(|| of_redis(&text)).unwrap_or_else(|| text.into());
     let mut shown: Vec<char> = Vec::new();
@@ -21,7 +23,12 @@ pub(crate) fn payload_text(bytes: &[u8]) -> String {
         }
     }
     let is_cut = shown.len() > SHOWN_CHARS_MAX || bytes.len() > READ_BYTES_MAX;
-    shown.into_iter().take(SHOWN_CHARS_MAX).chain(is_cut.then_some('…')).collect()
+    Excerpt { bytes: bytes.len(), text: shown.into_iter().take(SHOWN_CHARS_MAX).collect(), is_cut }
+}
+
+/// Returns the same text, with dots at its end if it is cut.
+pub(crate) fn payload_text(bytes: &[u8]) -> String {
+    excerpt(bytes).to_string()
 }
 
 fn of_http(text: &str) -> Option<String> {

@@ -14,8 +14,9 @@ use crate::connection::{Connection, Sent};
 use crate::machine::Machine;
 use crate::network::Outgoing;
 use crate::packets::Datagram;
-use crate::payloads::payload_text;
+use crate::payloads::{excerpt, payload_text};
 use crate::ports::{PortKind, Target, is_client_address};
+use squall_engine::facts::Content;
 
 /// The time between two reports of open connections to the nodes behind them, and between two attempts to connect.
 pub(crate) const ALIVE: Duration = Duration::from_millis(500);
@@ -82,6 +83,20 @@ impl Piece {
             Self::Reset(_) => "reset",
             Self::Alive(_) => "alive",
             Self::Datagram(_) => "datagram",
+        }
+    }
+
+    /// Returns the parts of the message on which the rules of stories depend.
+    pub(crate) fn content(&self) -> Option<Content> {
+        match self {
+            Self::Open(id, target) if is_of_client(*target) => {
+                Some(Content::ClientConnection { connection: id.0 })
+            }
+            Self::Bytes(id, _, bytes) => Some(Content::Bytes { connection: id.0, excerpt: excerpt(bytes) }),
+            Self::Datagram(Datagram { bytes, is_icmp: false, .. }) => {
+                Some(Content::Datagram { excerpt: excerpt(bytes) })
+            }
+            _ => None,
         }
     }
 

@@ -4,20 +4,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use squall_checker::Verdict;
 use squall_conductor::take_processor_time;
-use squall_engine::trial::Outcome;
+use squall_engine::trial::{CallRecord, DebuggerStop, RunContext, RunResult};
 
 use crate::assertions::Assertions;
-use crate::call_record::CallRecord;
-use crate::debugger::DebuggerStop;
+
 use crate::gaps::Gaps;
 use crate::real_time::RealTime;
 use crate::sealed_machines::SealedMachines;
 use crate::sights::Sights;
-
-/// The name of the failure of a client that writes something else than answers.
-pub(crate) const CLIENT_OUTPUT: &str = "client-output";
 
 /// The state that all programs of a run share.
 #[derive(Debug)]
@@ -36,13 +31,13 @@ pub(crate) struct ProgramRun {
 }
 
 impl ProgramRun {
-    pub(crate) fn new(is_in_real_time: bool) -> Arc<Self> {
+    pub(crate) fn new(is_in_real_time: bool, context: &RunContext) -> Arc<Self> {
         Arc::new(Self {
             real_time: is_in_real_time.then(RealTime::new),
             gaps: Gaps::default(),
             machines: SealedMachines::default(),
-            calls: CallRecord::wanted(),
-            debugger: DebuggerStop::wanted(),
+            calls: context.calls.clone(),
+            debugger: context.debugger.clone(),
             sights: Sights::default(),
             was_interrupted: AtomicBool::new(false),
             processor_us: AtomicU64::new(0),
@@ -77,22 +72,17 @@ impl ProgramRun {
     }
 
     /// Adds to the outcome of the run what the programs have shown.
-    pub(crate) fn complete(&self, mut outcome: Outcome) -> Outcome {
+    pub(crate) fn complete(&self, mut outcome: RunResult) -> RunResult {
         let was_interrupted = self.was_interrupted.load(Ordering::Relaxed);
         outcome.is_repeatable = self.real_time.is_none() && !was_interrupted;
         outcome.calls_digest = self.calls_digest.load(Ordering::Relaxed);
         outcome.processor_time += Duration::from_micros(self.processor_us.load(Ordering::Relaxed));
         if was_interrupted {
             let text = "a program computed for seconds while others waited, and was interrupted: the run may not repeat";
-            outcome.remarks.push(text.into());
+            outcome.findings.add_remarks([text.into()]);
         }
         self.assertions.lock().expect("no panic while they are in use").complete(&mut outcome);
-        // The system under test is not to blame for the output of its client.
-        if let Some(at) = outcome.violations.iter().position(|violation| violation.kind == CLIENT_OUTPUT) {
-            let text = outcome.violations.remove(at).message;
-            outcome.remarks.insert(0, text);
-            (outcome.verdict, outcome.violations) = (Verdict::Unknown, Vec::new());
-        }
+
         self.sights.complete(&mut outcome);
         self.gaps.complete(&mut outcome);
         outcome

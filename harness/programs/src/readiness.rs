@@ -7,7 +7,8 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use squall_checker::{Verdict, Violation};
-use squall_engine::trial::{Outcome, RunPhase};
+use squall_engine::facts::{Finding, GapCause};
+use squall_engine::trial::{RunPhase, RunResult};
 use squall_workloads::OpError;
 
 use crate::life_cycle::{LifeCycle, Task};
@@ -139,8 +140,8 @@ impl Readiness {
         }
     }
 
-    /// Takes the verdict from a run in which a server never became ready, unless the run has shown a bug nonetheless.
-    pub(crate) fn complete(&self, mut outcome: Outcome) -> Outcome {
+    /// Adds a gap to a run in which a server never became ready, unless the run has shown a bug nonetheless.
+    pub(crate) fn complete(&self, mut outcome: RunResult) -> RunResult {
         let (state, mut sentences) = (self.lock(), Vec::new());
         // No fault has happened and no operation has succeeded, so the file is the likely cause of a failure.
         let never_formed =
@@ -149,41 +150,36 @@ impl Readiness {
             violation.check == "start"
                 || never_formed.is_some() && ["exit", "start"].contains(&&*violation.kind)
         };
-        if let Some(sentence) = never_served(&outcome) {
-            (outcome.verdict, outcome.violations) = (Verdict::Unknown, Vec::new());
-            outcome.remarks.insert(0, sentence);
-        }
-        if outcome.verdict == Verdict::Unknown || !outcome.violations.iter().all(is_of_start) {
+        let sentence = never_served(&outcome);
+        outcome.findings.add_gaps(GapCause::NotReady, sentence);
+        if outcome.verdict() == Verdict::Unknown || !outcome.findings.violations().all(is_of_start) {
             return outcome;
         }
-        if let Some(timeout) = never_formed.filter(|_| !outcome.violations.is_empty()) {
+        if let Some(timeout) = never_formed.filter(|_| outcome.first_violation().is_some()) {
             sentences = state.obstacles(timeout);
         } else {
             for (node, signs) in &state.nodes {
                 if let Some(lack) = signs.lack(!outcome.faults.is_empty()) {
                     sentences.push(format!("n{node} never became ready: {lack}{}", signs.last_words));
                 } else if let Some(error) = signs.last_error.as_ref().filter(|_| !signs.has_served) {
-                    outcome.remarks.push(format!(
+                    outcome.findings.add(Finding::remark(format!(
                         "n{node} has served no operation; the last error of a client: {error}"
-                    ));
+                    )));
                 }
             }
         }
-        if !sentences.is_empty() {
-            (outcome.verdict, outcome.violations) = (Verdict::Unknown, Vec::new());
-        }
-        outcome.remarks.splice(0..0, sentences);
+        outcome.findings.add_gaps(GapCause::NotReady, sentences);
         outcome
     }
 }
 
 /// Describes a function that has never succeeded in a run without faults, if the run has failed only by waiting for it. The likely
 /// cause is then the client or the configuration.
-fn never_served(outcome: &Outcome) -> Option<String> {
+fn never_served(outcome: &RunResult) -> Option<String> {
     let is_waiting = |violation: &Violation| violation.check == "recovery";
     if !outcome.faults.is_empty()
-        || outcome.violations.is_empty()
-        || !outcome.violations.iter().all(is_waiting)
+        || outcome.first_violation().is_none()
+        || !outcome.findings.violations().all(is_waiting)
     {
         return None;
     }

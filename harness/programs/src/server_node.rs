@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_checker::Spec;
-use squall_engine::driven::{Boot, DrivenNode, Io, RequestId};
+use squall_engine::driven::{Blame, Boot, DrivenNode, Io, RequestId};
+use squall_engine::facts::Content;
 use squall_workloads::OpError;
 
-use crate::clients::Clients;
 use crate::machine::Machine;
 use crate::node_program::NodeTime;
+use crate::packed::{AnyClients, Packed, PackedSpec};
 use crate::peers::{ALIVE, Peers, Piece};
 use crate::processes::{Failure, Processes};
 use crate::server_run::ServerRun;
@@ -18,19 +18,19 @@ use crate::server_run::ServerRun;
 /// The most turns of a program at one time, while it has more to send than a socket holds, or clients on its machine.
 const TURNS_MAX: usize = 1_000;
 
-/// A server as a node of the simulated world, with clients of the kind `C`. Connections close before their program ends.
+/// A server as a node of the simulated world. Connections close before their program ends.
 #[derive(Debug)]
-pub(crate) struct ServerNode<C> {
+pub(crate) struct ServerNode {
     peers: Peers,
-    clients: C,
+    clients: Box<dyn AnyClients>,
     /// The processes, from the moment at which the machine has booted.
     processes: Option<Processes>,
     machine: Machine,
     has_failed: bool,
 }
 
-impl<C: Clients> ServerNode<C> {
-    pub(crate) fn new(boot: &Boot<()>, run: &Arc<ServerRun>, clients: C) -> Self {
+impl ServerNode {
+    pub(crate) fn new(boot: &Boot<()>, run: &Arc<ServerRun>, clients: Box<dyn AnyClients>) -> Self {
         let number = u32::try_from(boot.node).expect("few nodes");
         Self {
             peers: Peers::default(),
@@ -44,24 +44,25 @@ impl<C: Clients> ServerNode<C> {
     /// Lets the programs run at this time, and passes on what they send.
     fn advance(&mut self, io: &mut Io<Self>) {
         if !self.has_failed
-            && let Err((kind, text)) = self.take_turns(io)
+            && let Err((blame, (kind, text))) = self.take_turns(io)
         {
             (self.peers, self.processes, self.has_failed) = (Peers::default(), None, true);
             self.machine.signs(|signs| signs.failure = Some(text.clone()));
-            io.fail(kind, text);
+            io.fail_for(blame, kind, text);
         }
     }
 
-    fn take_turns(&mut self, io: &mut Io<Self>) -> Result<(), Failure> {
+    fn take_turns(&mut self, io: &mut Io<Self>) -> Result<(), (Blame, Failure)> {
+        let of_node = |failure| (Blame::Node, failure);
         let Self { peers, clients, processes, machine, .. } = self;
         machine.begin_turn(NodeTime::of(io));
         if processes.is_none() {
-            machine.boot().map_err(|error| ("start", error))?;
+            machine.boot().map_err(|error| of_node(("start", error)))?;
         }
         let processes = processes.get_or_insert_with(|| Processes::new(machine));
         machine.take_has_delivered();
         for _ in 0..TURNS_MAX {
-            let has_woken = processes.advance(machine)?;
+            let has_woken = processes.advance(machine).map_err(of_node)?;
             let (results, has_client_acted) = clients.advance(machine);
             let has_more = peers.send(machine);
             let has_received = Self::dispatch(peers, machine, io);
@@ -76,10 +77,13 @@ impl<C: Clients> ServerNode<C> {
         }
         peers.report(machine.now.steady);
         Self::dispatch(peers, machine, io);
-        let failure = processes.failure(machine).or_else(|| {
-            let (kind, text) = machine.take_failure()?;
+        let failure = processes.failure(machine).map(of_node).or_else(|| {
+            let (blame, kind, text) = machine.take_failure()?;
             // The output of the server says nothing about a client.
-            Some((kind, text + &processes.last_words().filter(|_| kind == "assertion").unwrap_or_default()))
+            Some((
+                blame,
+                (kind, text + &processes.last_words().filter(|_| kind == "assertion").unwrap_or_default()),
+            ))
         });
         let next = processes.continues_at(machine).into_iter().chain(clients.continues_at(machine)).min();
         let next = next.map_or(ALIVE, |next| next.saturating_sub(machine.now.steady));
@@ -110,7 +114,7 @@ impl<C: Clients> ServerNode<C> {
     }
 }
 
-impl<C> Drop for ServerNode<C> {
+impl Drop for ServerNode {
     fn drop(&mut self) {
         if let Some(last_words) = self.processes.as_ref().and_then(Processes::last_words) {
             self.machine.signs(|signs| signs.last_words = last_words);
@@ -118,8 +122,8 @@ impl<C> Drop for ServerNode<C> {
     }
 }
 
-impl<C: Clients> DrivenNode for ServerNode<C> {
-    type Spec = C::Spec;
+impl DrivenNode for ServerNode {
+    type Spec = PackedSpec;
     type Message = Piece;
     type Record = ();
 
@@ -139,7 +143,7 @@ impl<C: Clients> DrivenNode for ServerNode<C> {
         }
     }
 
-    fn request(&mut self, id: RequestId, op: <C::Spec as Spec>::Op, io: &mut Io<Self>) {
+    fn request(&mut self, id: RequestId, op: Packed, io: &mut Io<Self>) {
         if !self.begin(io) || self.machine.is_cluster_forming() {
             return io.reply(id, Err(OpError::Definite("the cluster is not ready".into())));
         }
@@ -165,6 +169,10 @@ impl<C: Clients> DrivenNode for ServerNode<C> {
 
     fn kind(piece: &Piece) -> &'static str {
         piece.kind()
+    }
+
+    fn content(piece: &Piece) -> Option<Content> {
+        piece.content()
     }
 
     fn digest(piece: &Piece, bytes: &mut Vec<u8>) {

@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use squall_conductor::{Command, DATA_DIRECTORY, HostFiles, Routes, SealedMachine, isolate_network};
+use squall_engine::trial::RunContext;
 
 use crate::cluster_file::ClusterFile;
 use crate::node_program::{NodeProgram, NodeTime};
@@ -130,7 +131,8 @@ fn run_sealed(cluster: &ClusterFile, node: u32, ports: &Ports) -> Result<Content
 
 /// Runs a command to its end: in simulated time on a machine, or else in real time.
 fn run(machine: Option<&SealedMachine>, command: &Command) -> Result<(), String> {
-    let (programs, mut now) = (ProgramRun::new(machine.is_none()), NodeTime::behind(EARLIER_NS));
+    let (programs, mut now) =
+        (ProgramRun::new(machine.is_none(), &RunContext::default()), NodeTime::behind(EARLIER_NS));
     let mut program = NodeProgram::new(&programs).logged("setup".into(), true);
     program.start_on(machine, command, 0, 0, now).map_err(|error| format!("did not start: {error}"))?;
     program.simulated().into_iter().for_each(|program| program.join_network(&Routes::default(), 0, 0));

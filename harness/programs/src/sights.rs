@@ -6,24 +6,13 @@ use std::hash::{Hash, Hasher};
 use std::sync::Mutex;
 
 use siphasher::sip::SipHasher13;
-use squall_engine::trial::Outcome;
+use squall_engine::facts::line_shape;
+use squall_engine::trial::RunResult;
 
 /// The most kinds that are kept of one run.
 const SIGHTS_MAX: usize = 4_096;
-/// The most words of a shape, and the bytes of a message that count.
-const WORDS_MAX: usize = 16;
+/// The bytes of a message that count.
 const MESSAGE_BYTES: usize = 24;
-
-/// Returns the words of a line that stay the same when its numbers, times and identifiers change.
-pub fn line_shape(line: &str) -> String {
-    let is_fixed = |word: &&str| {
-        word.len() > 1
-            && word.chars().all(char::is_alphabetic)
-            && !word.chars().all(|one| one.is_ascii_hexdigit())
-    };
-    let words = line.split(|letter: char| !letter.is_alphanumeric()).filter(is_fixed);
-    words.take(WORDS_MAX).collect::<Vec<_>>().join(" ")
-}
 
 /// The fingerprints of what a run has shown.
 #[derive(Debug, Default)]
@@ -52,12 +41,15 @@ impl Sights {
     }
 
     /// Adds everything to the coverage of the run, with its kinds of messages and the assertions that it has met.
-    pub(crate) fn complete(&self, outcome: &mut Outcome) {
+    pub(crate) fn complete(&self, outcome: &mut RunResult) {
         outcome
             .messages
             .iter()
             .for_each(|(kind, counts)| self.note(("kind", kind, counts.sent.checked_ilog2())));
-        outcome.checks.iter().for_each(|check| self.note(("check", &check.check, check.reason.is_some())));
+        outcome
+            .all_checks()
+            .iter()
+            .for_each(|check| self.note(("check", &check.check, check.reason.is_some())));
         outcome.coverage.states.extend(self.0.lock().expect("no panic while they are in use").iter());
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! The log is no part of the digest. `SQUALL_LOG=trace` adds every system call to it.
 
+use squall_engine::facts::Stream;
+use squall_engine::sim::log_output;
+
 /// The longest line, in bytes. A longer one continues in the next.
 const LINE_BYTES_MAX: usize = 2_000;
 
@@ -25,8 +28,9 @@ impl StreamLog {
     /// Logs what the program has written to its two streams. With `is_last`, that includes lines without an end. Returns the
     /// lines.
     pub(crate) fn add(&mut self, streams: [&[u8]; 2], is_last: bool) -> Vec<String> {
-        let mut lines = Vec::new();
-        for ((unfinished, bytes), stream) in self.unfinished.iter_mut().zip(streams).zip(["stdout", "stderr"])
+        let (mut lines, is_of_server) = (Vec::new(), self.is_of_server());
+        for ((unfinished, bytes), stream) in
+            self.unfinished.iter_mut().zip(streams).zip([Stream::Stdout, Stream::Stderr])
         {
             unfinished.extend(bytes);
             let finished = unfinished.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
@@ -39,7 +43,7 @@ impl StreamLog {
                 unfinished[..end].split(|byte| *byte == b'\n').flat_map(|line| line.chunks(LINE_BYTES_MAX))
             {
                 let line = String::from_utf8_lossy(line);
-                tracing::info!(target: "output", "{} {stream}: {line}", self.name);
+                log_output(&self.name, is_of_server, stream, &line);
                 lines.push(line.into());
             }
             unfinished.drain(..end);

@@ -1,6 +1,6 @@
-//! A workload of Maelstrom with its settings, which are part of its name: `broadcast:revision=2,rate=100,topology=tree4`.
+//! A workload of Maelstrom with its settings. On the command line, they follow its name: `broadcast:revision=2,rate=100`.
 //!
-//! A plan stores that name, so a run replays and shrinks without its flags. A name alone is revision 1 of the requests. Any
+//! A plan stores the settings, so a run replays and shrinks without its flags. A name alone is revision 1 of the requests. Any
 //! setting beside the revision selects Maelstrom's own pace, waiting times and strictness.
 
 use std::str::FromStr;
@@ -13,12 +13,13 @@ use super::pace::{PARTS_MAX, Pace};
 use super::{
     MaelstromOp, MaelstromSpec, MaelstromStep, MaelstromWorkload, Observations, PARTS, checks, kafka,
 };
+use crate::choice::{WorkloadChoice, WorkloadSettings};
 use crate::decide::Decide;
 use crate::script::drawn_scripts;
 use crate::workload::{ClientScript, Encoded, IssueContext, RunRules, ScriptSize, ScriptedStep, Workload};
 
-/// The setting that selects the current requests.
-const REVISION: &str = "revision=2";
+/// The revision of the current requests.
+const REVISION: u32 = 2;
 /// The time that updates have to reach all nodes before the final reads, in simulated milliseconds.
 const CONVERGENCE_MS: u64 = 10_000;
 /// The extra time for `init` and `topology`, and for final polls, which may return one record each, in simulated milliseconds.
@@ -33,6 +34,7 @@ pub(super) const FINAL: &str = "final";
 #[derive(Clone, Debug)]
 pub struct MaelstromTest {
     name: Arc<str>,
+    settings: Arc<WorkloadSettings>,
     workload: MaelstromWorkload,
     is_first_revision: bool,
     pace: Option<Arc<Pace>>,
@@ -41,14 +43,21 @@ pub struct MaelstromTest {
 impl MaelstromTest {
     /// Creates a test of a workload.
     pub fn new(workload: MaelstromWorkload) -> Self {
-        let name = format!("{}:{REVISION}", workload.name()).into();
-        Self { name, workload, is_first_revision: false, pace: None }
+        let name = format!("{}:revision={REVISION}", workload.name()).into();
+        let settings = WorkloadSettings { revision: Some(REVISION), ..WorkloadSettings::default() }.into();
+        Self { name, settings, workload, is_first_revision: false, pace: None }
     }
 
     /// Creates a test with the requests that a [`MaelstromWorkload`] issues by itself.
     #[doc(hidden)]
     pub fn first_revision(workload: MaelstromWorkload) -> Self {
-        Self { name: workload.name().into(), workload, is_first_revision: true, pace: None }
+        Self {
+            name: workload.name().into(),
+            settings: Arc::default(),
+            workload,
+            is_first_revision: true,
+            pace: None,
+        }
     }
 
     /// Returns this test at Maelstrom's pace, with one setting changed.
@@ -57,11 +66,36 @@ impl MaelstromTest {
     ///
     /// What is expected instead of the value.
     #[doc(hidden)]
-    pub fn with(self, setting: &str, value: &str) -> Result<Self, String> {
+    pub fn with(mut self, setting: &str, value: &str) -> Result<Self, String> {
         let mut pace = self.pace().cloned().unwrap_or_default();
         pace.set(setting, value)?;
         let name = format!("{},{setting}={value}", self.name).into();
+        Arc::make_mut(&mut self.settings).options.push((setting.into(), value.into()));
         Ok(Self { name, pace: Some(pace.into()), ..self })
+    }
+
+    /// Returns the test that a plan chooses.
+    ///
+    /// # Errors
+    ///
+    /// The name or the setting that no test has.
+    #[doc(hidden)]
+    pub fn from_choice(choice: &WorkloadChoice) -> Result<Self, String> {
+        let WorkloadChoice { name, settings } = choice;
+        let workload =
+            MaelstromWorkload::parse(name).ok_or_else(|| format!("Maelstrom has no workload {name:?}"))?;
+        if settings.is_empty() {
+            return Ok(Self::first_revision(workload));
+        }
+        if settings.revision != Some(REVISION) {
+            return Err(format!(
+                "the settings of the workload \"{choice}\" do not begin with revision={REVISION}"
+            ));
+        }
+        settings.options.iter().try_fold(Self::new(workload), |test, (name, value)| {
+            test.with(name, value)
+                .map_err(|error| format!("the workload has the setting \"{name}={value}\": {error}"))
+        })
     }
 
     /// Returns the workload without its settings.
@@ -90,22 +124,9 @@ impl MaelstromTest {
 impl FromStr for MaelstromTest {
     type Err = String;
 
-    /// Parses the name of a test, as a plan has it.
+    /// Parses the name of a test with its settings.
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, settings) = text.split_once(':').map_or((text, None), |(name, rest)| (name, Some(rest)));
-        let workload =
-            MaelstromWorkload::parse(name).ok_or_else(|| format!("Maelstrom has no workload {name:?}"))?;
-        let Some(mut settings) = settings.map(|settings| settings.split(',')) else {
-            return Ok(Self::first_revision(workload));
-        };
-        if settings.next() != Some(REVISION) {
-            return Err(format!("the settings of the workload {text:?} do not begin with {REVISION}"));
-        }
-        settings.try_fold(Self::new(workload), |test, setting| {
-            let (name, value) = setting.split_once('=').unwrap_or((setting, ""));
-            test.with(name, value)
-                .map_err(|error| format!("the workload has the setting {setting:?}: {error}"))
-        })
+        Self::from_choice(&WorkloadChoice::parse(text))
     }
 }
 
@@ -116,6 +137,10 @@ impl Workload for MaelstromTest {
 
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn choice(&self) -> WorkloadChoice {
+        WorkloadChoice { name: self.workload.name().into(), settings: (*self.settings).clone() }
     }
 
     fn keys(&self) -> u32 {

@@ -274,7 +274,7 @@ fn print_shrinking(console: &Console, system: &TestedSystem, results: &MutantRes
     let cpu_ms = percentiles(|shrunk| shrunk.cpu_us / 1_000);
     let minimal = all.iter().filter(|shrunk| shrunk.is_minimal).count();
     let holds = all.iter().filter(|shrunk| shrunk.holds_under_turmoil).count();
-    let second = system.traits().second_simulator;
+    let second = system.traits().reference_simulator;
     let holds = second
         .map_or_else(String::new, |second| format!(", {holds} of {} also fail under {second}", all.len()));
     console.say(format!(

@@ -11,9 +11,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use squall_checker::Verdict;
 
+use squall_engine::trial::RunSpec;
 use squall_engine::trial::record::SCHEMA;
 use squall_pipeline::clocks::{Stopwatch, Timestamp};
-use squall_pipeline::experiment::{ClusterPlan, Experiment, TestedSystem};
+use squall_pipeline::experiment::{Experiment, TestedSystem};
 use squall_pipeline::guided::{GuidedRun, GuidedSearch};
 use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::soak::{CoverageTable, FAILURES_MAX, Seeds, SoakConfig, config_of};
@@ -117,7 +118,7 @@ pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
             upload.update(stopwatch.wall());
             Ok(())
         };
-        let batch = search.step(job.jobs, &mut known, &is_interrupted, &mut take)?;
+        let batch = search.run_batch(job.jobs, &mut known, &is_interrupted, &mut take)?;
         if batch.is_empty() {
             break;
         }
@@ -140,13 +141,13 @@ fn store_failure(
     experiment: &Experiment,
     folder: &SoakFolder,
     number: u64,
-    plan: ClusterPlan,
+    plan: RunSpec,
 ) -> anyhow::Result<String> {
     let name = format!("run-{}", number_among_all(&job.seeds, number));
     if let Some(stored) = folder.failure(&name)? {
         return Ok(stored.display().to_string());
     }
-    let outcome = experiment.run_traced(&plan);
+    let outcome = experiment.execute_traced(&plan);
     let run = FinishedRun::new(job.system, plan, (outcome, None), 0);
     let stored = run.store(RunPlace::Soak(folder, &name))?.0.display().to_string();
     print_run(job.console, &run, Some(&stored), None);

@@ -23,8 +23,8 @@ use squall_pipeline::pipeline::{FinishedRun, ShrinkBudget, ShrunkRun};
 use squall_pipeline::report::soak::{duration, junit_with_error};
 use squall_pipeline::shrink::{Effort, ShrinkLimit};
 use squall_pipeline::soak::{
-    Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedLine, SeedReport, Seeds, Shard, SoakConfig,
-    SoakSettings, SoakSummary, SoakTally, StoredFailure, run_seeds, stored_failures,
+    Campaign, FailureQuota, FinishedSeeds, KnownCauses, SeedLine, SeedResult, Seeds, Shard, SoakConfig,
+    SoakSettings, SoakSummary, SoakTally, StoredFailure, soak_seeds, stored_failures,
 };
 use squall_pipeline::store::{RunPlace, SoakFolder, SoakPages, Store, StoreError, write_file};
 
@@ -284,7 +284,7 @@ impl SoakJob<'_> {
         let is_over = move || budget.is_some_and(|budget| earlier + stopwatch.wall() >= budget);
         let left = if self.seeds.is_endless() { 0 } else { self.seeds.count() - tally.verdicts().all() };
         let mut progress = ProgressMeter::new(self.console, "seeds", left);
-        let mut take = |mut report: SeedReport| -> anyhow::Result<()> {
+        let mut take = |mut report: SeedResult| -> anyhow::Result<()> {
             let failure = store_failure(self.system, &mut report, &folder)?;
             let text = serde_json::to_string(&report.line).expect("a line is plain data");
             folder.add_line(&text)?;
@@ -299,7 +299,7 @@ impl SoakJob<'_> {
             });
             Ok(())
         };
-        let result = run_seeds(settings, is_over, &|| signals::caught().is_some(), &mut take);
+        let result = soak_seeds(settings, is_over, &|| signals::caught().is_some(), &mut take);
         progress.finish();
         result?;
         self.shrink_failures(&folder)?;
@@ -430,7 +430,7 @@ impl SoakJob<'_> {
 /// Takes the failure out of a report if it was recorded in full, stores it, and adds its folder and replay command to the line.
 fn store_failure(
     system: &TestedSystem,
-    report: &mut SeedReport,
+    report: &mut SeedResult,
     folder: &SoakFolder,
 ) -> Result<Option<FinishedRun>, StoreError> {
     let Some(failure) = report.failure.take() else { return Ok(None) };

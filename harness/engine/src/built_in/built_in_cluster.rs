@@ -19,9 +19,11 @@ use squall_workloads::Decide;
 
 use crate::nemesis::{PRIMARY_BACKUP_NODES_MIN, SHARD_GROUPS, SHARDED_NODES_MIN};
 use crate::sim::{Latency, Server, World, WorldConfig};
-use crate::trial::{Outcome, Plan, PlantedBug, RunConfig, RunOptions, Simulator, SystemUnderTest, run};
+use crate::trial::{
+    RunContext, RunOptions, RunResult, RunSettings, RunSpec, Simulator, SystemUnderTest, run,
+};
 
-use super::cluster_clients::{ClientSettings, ClusterClients};
+use super::cluster_clients::{ClientSettings, ClusterClients, bugs_on};
 use super::request_mapping::RequestMapping;
 use crate::trial::RunningCluster;
 
@@ -36,7 +38,7 @@ pub struct BuiltInCluster {
 type CopyCluster = Box<dyn Fn() -> Option<Situation>>;
 
 /// Returns the layout of a sharded cluster: the hosts of each replica of each group.
-fn layout(hosts: &[NodeId], run: &RunConfig) -> Layout {
+fn layout(hosts: &[NodeId], run: &RunSettings) -> Layout {
     if run.unreplicated {
         Layout::with_replicas(hosts, SHARD_GROUPS, 1)
     } else {
@@ -88,7 +90,7 @@ impl BuiltInCluster {
     /// Creates the servers and clients of a run. The servers have the type `N`.
     fn create<N: ServerSetup>(
         &self,
-        plan: &Plan<()>,
+        plan: &RunSpec<()>,
         clients: &ClientSettings,
         options: RunOptions,
         mode: fn(Vec<RunningNode<N>>) -> RunningServers,
@@ -96,7 +98,7 @@ impl BuiltInCluster {
         let config = &plan.config;
         let ids = self.ids();
         let server = |id: &NodeId| {
-            let bugs = PlantedBug::on_node(&config.bugs, *id);
+            let bugs = bugs_on(&config.bugs, *id);
             let config = N::configure(*id, &ids, bugs, config);
             let records = N::initial_records(&config);
             (*id, config, records)
@@ -140,7 +142,7 @@ impl BuiltInCluster {
     /// compiled once, in this crate.
     fn start(
         &self,
-        plan: &Plan<()>,
+        plan: &RunSpec<()>,
         clients: &ClientSettings,
         options: RunOptions,
     ) -> (RunningCluster<ClientNode>, CopyCluster) {
@@ -161,9 +163,10 @@ impl BuiltInCluster {
     pub(super) fn run_and_copy<W: RequestMapping>(
         &self,
         workload: &W,
-        plan: &Plan<W::Step>,
-        options: RunOptions,
-    ) -> (Outcome, Option<Situation>) {
+        plan: &RunSpec<W::Step>,
+        context: &RunContext,
+    ) -> (RunResult, Option<Situation>) {
+        let options = context.options;
         let settings = self.client_settings(&plan.config, plan.script.len(), plan.begins_with_schedule());
         let (cluster, copy) = self.start(&plan.without_script(), &settings, options);
         let (cluster, workload) = (Rc::new(cluster), Rc::new(workload.clone()));
@@ -174,12 +177,12 @@ impl BuiltInCluster {
             settings,
             history: history.clone(),
         };
-        let outcome = run(cluster, Rc::new(clients), workload, plan, options, &Default::default());
+        let outcome = run(cluster, Rc::new(clients), workload, plan, context);
         (outcome, history.and_then(|history| Some(Situation { history: history.take(), ..copy()? })))
     }
 
     /// Returns the settings of the clients in a run of this plan.
-    fn client_settings(&self, config: &RunConfig, clients: usize, has_common_home: bool) -> ClientSettings {
+    fn client_settings(&self, config: &RunSettings, clients: usize, has_common_home: bool) -> ClientSettings {
         ClientSettings {
             count: u32::try_from(clients).expect("bounded"),
             timeout: Micros::from_millis(config.timeout_ms),
@@ -190,7 +193,7 @@ impl BuiltInCluster {
     }
 
     /// Returns the way in which clients of this mode find the server for a request.
-    fn routing(&self, run: &RunConfig) -> Routing {
+    fn routing(&self, run: &RunSettings) -> Routing {
         match self.mode {
             Mode::Single | Mode::Paxos => Routing::AnyServer,
             Mode::PrimaryBackup => Routing::Views { service: NodeId(1) },
@@ -199,7 +202,7 @@ impl BuiltInCluster {
     }
 
     /// Returns the configuration of the administrator of a sharded cluster, and the groups of the cluster.
-    fn administrator(&self, clients: &ClientSettings, run: &RunConfig) -> Option<(ClientConfig, Groups)> {
+    fn administrator(&self, clients: &ClientSettings, run: &RunSettings) -> Option<(ClientConfig, Groups)> {
         let groups = (self.mode == Mode::Sharded).then(|| layout(&self.ids(), run).groups)?;
         // The administrator never gives up on an operation.
         let settings = ClientSettings { timeout: Micros(u64::MAX >> 16), ..clients.clone() };
@@ -220,8 +223,10 @@ impl<W: RequestMapping> SystemUnderTest<W> for BuiltInCluster {
         self.nodes
     }
 
-    fn run(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions) -> Outcome {
-        self.run_and_copy(workload, plan, options).0
+    crate::released_run_functions!(W);
+
+    fn run_spec(&self, workload: &W, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
+        self.run_and_copy(workload, plan, context).0
     }
 
     fn default_simulator(&self) -> Simulator {
@@ -240,16 +245,16 @@ fn with_address(config: ClientConfig) -> (NodeId, ClientConfig) {
 
 /// A type of server that the built-in cluster can run. Knows how to configure it from the settings of a run.
 trait ServerSetup: Server<Message = Message, Client = ClientNode, Monitors = Monitors> + Clone {
-    fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, run: &RunConfig) -> Self::Config;
+    fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, run: &RunSettings) -> Self::Config;
     /// Returns the records on the disk before the first start, which identify the server.
     fn initial_records(config: &Self::Config) -> Vec<Self::Record>;
-    fn monitors(members: &[NodeId], _run: &RunConfig) -> Monitors {
+    fn monitors(members: &[NodeId], _run: &RunSettings) -> Monitors {
         Monitors::new(members.iter().copied())
     }
 }
 
 impl ServerSetup for Single {
-    fn configure(id: NodeId, _members: &[NodeId], bugs: Bugs, _run: &RunConfig) -> SingleConfig {
+    fn configure(id: NodeId, _members: &[NodeId], bugs: Bugs, _run: &RunSettings) -> SingleConfig {
         SingleConfig { id, bugs }
     }
 
@@ -259,7 +264,7 @@ impl ServerSetup for Single {
 }
 
 /// Copies the limits of a replicated log from the configuration of the run.
-fn set_limits(limits: &mut paxos::Limits, run: &RunConfig) {
+fn set_limits(limits: &mut paxos::Limits, run: &RunSettings) {
     limits.compaction_slots = run.compaction_slots;
     let checked = |count: u64| usize::try_from(count).expect("checked with the plan");
     limits.batch_entries_max = checked(run.batch_entries);
@@ -267,7 +272,7 @@ fn set_limits(limits: &mut paxos::Limits, run: &RunConfig) {
 }
 
 impl ServerSetup for Replica {
-    fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, run: &RunConfig) -> ReplicaConfig {
+    fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, run: &RunSettings) -> ReplicaConfig {
         let mut config = ReplicaConfig { bugs, reads: run.reads, ..ReplicaConfig::new(id, members.to_vec()) };
         set_limits(&mut config.limits, run);
         config
@@ -279,7 +284,7 @@ impl ServerSetup for Replica {
 }
 
 impl ServerSetup for PrimaryBackupHost {
-    fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, _run: &RunConfig) -> PrimaryBackupConfig {
+    fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, _run: &RunSettings) -> PrimaryBackupConfig {
         PrimaryBackupConfig::new(id, members, bugs)
     }
 
@@ -289,7 +294,7 @@ impl ServerSetup for PrimaryBackupHost {
 }
 
 impl ServerSetup for sharded::host::Host {
-    fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, run: &RunConfig) -> sharded::host::HostConfig {
+    fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, run: &RunSettings) -> sharded::host::HostConfig {
         let mut config = sharded::host::HostConfig::new(id, &layout(members, run), bugs);
         config.limit(|limits| set_limits(limits, run));
         config
@@ -299,7 +304,7 @@ impl ServerSetup for sharded::host::Host {
         sharded::host::identity_records(config)
     }
 
-    fn monitors(members: &[NodeId], run: &RunConfig) -> Monitors {
+    fn monitors(members: &[NodeId], run: &RunSettings) -> Monitors {
         Monitors::with_groups(members.iter().copied(), &layout(members, run))
     }
 }

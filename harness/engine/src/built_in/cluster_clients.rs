@@ -4,13 +4,14 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use squall_checker::ProcessId;
+use squall_cluster::bugs::{Bug, Bugs};
 use squall_cluster::client::{ClientAnswer, ClientConfig, ClientNode, Routing, client_identity};
 use squall_cluster::node::{Micros, NodeId};
 use squall_cluster::situation::ClientEvent;
 use squall_workloads::{Client, OpError};
 
 use crate::system::NodeName;
-use crate::trial::{ConnectClient, OpOf, PlantedBug, RetOf};
+use crate::trial::{ConnectClient, OpOf, RetOf, SwitchedBug};
 
 use super::request_mapping::{AfterReply, ClientContext, RequestMapping};
 use crate::trial::RunningCluster;
@@ -23,7 +24,7 @@ pub(crate) struct ClientSettings {
     /// The time after which a client gives up on an operation.
     pub(crate) timeout: Micros,
     /// The planted bugs, as the plan names them.
-    pub(crate) bugs: Vec<String>,
+    pub(crate) bugs: Vec<SwitchedBug>,
     /// The way in which clients find the server for a request.
     pub(crate) routing: Routing,
     /// True if all clients ask the first server first; otherwise they spread over all servers.
@@ -35,7 +36,7 @@ impl ClientSettings {
     pub(crate) fn config(&self, client: u32, connection: u32, servers: usize) -> ClientConfig {
         let servers: Vec<NodeId> = (1..=u32::try_from(servers).expect("few servers")).map(NodeId).collect();
         let id = NodeId(NodeId::FIRST_CLIENT + client);
-        let bugs = PlantedBug::on_node(&self.bugs, id);
+        let bugs = bugs_on(&self.bugs, id);
         let name = client_identity(bugs, client, connection);
         let home = if self.has_common_home { servers[0] } else { servers[client as usize % servers.len()] };
         let (give_up, routing) = (self.timeout, self.routing.clone());
@@ -110,5 +111,30 @@ impl<W: RequestMapping> Client<W::Spec> for ClusterClient<W> {
                 }
             }
         }
+    }
+}
+
+/// Returns the bugs that are switched on in one node.
+pub(super) fn bugs_on(bugs: &[SwitchedBug], node: NodeId) -> Bugs {
+    let own = bugs.iter().filter(|bug| bug.except != Some(node));
+    let known = own.map(|bug| Bug::parse(&bug.name).expect("plans are checked before they are run"));
+    Bugs::new(&known.collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_exception_is_the_only_node_without_the_bug() {
+        let bugs = [
+            SwitchedBug { name: "local-reads".into(), except: Some(NodeId(2)) },
+            SwitchedBug::everywhere("late-reply"),
+        ];
+        let has = |node| [Bug::LocalReads, Bug::LateReply].map(|bug| bugs_on(&bugs, NodeId(node)).has(bug));
+        assert_eq!(
+            [has(1), has(2), has(NodeId::FIRST_CLIENT + 2)],
+            [[true, true], [false, true], [true, true]]
+        );
     }
 }

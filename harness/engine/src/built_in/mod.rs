@@ -5,11 +5,14 @@ mod cluster_clients;
 mod request_mapping;
 mod servers;
 mod traced;
-mod workloads;
+pub(crate) mod workloads;
 
 pub use built_in_cluster::{BuiltInCluster, paxos, primary_backup, sharded, single};
 pub use request_mapping::{AfterReply, ClientContext, RequestMapping};
 pub use squall_cluster::bugs::Mode;
-pub use workloads::{
-    ClusterPlan, ClusterWorkload, InvalidStep, WorkloadConstructor, cluster_workloads, with_steps_of,
-};
+#[doc(hidden)]
+pub use workloads::{BuiltInWorkload, built_in_workloads};
+
+pub use crate::compat::built_in::{ClusterWorkload, WorkloadConstructor, cluster_workloads};
+pub use crate::compat::plan::{ClusterPlan, with_steps_of};
+pub use crate::trial::InvalidStep;

@@ -14,12 +14,12 @@ use squall_cluster::replica::Replica;
 use squall_cluster::sharded::host::Host;
 use squall_cluster::single::Single;
 
+use crate::facts::{Content, TraceEvent};
 use crate::sim::{
     ClientOfServers, EventMonitors, HostableNode, Payload, ReportedEvent, SerializedRecords, Server,
-    TraceEntry,
 };
 
-use super::traced::{requests_of, traced_event};
+use super::traced::{content_of_message, requests_of, traced_event};
 
 impl Payload for Message {
     fn kind(&self) -> &'static str {
@@ -28,6 +28,10 @@ impl Payload for Message {
 
     fn requests(&self) -> Vec<TransactionId> {
         requests_of(self)
+    }
+
+    fn content(&self) -> Option<Content> {
+        content_of_message(self)
     }
 
     fn encode_onto(&self, bytes: &mut Vec<u8>) {
@@ -100,7 +104,7 @@ impl ReportedEvent for Event {
         self.kind()
     }
 
-    fn traced(&self) -> TraceEntry {
+    fn traced(&self) -> TraceEvent {
         traced_event(self)
     }
 

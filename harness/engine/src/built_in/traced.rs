@@ -1,5 +1,6 @@
 //! Messages and events of the built-in cluster in the trace of a run: the clients' requests in them, and their common meaning.
 
+use crate::facts::{Content, TraceEvent};
 use squall_cluster::event::{Event, ShardEvent, ViewEvent};
 use squall_cluster::ids::TransactionId;
 use squall_cluster::message::{
@@ -7,8 +8,6 @@ use squall_cluster::message::{
     PrimaryBackupMessage,
 };
 use squall_cluster::session::Request;
-
-use crate::sim::TraceEntry;
 
 /// Returns the requests of clients that a message carries.
 pub(super) fn requests_of(message: &Message) -> Vec<TransactionId> {
@@ -72,20 +71,21 @@ fn request_of_peer_message(message: &PeerMessage) -> Option<TransactionId> {
 }
 
 /// Describes an event for the trace.
-pub(super) fn traced_event(event: &Event) -> TraceEntry {
+pub(super) fn traced_event(event: &Event) -> TraceEvent {
     let inner = if let Event::InGroup { event, .. } = event { event } else { event };
     let state = state_after(inner).map(|(place, state)| match event {
         Event::InGroup { group, .. } => (format!("{place} of {group}"), state),
         _ => (place, state),
     });
-    TraceEntry {
+    TraceEvent {
         requests: request_of_event(inner).into_iter().collect(),
         words: event.to_string(),
         version: version_after(inner),
         state,
         shows: shown_by(event),
         detail: format!("{event:?}"),
-        ..TraceEntry::default()
+        content: content_of_event(inner),
+        ..TraceEvent::default()
     }
 }
 
@@ -157,6 +157,35 @@ fn state_after(event: &Event) -> Option<(String, u64)> {
             | ViewEvent::Installed { opnum, state, .. }
             | ViewEvent::Acknowledged { opnum, state, .. },
         ) => Some((format!("operation {opnum}"), *state)),
+        _ => None,
+    }
+}
+
+/// Returns the parts of a message on which the rules of stories depend.
+pub(super) fn content_of_message(message: &Message) -> Option<Content> {
+    let Message::Group {
+        message: GroupMessage::Peer { message: PeerMessage::Decision { commit, .. }, .. },
+        ..
+    } = message
+    else {
+        return None;
+    };
+    Some(Content::Decision { commits: commit.is_some() })
+}
+
+fn content_of_event(event: &Event) -> Option<Content> {
+    match event {
+        Event::View(ViewEvent::Chosen { view }) => {
+            Some(Content::View { members: view.members().map(|member| member.server.to_string()).collect() })
+        }
+        Event::Shard(ShardEvent::Finished { commit, .. }) => {
+            Some(Content::Decision { commits: commit.is_some() })
+        }
+        Event::Shard(
+            ShardEvent::Executed { shard, .. }
+            | ShardEvent::Frozen { shard, .. }
+            | ShardEvent::Installed { shard, .. },
+        ) => Some(Content::Shard { number: shard.0 }),
         _ => None,
     }
 }

@@ -10,12 +10,12 @@ use std::rc::Rc;
 use squall_checker::ProcessId;
 use squall_model::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
 use squall_model::sharding::Change;
-use squall_workloads::{Client, OpError};
+use squall_workloads::{Client, OpError, Workload};
 
 use crate::sim::{ClientOfServers, HostableNode, SerializedRecords};
 use crate::system::NodeName;
 use crate::trial::RunningCluster;
-use crate::trial::{ConnectClient, Service};
+use crate::trial::{ConnectClient, OpOf, RetOf, Service};
 
 use super::host::DrivenEvent;
 use super::message::DrivenMessage;
@@ -76,16 +76,23 @@ impl<N: DrivenNode> ClientOfServers for Requester<N> {
     }
 }
 
+/// The conversions between the operations and results of a workload and those of the nodes.
+pub(super) struct Translation<N: DrivenNode, W: Workload> {
+    pub(super) request: fn(OpOf<W>) -> OperationOf<N>,
+    pub(super) result: fn(ResultOf<N>) -> RetOf<W>,
+}
+
 /// Connects the clients of a run to the nodes.
-pub(super) struct DrivenClients<N: DrivenNode> {
+pub(super) struct DrivenClients<N: DrivenNode, W: Workload> {
     pub(super) cluster: Rc<RunningCluster<Requester<N>>>,
     /// The number of clients.
     pub(super) clients: u64,
     pub(super) service: Service,
+    pub(super) translation: Translation<N, W>,
 }
 
-impl<N: DrivenNode> ConnectClient for DrivenClients<N> {
-    type Client = Connection<N>;
+impl<N: DrivenNode, W: Workload> ConnectClient for DrivenClients<N, W> {
+    type Client = Connection<N, W>;
 
     const CHANGES_SERVER: bool = true;
 
@@ -93,10 +100,20 @@ impl<N: DrivenNode> ConnectClient for DrivenClients<N> {
         self.service
     }
 
-    async fn connect(self: Rc<Self>, node: NodeName, process: ProcessId) -> Result<Connection<N>, OpError> {
+    async fn connect(
+        self: Rc<Self>,
+        node: NodeName,
+        process: ProcessId,
+    ) -> Result<Connection<N, W>, OpError> {
         let client = usize::try_from(process.0 % self.clients).expect("few clients");
         let (cluster, server) = (Rc::clone(&self.cluster), self.cluster.server_id(&node));
-        let connection = Connection { cluster, client, server, sees_crashes: self.service.shows_crashes };
+        let connection = Connection {
+            cluster,
+            client,
+            server,
+            sees_crashes: self.service.shows_crashes,
+            translation: Translation { ..self.translation },
+        };
         connection.check_server()?;
         self.cluster.connect(client, process).await?;
         Ok(connection)
@@ -104,14 +121,15 @@ impl<N: DrivenNode> ConnectClient for DrivenClients<N> {
 }
 
 /// A client's connection to one node.
-pub(super) struct Connection<N: DrivenNode> {
+pub(super) struct Connection<N: DrivenNode, W: Workload> {
     cluster: Rc<RunningCluster<Requester<N>>>,
     client: usize,
     server: NodeId,
     sees_crashes: bool,
+    translation: Translation<N, W>,
 }
 
-impl<N: DrivenNode> Connection<N> {
+impl<N: DrivenNode, W: Workload> Connection<N, W> {
     /// Fails if the client can see that its server is down. It then goes to another one, instead of waiting for its timeout.
     fn check_server(&self) -> Result<(), OpError> {
         let is_down = self.sees_crashes && !self.cluster.is_up(self.server);
@@ -119,11 +137,12 @@ impl<N: DrivenNode> Connection<N> {
     }
 }
 
-impl<N: DrivenNode> Client<N::Spec> for Connection<N> {
-    async fn invoke(&mut self, operation: OperationOf<N>) -> Result<ResultOf<N>, OpError> {
+impl<N: DrivenNode, W: Workload> Client<W::Spec> for Connection<N, W> {
+    async fn invoke(&mut self, operation: OpOf<W>) -> Result<RetOf<W>, OpError> {
         self.check_server()?;
+        let operation = (self.translation.request)(operation);
         match self.cluster.invoke(self.client, (self.server, operation)).await {
-            Ok(result) => result,
+            Ok(result) => result.map(self.translation.result),
             Err(_) => Err(OpError::Indeterminate("client crashed".into())),
         }
     }

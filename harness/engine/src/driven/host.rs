@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 
+use squall_checker::Violation;
 use squall_model::breach::Breach;
 use squall_model::ids::{Ballot, Slot};
 use squall_model::node::{Effects, Input, Micros, Never, Node, NodeId, Stored};
@@ -14,8 +15,9 @@ use squall_model::server_view::ServerView;
 use squall_model::vec_map::VecMap;
 use squall_workloads::Decide;
 
+use crate::facts::{Finding, GapCause, TraceEvent};
 use crate::nemesis::REPORTED;
-use crate::sim::{Clock, EventMonitors, HostableNode, NodeLog, ReportedEvent, Server, TraceEntry};
+use crate::sim::{Clock, EventMonitors, HostableNode, NodeLog, ReportedEvent, Server};
 
 use super::client::Requester;
 use super::message::{DrivenMessage, KeptRecords, MessageNumber};
@@ -76,7 +78,20 @@ enum Source {
     /// The node has reported it.
     Reported,
     /// The node has failed.
-    Failure,
+    Failure(Blame),
+}
+
+/// The meaning of a node's failure for the verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Blame {
+    /// The node has done something wrong.
+    Node,
+    /// Something else has, so the run shows nothing about the node.
+    Gap(GapCause),
+    /// The run has reached a bound that the user can change.
+    Bound,
+    /// The failure only ends the run. Other code makes its finding.
+    Elsewhere,
 }
 
 impl DrivenEvent {
@@ -92,12 +107,12 @@ impl DrivenEvent {
 
     /// Describes the failure of a node, if the event is one.
     pub(super) fn as_failure(&self) -> Option<String> {
-        (self.source == Source::Failure).then(|| format!("{}: {}", self.kind, self.detail))
+        matches!(self.source, Source::Failure(_)).then(|| format!("{}: {}", self.kind, self.detail))
     }
 
     /// Creates the event that a node has failed.
-    pub(super) fn failure(kind: &'static str, detail: String) -> Self {
-        Self { kind, detail, source: Source::Failure }
+    pub(super) fn failure(blame: Blame, kind: &'static str, detail: String) -> Self {
+        Self { kind, detail, source: Source::Failure(blame) }
     }
 }
 
@@ -110,7 +125,7 @@ impl ReportedEvent for DrivenEvent {
         self.kind == event || (self.source == Source::Reported && event == REPORTED)
     }
 
-    fn traced(&self) -> TraceEntry {
+    fn traced(&self) -> TraceEvent {
         let Self { kind, detail, source } = self;
         let (words, role) = match *kind {
             "leader-elected" => (format!("becomes leader in {detail}"), Some(format!("leader in {detail}"))),
@@ -120,7 +135,16 @@ impl ReportedEvent for DrivenEvent {
             _ => (detail.clone(), None),
         };
         let shows = role.map(|role| ("role".into(), role));
-        TraceEntry { words, shows, detail: detail.clone(), ..TraceEntry::default() }
+        TraceEvent { words, shows, detail: detail.clone(), ..TraceEvent::default() }
+    }
+
+    fn findings(&self, violation: Violation) -> Vec<Finding> {
+        match self.source {
+            Source::Failure(Blame::Gap(cause)) => vec![Finding::Gap { cause, words: violation.message }],
+            Source::Failure(Blame::Bound) => vec![Finding::Undecided { words: violation.message }],
+            Source::Failure(Blame::Elsewhere) => Vec::new(),
+            Source::Failure(Blame::Node) | Source::Seen | Source::Reported => vec![violation.into()],
+        }
     }
 
     fn describe_notable(&self) -> Option<String> {
@@ -325,7 +349,7 @@ pub(super) struct FailureMonitor;
 impl EventMonitors<DrivenEvent> for FailureMonitor {
     fn observe(&mut self, server: NodeId, event: &DrivenEvent) -> Result<(), Breach> {
         match event.source {
-            Source::Failure => {
+            Source::Failure(_) => {
                 Err(Breach { invariant: event.kind, message: format!("{server} {}", event.detail) })
             }
             Source::Seen | Source::Reported => Ok(()),

@@ -9,9 +9,10 @@ use std::time::Duration;
 use squall_model::node::{Effects, Micros, NodeId, Output, SyncRequest};
 use squall_workloads::{Decide, OpError};
 
+use crate::facts::Happening;
 use crate::sim::NodeLog;
 
-use super::host::{DrivenEvent, DrivenTimer, Host, HostState};
+use super::host::{Blame, DrivenEvent, DrivenTimer, Host, HostState};
 use super::message::DrivenMessage;
 use super::{DrivenNode, RequestId, ResultOf};
 
@@ -139,7 +140,13 @@ impl<N: DrivenNode> Io<N> {
 
     /// Reports that the node has done something that no correct node does. The run is invalid.
     pub fn fail(&mut self, kind: &'static str, message: impl Into<String>) {
-        self.effects.event(DrivenEvent::failure(kind, message.into()));
+        self.fail_for(Blame::Node, kind, message.into());
+    }
+
+    /// Reports a failure for which the node may not be to blame.
+    #[doc(hidden)]
+    pub fn fail_for(&mut self, blame: Blame, kind: &'static str, message: String) {
+        self.effects.event(DrivenEvent::failure(blame, kind, message));
     }
 
     /// Reports an event, which the report of a failing run shows. Some faults begin exactly at such events, so report the steps
@@ -155,7 +162,7 @@ impl<N: DrivenNode> Io<N> {
 
     /// Records a value of the node's state, such as `io.show("k0", value)`. The report shows it for every moment of the run.
     pub fn show(&mut self, name: &str, value: impl Display) {
-        NodeLog::add("show", format!("{name} = {value}"));
+        NodeLog::add(Happening::Show { name: name.into(), value: value.to_string() });
     }
 
     /// Returns the state of the host and the effects of the call.

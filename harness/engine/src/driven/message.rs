@@ -5,6 +5,7 @@ use std::fmt::{self, Debug};
 use squall_model::ids::TransactionId;
 use squall_workloads::OpError;
 
+use crate::facts::Content;
 use crate::sim::{Payload, RecordCodec};
 
 use super::{DrivenNode, OperationOf, RequestId, ResultOf};
@@ -62,6 +63,10 @@ impl<N: DrivenNode> Payload for DrivenMessage<N> {
             Self::Peer { .. } => Vec::new(),
             Self::Request(id, _) | Self::Reply(id, _) => vec![id.in_trace()],
         }
+    }
+
+    fn content(&self) -> Option<Content> {
+        if let Self::Peer { message, .. } = self { N::content(message) } else { None }
     }
 
     /// Appends what the node wants to have in the digest of the run, because messages have no encoding.

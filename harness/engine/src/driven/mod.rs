@@ -13,11 +13,14 @@ mod system;
 
 use std::fmt::Debug;
 
+use crate::facts::Content;
 use squall_checker::Spec;
 use squall_model::ids::{ClientId, TransactionId};
 use squall_model::node::Stored;
 
 pub use exploration::{DrivenExploration, Explorable};
+#[doc(hidden)]
+pub use host::Blame;
 pub use io::Io;
 pub use system::{Driven, driven};
 
@@ -69,6 +72,12 @@ pub trait DrivenNode: Sized + 'static {
     /// Returns the name of a message's kind, for traces and statistics.
     fn kind(_message: &Self::Message) -> &'static str {
         "message"
+    }
+
+    /// Returns the parts of a message on which the rules of stories depend.
+    #[doc(hidden)]
+    fn content(_message: &Self::Message) -> Option<Content> {
+        None
     }
 
     /// Appends the parts of a message that count for the digest of the run: its kind by default. Two runs are equal if all their

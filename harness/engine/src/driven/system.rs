@@ -7,16 +7,16 @@ use std::sync::Arc;
 use squall_model::node::{Micros, NodeId};
 use squall_workloads::{Decide, Workload, maelstrom};
 
-use crate::sim::{Latency, Machines, World, WorldConfig};
+use crate::sim::{Latency, ServerMachines, World, WorldConfig};
 use crate::trial::RunningCluster;
 use crate::trial::{
-    DRIVEN_MODE, Outcome, Plan, RunOptions, Service, SimulatedThread, Simulator, SystemUnderTest, TrialRules,
-    run,
+    OpOf, RetOf, RunContext, RunOptions, RunResult, RunSpec, Service, SimulatedThread, Simulator, SystemMode,
+    SystemUnderTest, run,
 };
 
-use super::client::DrivenClients;
+use super::client::{DrivenClients, Translation};
 use super::host::{FailureMonitor, Host, HostConfig, StartNode};
-use super::{Boot, DrivenExploration, DrivenNode, Explorable};
+use super::{Boot, DrivenExploration, DrivenNode, Explorable, OperationOf, ResultOf};
 
 /// The default time between two ticks.
 const TICK: Micros = Micros::from_millis(10);
@@ -28,7 +28,7 @@ pub struct Driven<N: DrivenNode> {
     has_ordered_links: bool,
     server_latency: Option<maelstrom::Latency>,
     service: Service,
-    machines: Option<Arc<dyn Machines>>,
+    machines: Option<Arc<dyn ServerMachines>>,
     start: StartNode<N>,
 }
 
@@ -97,7 +97,7 @@ impl<N: DrivenNode> Driven<N> {
     /// Sets the machines on which the nodes run programs, for one run.
     #[doc(hidden)]
     #[must_use]
-    pub fn on_machines(self, machines: Arc<dyn Machines>) -> Self {
+    pub fn with_machines(self, machines: Arc<dyn ServerMachines>) -> Self {
         Self { machines: Some(machines), ..self }
     }
 
@@ -114,12 +114,36 @@ impl<N: DrivenNode> Driven<N> {
         DrivenExploration::new(spec, hosts.collect())
     }
 
+    /// Runs a plan of a workload whose operations and results have other types than those of the nodes. One type of node then serves
+    /// many workloads, and its simulation is compiled once.
+    #[doc(hidden)]
+    pub fn run_translated<W: Workload + Clone>(
+        &self,
+        workload: &W,
+        plan: &RunSpec<W::Step>,
+        context: &RunContext,
+        request: fn(OpOf<W>) -> OperationOf<N>,
+        result: fn(ResultOf<N>) -> RetOf<W>,
+    ) -> RunResult {
+        let nodes = &|| (1..=plan.config.nodes).map(|node| format!("n{node}")).collect();
+        SimulatedThread { key: plan.key, config: &plan.config, context, nodes }.run(Box::new(|| {
+            squall_still::watch(true);
+            let clients = plan.script.len() as u64;
+            let world = self.world(&plan.without_script(), clients, context.options);
+            let cluster = Rc::new(RunningCluster::new(Rc::new(world.into()), context.options.simulator));
+            let translation = Translation::<N, W> { request, result };
+            let connector =
+                DrivenClients { cluster: Rc::clone(&cluster), clients, service: self.service, translation };
+            run(cluster, Rc::new(connector), Rc::new(workload.clone()), plan, context)
+        }))
+    }
+
     fn host(&self, id: NodeId, nodes: u32, decide: Decide) -> HostConfig<N> {
         let (tick, has_ordered_links, start) = (self.tick, self.has_ordered_links, Arc::clone(&self.start));
         HostConfig { id, nodes, tick, has_ordered_links, decide, start }
     }
 
-    fn world(&self, plan: &Plan<()>, clients: u64, options: RunOptions) -> World<Host<N>> {
+    fn world(&self, plan: &RunSpec<()>, clients: u64, options: RunOptions) -> World<Host<N>> {
         let decide = Decide::new(plan.key);
         let config = WorldConfig {
             latency: Latency { min_ms: plan.config.latency_min_ms, max_ms: plan.config.latency_max_ms },
@@ -144,7 +168,7 @@ impl<N: DrivenNode> Driven<N> {
 
 impl<N: DrivenNode, W: Workload<Spec = N::Spec> + Clone> SystemUnderTest<W> for Driven<N> {
     fn mode(&self) -> String {
-        DRIVEN_MODE.into()
+        SystemMode::Driven.into()
     }
 
     fn nodes(&self) -> u32 {
@@ -155,21 +179,10 @@ impl<N: DrivenNode, W: Workload<Spec = N::Spec> + Clone> SystemUnderTest<W> for 
         (1..=self.nodes).contains(&nodes)
     }
 
-    fn run(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions) -> Outcome {
-        self.run_by(workload, plan, options, &TrialRules::default())
-    }
+    crate::released_run_functions!(W);
 
-    fn run_by(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions, rules: &TrialRules) -> Outcome {
-        let nodes = &|| (1..=plan.config.nodes).map(|node| format!("n{node}")).collect();
-        SimulatedThread { key: plan.key, config: &plan.config, options, rules, nodes }.run(|| {
-            squall_still::watch(true);
-            let clients = plan.script.len() as u64;
-            let world = self.world(&plan.without_script(), clients, options);
-            let cluster = Rc::new(RunningCluster::new(Rc::new(world.into()), options.simulator));
-            let connector =
-                Rc::new(DrivenClients { cluster: Rc::clone(&cluster), clients, service: self.service });
-            run(cluster, connector, Rc::new(workload.clone()), plan, options, rules)
-        })
+    fn run_spec(&self, workload: &W, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
+        self.run_translated(workload, plan, context, |op| op, |ret| ret)
     }
 
     fn default_simulator(&self) -> Simulator {

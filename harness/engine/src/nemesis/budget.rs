@@ -3,8 +3,8 @@
 //! The first is a hard bound: at least 40 % of the chaos phase is free of faults that stop the service. The second is a
 //! rough guide that leaves most runs enough operations; no verdict depends on it.
 
+use super::disturbance::PlannedDisturbance;
 use super::model::{Tolerance, Topology};
-use super::planned::PlannedFault;
 use super::target::Target;
 
 /// The time in which a cluster detects the loss of its leader and elects another, roughly, in milliseconds.
@@ -60,22 +60,23 @@ pub(super) fn cost_of_slowness_ms(slower_ms: u64, for_ms: u64) -> u64 {
 }
 
 /// Estimates the operations that a fault prevents, as the time that they would take, in milliseconds.
-pub(super) fn cost_ms(planned: &PlannedFault, topology: &Topology) -> u64 {
+pub(super) fn cost_ms(planned: &PlannedDisturbance, topology: &Topology) -> u64 {
     let impact = planned.fault.definition().impact(planned.for_ms, topology);
     impact.cost_ms.min(planned.for_ms + ELECTION_MS)
 }
 
-fn outage(planned: &PlannedFault, topology: &Topology) -> Outage {
+fn outage(planned: &PlannedDisturbance, topology: &Topology) -> Outage {
     planned.fault.definition().impact(planned.for_ms, topology).outage
 }
 
 /// The milliseconds of the chaos phase in which faults may stop the service: a server is down or paused, its disk is
 /// full, clients reach no server, no message arrives, or no majority of servers is left.
-pub fn stopped_ms(faults: &[PlannedFault], topology: &Topology) -> u64 {
+#[doc(hidden)]
+pub fn time_without_service_ms(faults: &[PlannedDisturbance], topology: &Topology) -> u64 {
     // A trigger may fire at any time, so the whole length of its fault counts.
-    let (triggered, faults): (Vec<&PlannedFault>, Vec<&PlannedFault>) =
+    let (triggered, faults): (Vec<&PlannedDisturbance>, Vec<&PlannedDisturbance>) =
         faults.iter().partition(|planned| planned.on.is_some());
-    let loses_voter = |planned: &&&PlannedFault| is_damaging(planned, topology);
+    let loses_voter = |planned: &&&PlannedDisturbance| is_damaging(planned, topology);
     let losing_voters = u32::try_from(triggered.iter().filter(loses_voter).count()).expect("faults are few");
     let mut edges: Vec<u64> = faults.iter().flat_map(|planned| [planned.at_ms, planned.end_ms()]).collect();
     edges.push(topology.horizon_ms);
@@ -89,13 +90,13 @@ pub fn stopped_ms(faults: &[PlannedFault], topology: &Topology) -> u64 {
         }
     }
     assert!(stopped_ms <= topology.horizon_ms, "the service cannot stop for longer than the run");
-    let stops = |planned: &&&PlannedFault| outage(planned, topology) != Outage::Servers(0);
+    let stops = |planned: &&&PlannedDisturbance| outage(planned, topology) != Outage::Servers(0);
     stopped_ms += triggered.iter().filter(stops).map(|planned| planned.for_ms).sum::<u64>();
     stopped_ms.min(topology.horizon_ms)
 }
 
 /// Returns true if the faults of a plan may stop the service at `now_ms`.
-fn is_stopped(faults: &[&PlannedFault], losing_voters: u32, topology: &Topology, now_ms: u64) -> bool {
+fn is_stopped(faults: &[&PlannedDisturbance], losing_voters: u32, topology: &Topology, now_ms: u64) -> bool {
     let mut gone = 0;
     let mut damaged = losing_voters;
     for planned in faults.iter().filter(|planned| planned.at_ms <= now_ms) {
@@ -113,6 +114,8 @@ fn is_stopped(faults: &[&PlannedFault], losing_voters: u32, topology: &Topology,
 }
 
 /// Returns true if the fault costs a server its vote for the rest of the run.
-fn is_damaging(planned: &PlannedFault, topology: &Topology) -> bool {
+fn is_damaging(planned: &PlannedDisturbance, topology: &Topology) -> bool {
     planned.fault.definition().tolerance(topology.promises()) == Tolerance::Minority
 }
+
+pub use crate::compat::nemesis::stopped_ms;

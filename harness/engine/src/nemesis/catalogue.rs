@@ -11,9 +11,11 @@ use thiserror::Error;
 use super::aliases::{aliases, fold, without_alias};
 use super::draw::{DrawnFault, FaultDraw};
 use super::faults::link::LinkFault;
+use super::faults::server::ServerFault;
 use super::faults::{Family, Fault};
 use super::line::nearest;
-use super::model::{Mode, SystemKind, Tolerance, Topology};
+use super::model::{Mode, Tolerance, Topology};
+use super::system_kind::Reach;
 
 /// A name by which a fault is selected, and the way to draw it.
 #[derive(Clone, Debug)]
@@ -50,16 +52,15 @@ impl FaultKind {
     pub fn fits(&self, topology: &Topology) -> bool {
         assert!(topology.servers > 0, "a topology has servers");
         let has_groups = topology.mode == Mode::Sharded || self.fault.family() != Family::Cluster;
-        let is_supported = match topology.system {
-            SystemKind::BuiltIn => true,
-            // The kinds of a user's messages are unknown, so that none can be filtered out.
-            SystemKind::Driven => !matches!(self.fault, Fault::Link(LinkFault::Filter { .. })),
-            SystemKind::Hosted => self.fault.suits_any_software(),
-            // Maelstrom nodes have no simulated disk.
-            SystemKind::Program => self.fault.suits_any_software() && self.fault.family() != Family::Disk,
-            SystemKind::Server => self.fault.suits_any_software() || self.fault.family() == Family::Disk,
+        let is_of_disk = self.fault.family() == Family::Disk;
+        let is_supported = match topology.system.traits().reach {
+            Reach::All => true,
+            Reach::AnyMessages => !matches!(self.fault, Fault::Link(LinkFault::Filter { .. })),
+            Reach::AnySoftware => self.fault.suits_any_software(),
+            Reach::AnySoftwareWithoutDisk => self.fault.suits_any_software() && !is_of_disk,
+            Reach::AnySoftwareWithDisk => self.fault.suits_any_software() || is_of_disk,
             // Clients share a host on which no fault acts, so a single server has no links to disturb.
-            SystemKind::Own => {
+            Reach::Basic => {
                 self.fault.is_basic() && (topology.servers > 1 || self.fault.family() == Family::Process)
             }
         };
@@ -98,7 +99,7 @@ pub(super) fn unknown_fault(name: &str) -> String {
             faults.iter().filter(|fault| fault.family() == family).map(Fault::name).collect();
         return format!("{name:?} is a family of faults: in a plan, write one of {}", members.join(", "));
     }
-    unknown(name, faults.iter().map(Fault::name))
+    unknown(name, faults.iter().map(Fault::name).chain(ServerFault::one_of_each().map(|fault| fault.name())))
 }
 
 fn unknown(name: &str, known: impl Iterator<Item = &'static str>) -> String {
@@ -174,7 +175,8 @@ pub enum SelectionError {
 }
 
 fn names() -> impl Iterator<Item = &'static str> {
-    list().into_iter().map(|(name, _)| name).chain(["none", "all"])
+    let of_servers = ServerFault::one_of_each().map(|fault| fault.name());
+    list().into_iter().map(|(name, _)| name).chain(of_servers).chain(["none", "all"])
 }
 
 impl std::str::FromStr for Selection {
@@ -206,7 +208,7 @@ impl std::str::FromStr for SelectedName {
             return Err(SelectionError::NotAlone { word });
         }
         let family = Family::ALL.into_iter().find(|family| family.name() == name).map(Self::Family);
-        let kind = || KINDS.iter().find(|kind| kind.name == name).map(|kind| Self::Kind(kind.name));
+        let kind = || names().find(|known| *known == name).map(Self::Kind);
         family.or_else(kind).ok_or_else(|| SelectionError::Unknown { name: typed.to_owned() })
     }
 }
@@ -240,10 +242,10 @@ impl Selection {
     /// only if they are selected by their own names.
     pub fn kinds(&self, topology: &Topology) -> Vec<&'static FaultKind> {
         let is_expected = |kind: &FaultKind| match kind.tolerance(topology) {
-            Tolerance::Always => topology.system != SystemKind::Program || !kind.fault.restarts_servers(),
+            Tolerance::Always => topology.system.traits().survives_restarts || !kind.fault.restarts_servers(),
             Tolerance::Minority => {
                 let is_promised =
-                    topology.system == SystemKind::BuiltIn || topology.survives.contains(kind.name);
+                    topology.system.traits().is_protocol_known || topology.survives.contains(kind.name);
                 is_promised && topology.minority() > 0
             }
             Tolerance::Never(_) => false,
@@ -259,6 +261,13 @@ impl Selection {
         KINDS.iter().filter(is_selected).filter(|kind| kind.fits(topology)).collect()
     }
 
+    /// Returns the faults of servers that the selection names, with default values.
+    #[doc(hidden)]
+    pub fn named_server_faults(&self) -> Vec<ServerFault> {
+        let Self::Named(names) = self else { return Vec::new() };
+        ServerFault::one_of_each().filter(|fault| names.contains(&SelectedName::Kind(fault.name()))).collect()
+    }
+
     /// Returns true if the selection names faults that the mode does not promise to survive. Then the interpreter must be
     /// allowed to leave the fault model, and the verdict says so.
     pub fn leaves_model(&self, topology: &Topology) -> bool {
@@ -267,16 +276,12 @@ impl Selection {
 
     /// Checks that some fault of the selection can happen on this cluster. An empty selection passes.
     pub fn check(&self, topology: &Topology) -> Result<(), SelectionError> {
-        if *self == Self::None || !self.kinds(topology).is_empty() {
+        let has_fault_of_servers =
+            topology.system.traits().has_machines && !self.named_server_faults().is_empty();
+        if *self == Self::None || has_fault_of_servers || !self.kinds(topology).is_empty() {
             return Ok(());
         }
-        let mode = match topology.system {
-            SystemKind::BuiltIn => topology.mode.name(),
-            SystemKind::Driven => "driven",
-            SystemKind::Program => "maelstrom",
-            SystemKind::Server => "servers",
-            SystemKind::Hosted | SystemKind::Own => "own",
-        };
+        let mode = topology.system.traits().name.unwrap_or(topology.mode.name());
         let servers = topology.servers;
         Err(SelectionError::NothingFits { selection: self.to_string(), mode, servers })
     }

@@ -9,10 +9,11 @@ use squall_model::role::Role;
 use squall_workloads::decide::Draw;
 
 use super::catalogue::FaultKind;
+use super::cue::{Cue, CueEvent};
 use super::faults::Fault;
 use super::model::{Mode, SHARD_GROUPS, Topology};
 use super::target::{ClientSide, Target};
-use super::trigger::{Moment, Trigger};
+use super::trigger::Moment;
 
 /// The length of the shortest fault that is drawn, in milliseconds.
 pub(super) const SHORTEST_MS: u64 = 50;
@@ -121,7 +122,7 @@ pub(super) fn small(value: u64) -> u32 {
 pub const PARTIES: [Role; 4] = [Role::Coordinator, Role::Participant, Role::Source, Role::Destination];
 
 /// Draws the event that fires a fault. The fault then often strikes the server whose event it is.
-pub(super) fn draw_trigger(random: &mut Draw, fault: &mut Fault, topology: &Topology) -> Trigger {
+pub(super) fn draw_trigger(random: &mut Draw, fault: &mut Fault, topology: &Topology) -> Cue {
     let (event, is_rare) = *random.pick(topology.events());
     let moment = *random.pick(&[Moment::After, Moment::BeforeSync, Moment::BeforeSend, Moment::BeforeSend]);
     // A run has a few elections and hundreds of accepted entries.
@@ -137,5 +138,5 @@ pub(super) fn draw_trigger(random: &mut Draw, fault: &mut Fault, topology: &Topo
             Target::Actor
         };
     }
-    Trigger { event: event.to_owned(), moment, of, nth }
+    Cue { event: CueEvent::Named(event.to_owned()), moment, of, nth }
 }

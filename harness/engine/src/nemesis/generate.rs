@@ -7,20 +7,21 @@
 
 use squall_workloads::decide::{Decide, Draw};
 
-use super::budget::{cost_ms, stopped_ms};
+use super::budget::{cost_ms, time_without_service_ms};
 use super::catalogue::{FaultKind, Selection};
+use super::cue::Cue;
+use super::disturbance::Disturbance;
+use super::disturbance::PlannedDisturbance;
 use super::draw::{FaultStyle, draw_fault, draw_trigger, length_ms};
 use super::faults::clock::ClockFault;
 use super::faults::partition::PartitionFault;
 use super::faults::process::{DiskLoss, ProcessFault};
 use super::faults::{Family, Fault};
 use super::inside_steps;
-use super::model::{SystemKind, Topology};
+use super::model::Topology;
 use super::patterns::{FaultPattern, PatternPart, patterns};
-use super::planned::PlannedFault;
 use super::target::{ClientSide, Target};
-use super::trigger::Trigger;
-use super::validate::{FAULTS_MAX, validate};
+use super::validate::{FAULTS_MAX, check_plan};
 
 /// The greatest part of the chaos phase in which faults may stop the service, in per cent.
 pub const STOPPED_PERCENT_MAX: u64 = 60;
@@ -38,18 +39,19 @@ const WRONG_CLOCKS_PPM: u32 = 500_000;
 /// The number of times that a fault is drawn again if it does not fit into the plan.
 const ATTEMPTS: u64 = 8;
 
-/// Generates the plan of one run. The same arguments give the same plan, and it passes [`validate`].
+/// Generates the plan of one run. The same arguments give the same plan, and it passes [`check_plan`].
 ///
 /// The plan is empty only if the selection is `none` or none of its faults can happen on the cluster (see
 /// [`Selection::check`]). If `all` is selected, at least one fault can change what clients observe.
-pub fn generate(selection: &Selection, decide: &Decide, topology: &Topology) -> Vec<PlannedFault> {
+#[doc(hidden)]
+pub fn draw_plan(selection: &Selection, decide: &Decide, topology: &Topology) -> Vec<PlannedDisturbance> {
     assert!(topology.servers > 0 && topology.clients > 0, "a topology has servers and clients: {topology:?}");
     let faults = build(selection, decide, topology).map(PlanBuilder::finish).unwrap_or_default();
-    assert_eq!(validate(&faults, topology), Ok(()), "generated plans are valid");
+    assert_eq!(check_plan(&faults, topology), Ok(()), "generated plans are valid");
     faults
 }
 
-/// The names of the patterns in the plan that [`generate`] returns for the same arguments.
+/// The names of the patterns in the plan that [`draw_plan`] returns for the same arguments.
 #[cfg(test)]
 pub(super) fn patterns_of(selection: &Selection, decide: &Decide, topology: &Topology) -> Vec<&'static str> {
     build(selection, decide, topology).map(|plan| plan.placed).unwrap_or_default()
@@ -191,7 +193,7 @@ fn some_kinds(kinds: &[&'static FaultKind], decide: &Decide, topology: &Topology
 struct PlanBuilder<'topology> {
     profile: SeedProfile,
     topology: &'topology Topology,
-    faults: Vec<PlannedFault>,
+    faults: Vec<PlannedDisturbance>,
     /// The names of the patterns whose faults are in the plan.
     placed: Vec<&'static str>,
     /// The estimated loss of operations so far, as the time that they would take, in milliseconds.
@@ -209,7 +211,7 @@ impl<'topology> PlanBuilder<'topology> {
 
     /// Adds faults inside the steps of servers, for some seeds. They leave room for all others, but only half of their budget.
     fn add_faults_inside_steps(&mut self, selected: &[&'static FaultKind], decide: &Decide) {
-        if self.topology.system != SystemKind::Server {
+        if !self.topology.system.traits().has_machines {
             return;
         }
         let is_selected = |name: &str| selected.iter().any(|kind| kind.name == name);
@@ -239,7 +241,13 @@ impl<'topology> PlanBuilder<'topology> {
         let kind = *draw.pick(&kinds);
         let (fault, _) = draw_fault(kind, &mut draw, &style, self.topology);
         let fault = fault.definition().for_whole_run().expect("faults of this kind can last");
-        let planned = PlannedFault { id: 0, at_ms: 0, for_ms: self.topology.horizon_ms, on: None, fault };
+        let planned = PlannedDisturbance {
+            id: 0,
+            at_ms: 0,
+            for_ms: self.topology.horizon_ms,
+            on: None,
+            fault: fault.into(),
+        };
         // Only half of its cost counts, so that other faults still fit into the plan.
         let cost_ms = cost_ms(&planned, self.topology) / 2;
         if self.keeps_service(std::slice::from_ref(&planned)) {
@@ -285,7 +293,7 @@ impl<'topology> PlanBuilder<'topology> {
             let (fault, for_ms) = draw_fault(kind, &mut draw, &self.profile.style, self.topology);
             let Some(room_ms) = latest_ms.checked_sub(for_ms) else { continue };
             let at_ms = draw.range(0..=room_ms);
-            self.faults.push(PlannedFault { id: 0, at_ms, for_ms, on: None, fault });
+            self.faults.push(PlannedDisturbance { id: 0, at_ms, for_ms, on: None, fault: fault.into() });
         }
     }
 
@@ -335,13 +343,13 @@ impl<'topology> PlanBuilder<'topology> {
     }
 
     /// Adds a group of faults if all of them end in time, outside the quiet times and within the budget. Returns true if so.
-    fn offer(&mut self, at_ms: u64, parts: Vec<PatternPart>, on: Option<Trigger>) -> bool {
-        let planned = |(offset_ms, for_ms, fault)| {
+    fn offer(&mut self, at_ms: u64, parts: Vec<PatternPart>, on: Option<Cue>) -> bool {
+        let planned = |(offset_ms, for_ms, fault): PatternPart| {
             let (at_ms, on) = (at_ms + offset_ms, on.clone());
-            PlannedFault { id: 0, at_ms, for_ms, on, fault }
+            PlannedDisturbance { id: 0, at_ms, for_ms, on, fault: fault.into() }
         };
-        let group: Vec<PlannedFault> = parts.into_iter().map(planned).collect();
-        let is_placed = |planned: &PlannedFault| {
+        let group: Vec<PlannedDisturbance> = parts.into_iter().map(planned).collect();
+        let is_placed = |planned: &PlannedDisturbance| {
             let is_clear =
                 |(from_ms, to_ms): &(u64, u64)| planned.end_ms() <= *from_ms || *to_ms <= planned.at_ms;
             planned.end_ms() <= self.topology.horizon_ms && self.profile.quiet.iter().all(is_clear)
@@ -362,16 +370,19 @@ impl<'topology> PlanBuilder<'topology> {
     }
 
     /// Returns true if, with `more` faults, enough of the chaos phase is still free of faults that stop the service.
-    fn keeps_service(&self, more: &[PlannedFault]) -> bool {
-        let all: Vec<PlannedFault> = self.faults.iter().chain(more).cloned().collect();
-        stopped_ms(&all, self.topology) <= self.topology.horizon_ms * STOPPED_PERCENT_MAX / 100
+    fn keeps_service(&self, more: &[PlannedDisturbance]) -> bool {
+        let all: Vec<PlannedDisturbance> = self.faults.iter().chain(more).cloned().collect();
+        time_without_service_ms(&all, self.topology) <= self.topology.horizon_ms * STOPPED_PERCENT_MAX / 100
     }
 
     /// Adds a fault that can act, whatever it costs, if the plan has none.
     fn ensure_something_acts(&mut self, decide: &Decide) {
         let topology = self.topology;
         // The event of a trigger may never happen.
-        let acts_surely = |planned: &PlannedFault| planned.on.is_none() && planned.fault.can_act(topology);
+        let acts_surely = |planned: &PlannedDisturbance| {
+            planned.on.is_none()
+                && matches!(&planned.fault, Disturbance::Common(fault) if fault.can_act(topology))
+        };
         if self.faults.iter().any(acts_surely) {
             return;
         }
@@ -405,7 +416,7 @@ impl<'topology> PlanBuilder<'topology> {
     /// the data of its successor.
     fn end_without_leader(&mut self, decide: &Decide) {
         let Topology { horizon_ms, recovery_ms, .. } = *self.topology;
-        if self.topology.system == SystemKind::BuiltIn || self.topology.servers < 3 {
+        if self.topology.system.traits().is_protocol_known || self.topology.servers < 3 {
             return;
         }
         let mut draw = decide.at("nemesis.end", &[]);
@@ -414,11 +425,12 @@ impl<'topology> PlanBuilder<'topology> {
         let cut = PartitionFault::Isolate { target, clients: ClientSide::Follow };
         let fault = draw.pick(&[Fault::from(crash), Fault::from(cut.clone())]).clone();
         // Programs crash only if a user selects that.
-        let fault = if self.topology.system == SystemKind::Program { cut.into() } else { fault };
+        let fault = if self.topology.system.traits().survives_restarts { fault } else { cut.into() };
         let (least, most) = LEADERLESS_PERCENT;
         let for_ms =
             draw.range(recovery_ms * least / 100..=recovery_ms * most / 100).min(horizon_ms / 3).max(1);
-        let planned = PlannedFault { id: 0, at_ms: horizon_ms - for_ms, for_ms, on: None, fault };
+        let planned =
+            PlannedDisturbance { id: 0, at_ms: horizon_ms - for_ms, for_ms, on: None, fault: fault.into() };
         while !self.keeps_service(std::slice::from_ref(&planned)) {
             // A chaos phase of one millisecond has no room at all.
             if self.faults.pop().is_none() {
@@ -439,12 +451,15 @@ impl<'topology> PlanBuilder<'topology> {
             _ => None,
         };
         let kinds: Vec<&ClockFault> = self.profile.kinds.iter().filter_map(of_clocks).collect();
-        if self.topology.system == SystemKind::BuiltIn || kinds.is_empty() || !draw.chance(WRONG_CLOCKS_PPM) {
+        if self.topology.system.traits().is_protocol_known
+            || kinds.is_empty()
+            || !draw.chance(WRONG_CLOCKS_PPM)
+        {
             return;
         }
         let (kind, for_ms) = (*draw.pick(&kinds), self.topology.horizon_ms);
         let faults = (0..self.topology.servers).filter_map(|server| kind.draw_lasting(server, &mut draw));
-        self.faults.extend(faults.map(|fault| PlannedFault {
+        self.faults.extend(faults.map(|fault| PlannedDisturbance {
             id: 0,
             at_ms: 0,
             for_ms,
@@ -456,7 +471,7 @@ impl<'topology> PlanBuilder<'topology> {
     /// Aims the faults at servers by their numbers if they are programs that name no leader. The whole plan treats the same
     /// server as the leader.
     fn replace_roles(&mut self, decide: &Decide) {
-        if self.topology.system != SystemKind::Program {
+        if self.topology.system.traits().has_leader {
             return;
         }
         let servers = self.topology.servers;
@@ -473,7 +488,7 @@ impl<'topology> PlanBuilder<'topology> {
     }
 
     /// Returns the finished plan: its faults, sorted by time and numbered from 1.
-    fn finish(mut self) -> Vec<PlannedFault> {
+    fn finish(mut self) -> Vec<PlannedDisturbance> {
         assert!(self.keeps_service(&[]), "the service works for long enough");
         self.faults.sort_by_key(|planned| (planned.at_ms, planned.end_ms()));
         for (id, planned) in (1..).zip(&mut self.faults) {
@@ -482,3 +497,5 @@ impl<'topology> PlanBuilder<'topology> {
         self.faults
     }
 }
+
+pub use crate::compat::nemesis::generate;

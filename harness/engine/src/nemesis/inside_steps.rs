@@ -8,14 +8,15 @@ use std::ops::RangeInclusive;
 
 use squall_workloads::decide::{Decide, Draw};
 
+use super::cue::Cue;
+use super::disturbance::Disturbance;
+use super::disturbance::PlannedDisturbance;
 use super::draw::{SHORTEST_MS, length_ms, small};
 use super::faults::Fault;
 use super::faults::disk::DiskFault;
 use super::faults::process::{DiskLoss, ProcessFault};
 use super::model::{RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN, Topology};
-use super::planned::PlannedFault;
 use super::target::Target;
-use super::trigger::Trigger;
 
 /// The shares of the seeds with crashes during slow syncs, with stalls, and with a power loss of all servers, in per cent.
 const SLOW_SYNCS_PERCENT: u64 = 35;
@@ -40,7 +41,7 @@ pub(super) fn draw_faults(
     is_selected: &dyn Fn(&str) -> bool,
     decide: &Decide,
     topology: &Topology,
-) -> Vec<PlannedFault> {
+) -> Vec<PlannedDisturbance> {
     let mut draw = decide.at("nemesis.inside-steps", &[]);
     match draw.below(100) {
         share if share < SLOW_SYNCS_PERCENT => {
@@ -64,8 +65,8 @@ pub(super) fn draw_faults(
     }
 }
 
-fn planned(at_ms: u64, for_ms: u64, on: Option<Trigger>, fault: impl Into<Fault>) -> PlannedFault {
-    PlannedFault { id: 0, at_ms, for_ms, on, fault: fault.into() }
+fn planned(at_ms: u64, for_ms: u64, on: Option<Cue>, fault: impl Into<Fault>) -> PlannedDisturbance {
+    PlannedDisturbance { id: 0, at_ms, for_ms, on, fault: Disturbance::Common(fault.into()) }
 }
 
 /// Draws a crash, of one server or of all, at an event of a disk. Syncs are slow while an early answer is awaited.
@@ -73,7 +74,7 @@ fn crash_during_slow_syncs(
     is_selected: &dyn Fn(&str) -> bool,
     draw: &mut Draw,
     topology: &Topology,
-) -> Vec<PlannedFault> {
+) -> Vec<PlannedDisturbance> {
     let crashes: Vec<&str> =
         ["crash", "crash", "crash-all"].into_iter().filter(|name| is_selected(name)).collect();
     if crashes.is_empty() {
@@ -81,7 +82,7 @@ fn crash_during_slow_syncs(
     }
     let events = [(REPLY_DURING_SYNC, 8), (REPLY_DURING_SYNC, 8), (SYNC_BEGUN, 8), (RENAMED, 2)];
     let (event, nth_max) = *draw.pick(&events);
-    let trigger = Trigger { nth: small(draw.range(1..=nth_max)), ..Trigger::first(event) };
+    let trigger = Cue { nth: small(draw.range(1..=nth_max)), ..Cue::first(event) };
     // An early answer does harm only if the power fails.
     let losses = [DiskLoss::Unsynced, DiskLoss::Unsynced, DiskLoss::Torn, DiskLoss::Nothing];
     let loss = *draw.pick(&losses[..if event == REPLY_DURING_SYNC { 3 } else { 4 }]);
@@ -102,7 +103,7 @@ fn crash_during_slow_syncs(
 
 /// Draws stalls on all servers for the first two thirds of the run, and crashes when a sync follows a stall. Most of these strike
 /// followers, because the cluster then goes on.
-fn stalls(has_crashes: bool, draw: &mut Draw, topology: &Topology) -> Vec<PlannedFault> {
+fn stalls(has_crashes: bool, draw: &mut Draw, topology: &Topology) -> Vec<PlannedDisturbance> {
     let (cost_us, for_ms) = (*draw.pick(&STALLS_US), (topology.horizon_ms * 2 / 3).max(1));
     let slow = |server| ProcessFault::Slow { target: Target::Server(server), cost_us };
     let mut faults: Vec<_> =
@@ -113,7 +114,7 @@ fn stalls(has_crashes: bool, draw: &mut Draw, topology: &Topology) -> Vec<Planne
     for at_ms in times.take(CRASHES_MAX) {
         let is_follower = topology.servers > 1 && draw.chance(900_000);
         let of = is_follower.then(|| Target::Follower(small(draw.below((topology.servers - 1).into()))));
-        let trigger = Trigger { of, ..Trigger::first(SYNC_AFTER_STALL) };
+        let trigger = Cue { of, ..Cue::first(SYNC_AFTER_STALL) };
         let loss = *draw.pick(&[DiskLoss::Nothing, DiskLoss::Nothing, DiskLoss::Unsynced]);
         faults.push(planned(
             at_ms,

@@ -5,13 +5,14 @@
 //! withheld and tried again until its time is over; then a delay of the same length takes its place. There is no
 //! randomness and no clock here.
 
-use serde::{Deserialize, Serialize};
 use squall_model::vec_map::{VecMap, VecSet};
 
+use super::disturbance::Disturbance;
+use super::disturbance::PlannedDisturbance;
 use super::faults::link::LinkFault;
 use super::faults::{Downtime, Fault};
 use super::model::{Limits, Tolerance, minority};
-use super::planned::{FaultId, PlannedFault};
+use super::planned::FaultId;
 use super::steps::{Endpoints, FaultStep, SurfaceCall, steps};
 use super::surface::{DiskEffect, Endpoint, Surface};
 use super::target::{Links, Target, endpoints_of, resolve};
@@ -21,36 +22,27 @@ pub const RETRY_MS: u64 = 10;
 /// The delay of messages that takes the place of a fault that could not fire, in milliseconds: at least and at most.
 const SUBSTITUTE_MS: (u64, u64) = (2, 10);
 
-/// An action of the nemesis, as it appears in the history.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum NemesisEvent {
-    /// A fault began.
+/// An action of the nemesis, which the history shows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum FaultChange {
     Begin {
-        /// The id of the fault in the plan.
         id: FaultId,
-        /// A description of the fault, with servers in place of roles.
+        /// The fault, with servers in place of roles.
+        fault: Disturbance,
+        /// The fault in the words of a plan, and the leader if the plan names a role.
         description: String,
         /// The servers and clients at which the fault is aimed. Empty: the whole network.
         targets: Vec<Endpoint>,
     },
-    /// A fault ended, and its effects with it.
-    End {
-        /// The id of the fault in the plan.
-        id: FaultId,
-    },
-    /// A fault was due and could not fire. Reported once per reason.
-    Withheld {
-        /// The id of the fault in the plan.
-        id: FaultId,
-        /// The reason why the fault could not fire, as a phrase for people.
-        reason: String,
-    },
+    /// A fault has ended, and its effects with it.
+    End { id: FaultId },
+    /// A fault was due and could not fire. It is reported once for each reason.
+    Withheld { id: FaultId, reason: String },
 }
 
 /// Carries out the faults of a plan on the system under test.
 #[derive(Clone, Debug)]
-pub struct Nemesis {
+pub(crate) struct Interpreter {
     faults: Vec<RunningFault>,
     limits: Limits,
     /// For each server, the faults that keep it down.
@@ -63,13 +55,13 @@ pub struct Nemesis {
     healed: bool,
     last_tick_ms: u64,
     /// The events that the current call of `tick` or `heal_all` returns.
-    events: Vec<NemesisEvent>,
+    events: Vec<FaultChange>,
 }
 
 /// A fault of the plan, and how far it has been carried out.
 #[derive(Clone, Debug)]
 struct RunningFault {
-    planned: PlannedFault,
+    planned: PlannedDisturbance,
     /// The server whose event fired the fault's trigger.
     actor: Option<usize>,
     state: FaultState,
@@ -92,7 +84,7 @@ enum FaultState {
 #[derive(Clone, Debug)]
 struct ActiveFault {
     /// The fault with servers in place of roles, at the time at which it began.
-    resolved: PlannedFault,
+    resolved: PlannedDisturbance,
     steps: Vec<FaultStep>,
     /// The number of steps that have been carried out so far.
     done: usize,
@@ -101,16 +93,16 @@ struct ActiveFault {
 /// A fault that may fire now.
 struct PermittedFault {
     /// The fault, with servers in place of roles.
-    fault: Fault,
+    fault: Disturbance,
     leaves_model: bool,
     /// The leader, if the plan names the fault's target by its role.
     leader: Option<usize>,
 }
 
-impl Nemesis {
+impl Interpreter {
     /// Creates a nemesis that carries out these faults. Plans from files must have passed
-    /// [`validate`](super::validate()).
-    pub fn new(mut faults: Vec<PlannedFault>, limits: Limits) -> Self {
+    /// [`check_plan`](super::check_plan).
+    pub(crate) fn new(mut faults: Vec<PlannedDisturbance>, limits: Limits) -> Self {
         faults.sort_by_key(|planned| (planned.at_ms, planned.id));
         let ids: VecSet<FaultId> = faults.iter().map(|planned| planned.id).collect();
         assert_eq!(ids.len(), faults.len(), "ids of faults are unique: validate the plan first");
@@ -137,7 +129,7 @@ impl Nemesis {
 
     /// Ends the faults whose time is over, and begins those that are due. `now_ms` is the time since the start of the chaos
     /// phase. Call it once per step of the run, or at the times that [`next_ms`](Self::next_ms) returns.
-    pub fn tick(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<NemesisEvent> {
+    pub(crate) fn tick(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<FaultChange> {
         assert!(now_ms >= self.last_tick_ms, "time went back from {} to {now_ms}", self.last_tick_ms);
         self.last_tick_ms = now_ms;
         if self.healed {
@@ -168,13 +160,13 @@ impl Nemesis {
     }
 
     /// Ends all active faults, drops those that have not begun, and starts every server that is down.
-    pub fn heal_all(&mut self, surface: &mut dyn Surface) -> Vec<NemesisEvent> {
+    pub(crate) fn heal_all(&mut self, surface: &mut dyn Surface) -> Vec<FaultChange> {
         self.healed = true;
         self.heal_before(u64::MAX, surface)
     }
 
     /// Does the same for the faults that are planned before `now_ms`. Later ones still begin at their times.
-    pub fn heal_before(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<NemesisEvent> {
+    pub(crate) fn heal_before(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<FaultChange> {
         for position in 0..self.faults.len() {
             if self.faults[position].planned.at_ms >= now_ms {
                 continue;
@@ -188,7 +180,7 @@ impl Nemesis {
                 let reason = format!("its event was not seen: {} of {}", surface.let_pass(id), trigger.nth);
                 // A server that waited at the trigger from now on would never go on.
                 surface.disarm(id);
-                self.events.push(NemesisEvent::Withheld { id, reason });
+                self.events.push(FaultChange::Withheld { id, reason });
             }
             fault.state = FaultState::Over;
         }
@@ -209,7 +201,7 @@ impl Nemesis {
 
     /// The time at which the next call of [`tick`](Self::tick) has something to do. `None`: never again, unless a trigger
     /// fires.
-    pub fn next_ms(&self) -> Option<u64> {
+    pub(crate) fn next_ms(&self) -> Option<u64> {
         let due = |fault: &RunningFault| match &fault.state {
             FaultState::Waiting => Some(fault.planned.at_ms),
             FaultState::Withheld { retry_ms, .. } => Some((*retry_ms).min(fault.planned.end_ms())),
@@ -224,17 +216,17 @@ impl Nemesis {
     }
 
     /// Returns true if a fault waits for its trigger. Then [`tick`](Self::tick) may have something to do at any time.
-    pub fn is_watching(&self) -> bool {
+    pub(crate) fn is_watching(&self) -> bool {
         self.faults.iter().any(|fault| matches!(fault.state, FaultState::Armed))
     }
 
     /// Returns true if a fault has fired that the mode does not promise to survive.
-    pub fn outside_model(&self) -> bool {
+    pub(crate) fn outside_model(&self) -> bool {
         self.outside_model
     }
 
     /// The faults that have begun and not ended, with servers in place of roles.
-    pub fn active(&self) -> impl Iterator<Item = &PlannedFault> {
+    pub(crate) fn active(&self) -> impl Iterator<Item = &PlannedDisturbance> {
         self.faults.iter().filter_map(|fault| match &fault.state {
             FaultState::Active(active) => Some(&active.resolved),
             _ => None,
@@ -247,11 +239,11 @@ impl Nemesis {
         let id = fault.planned.id;
         let trigger = fault.planned.on.as_ref().expect("only faults with a trigger are armed");
         if surface.emits_events() {
-            surface.arm(id, trigger);
+            surface.await_cue(id, trigger);
             fault.state = FaultState::Armed;
         } else {
             let reason = "this system emits no events".to_owned();
-            self.events.push(NemesisEvent::Withheld { id, reason });
+            self.events.push(FaultChange::Withheld { id, reason });
             fault.state = FaultState::Over;
         }
     }
@@ -283,7 +275,8 @@ impl Nemesis {
         }
         match self.permit(&fault.planned.fault, fault.actor, &*surface) {
             Ok(PermittedFault { fault, leaves_model, leader }) => {
-                let planned = PlannedFault { id, at_ms: now_ms, for_ms: end_ms - now_ms, on: None, fault };
+                let planned =
+                    PlannedDisturbance { id, at_ms: now_ms, for_ms: end_ms - now_ms, on: None, fault };
                 self.outside_model |= leaves_model;
                 self.begin(position, planned, leader, surface);
             }
@@ -291,7 +284,7 @@ impl Nemesis {
                 let is_known =
                     matches!(&fault.state, FaultState::Withheld { reason: known, .. } if *known == reason);
                 if !is_known {
-                    self.events.push(NemesisEvent::Withheld { id, reason: reason.clone() });
+                    self.events.push(FaultChange::Withheld { id, reason: reason.clone() });
                 }
                 self.faults[position].state = FaultState::Withheld { reason, retry_ms: now_ms + RETRY_MS };
             }
@@ -301,15 +294,15 @@ impl Nemesis {
     /// Begins a delay of messages in place of a fault whose time is over before it could fire.
     fn substitute(&mut self, position: usize, now_ms: u64, surface: &mut dyn Surface) {
         let fault = &mut self.faults[position];
-        let PlannedFault { id, for_ms, .. } = fault.planned;
+        let PlannedDisturbance { id, for_ms, .. } = fault.planned;
         if matches!(fault.state, FaultState::Waiting) {
             let reason = "its window passed between two steps of the run".to_owned();
-            self.events.push(NemesisEvent::Withheld { id, reason });
+            self.events.push(FaultChange::Withheld { id, reason });
         }
         let (min_ms, max_ms) = SUBSTITUTE_MS;
         let delay = Fault::from(LinkFault::Delay { links: Links::All, min_ms, max_ms, kinds: Vec::new() });
         if surface.supports(&delay) {
-            let planned = PlannedFault { id, at_ms: now_ms, for_ms, on: None, fault: delay };
+            let planned = PlannedDisturbance { id, at_ms: now_ms, for_ms, on: None, fault: delay.into() };
             self.begin(position, planned, None, surface);
         } else {
             fault.state = FaultState::Over;
@@ -320,7 +313,7 @@ impl Nemesis {
     fn begin(
         &mut self,
         position: usize,
-        planned: PlannedFault,
+        planned: PlannedDisturbance,
         leader: Option<usize>,
         surface: &mut dyn Surface,
     ) {
@@ -340,7 +333,12 @@ impl Nemesis {
             description = format!("{description} ({} leads)", Endpoint::Server(server));
         }
         let targets = endpoints_of(&planned.fault, &endpoints);
-        self.events.push(NemesisEvent::Begin { id: planned.id, description, targets });
+        self.events.push(FaultChange::Begin {
+            id: planned.id,
+            fault: planned.fault.clone(),
+            description,
+            targets,
+        });
         let now_ms = planned.at_ms;
         let fault = &mut self.faults[position];
         fault.state = FaultState::Active(ActiveFault { resolved: planned, steps, done: 0 });
@@ -399,6 +397,7 @@ impl Nemesis {
                 surface.disk(id, server, effect);
             }
             SurfaceCall::Administer { change } => surface.administer(id, change),
+            SurfaceCall::Machine { server, fault } => surface.begin_on_machine(id, server, &fault),
             SurfaceCall::Lift => surface.lift(id),
         }
     }
@@ -424,7 +423,7 @@ impl Nemesis {
         for server in stopped {
             self.release(id, server, surface);
         }
-        self.events.push(NemesisEvent::End { id });
+        self.events.push(FaultChange::End { id });
     }
 
     /// Replaces roles by servers and checks that the fault may fire now.
@@ -434,11 +433,15 @@ impl Nemesis {
     /// The reason why the fault is withheld.
     fn permit(
         &self,
-        fault: &Fault,
+        fault: &Disturbance,
         actor: Option<usize>,
         surface: &dyn Surface,
     ) -> Result<PermittedFault, String> {
-        if !surface.supports(fault) {
+        let is_supported = match fault {
+            Disturbance::Common(fault) => surface.supports(fault),
+            Disturbance::Server(fault) => surface.supports_on_machine(fault),
+        };
+        if !is_supported {
             return Err("not supported here".to_owned());
         }
         let leader = surface.leader();
@@ -473,7 +476,7 @@ impl Nemesis {
     }
 
     /// Checks that a majority of the servers has never lost synced records, even after this fault.
-    fn check_minority(&self, fault: &Fault, servers: usize) -> Result<(), String> {
+    fn check_minority(&self, fault: &Disturbance, servers: usize) -> Result<(), String> {
         let mut damaged = self.damaged.clone();
         damaged.extend(fault.targets().into_iter().map(Target::server));
         if damaged.len()
@@ -493,3 +496,5 @@ fn stopped_by(call: &SurfaceCall) -> Option<usize> {
         _ => None,
     }
 }
+
+pub use crate::compat::nemesis::{Nemesis, NemesisEvent};

@@ -1,12 +1,14 @@
 //! The nemesis injects faults into the system under test, as in Jepsen.
 //!
-//! A plan is a list of [`PlannedFault`]s, drawn from a seed before the run or read from a file. [`Nemesis`] carries it out
+//! A plan is a list of faults with their times, drawn from a seed before the run or read from a file. The nemesis carries it out
 //! on a [`Surface`], through which alone it observes and changes the system. There is no randomness and no clock in it, so
 //! the same plan on the same system gives the same run.
 
 mod aliases;
 pub mod budget;
 pub mod catalogue;
+mod cue;
+mod disturbance;
 mod draw;
 pub mod faults;
 pub mod generate;
@@ -14,13 +16,14 @@ mod inside_steps;
 pub mod interpreter;
 mod line;
 pub mod model;
-mod operator;
+
 mod patterns;
 pub mod planned;
 pub mod read;
 mod shard_patterns;
 mod steps;
 pub mod surface;
+mod system_kind;
 pub mod target;
 pub mod trigger;
 pub mod validate;
@@ -39,18 +42,28 @@ pub use faults::partition::PartitionFault;
 pub use faults::process::{DiskLoss, ProcessFault};
 pub use faults::{Family, Fault};
 pub use generate::generate;
+pub(crate) use interpreter::{FaultChange, Interpreter};
 pub use interpreter::{Nemesis, NemesisEvent};
 pub use model::{Limits, Mode, REPORTED, SHARD_GROUPS, SurvivedDamage, SystemKind, Tolerance, Topology};
 pub use model::{PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN};
-pub(crate) use model::{RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN};
-#[doc(hidden)]
-pub use operator::Action;
+pub(crate) use model::{RENAMED, REPLY_DURING_SYNC, SYNC_BEGUN};
 pub use planned::{FaultId, PlannedFault, in_words};
 pub use read::{ParsedPlan, ReadError, read};
 pub use surface::{ClockChange, DiskEffect, Endpoint, LinkEffect, Surface};
 pub use target::{ClientSide, Links, Target};
 pub use trigger::{FiredTrigger, Moment, Trigger};
 pub use validate::{DRIFT_PPM_MAX, FAULTS_MAX, PlanError, validate};
+#[doc(hidden)]
+pub use {
+    cue::{Cue, CueEvent},
+    disturbance::{Disturbance, PlannedDisturbance},
+    faults::server::{Action, ServerFault},
+    generate::draw_plan,
+    model::SYNC_AFTER_STALL,
+    read::{WrittenPlan, read_plan},
+    system_kind::KindTraits,
+    validate::check_plan,
+};
 
 #[cfg(test)]
 mod tests;

@@ -6,6 +6,7 @@
 
 pub use squall_model::protocols::Mode;
 
+use super::system_kind::EventSource;
 use serde::{Deserialize, Serialize};
 
 /// The number of shard groups in mode `sharded`, without the controller.
@@ -83,33 +84,14 @@ pub(crate) const SYNC_BEGUN: &str = "sync-begun";
 /// The event that a server answers a client while one of its syncs is in flight.
 pub(crate) const REPLY_DURING_SYNC: &str = "reply-during-sync";
 /// The event that a server begins its first sync 10 to 80 ms after a fault has stalled one of its threads.
-pub(crate) const SYNC_AFTER_STALL: &str = "sync-after-stall";
+#[doc(hidden)]
+pub const SYNC_AFTER_STALL: &str = "sync-after-stall";
 /// The event that a server renames a file.
 pub(crate) const RENAMED: &str = "renamed";
 /// The events that the disk of a server shows. They have no moments before a sync or before sending.
 pub(super) const DISK_EVENTS: [&str; 4] = [SYNC_BEGUN, REPLY_DURING_SYNC, SYNC_AFTER_STALL, RENAMED];
 
-/// The kind of the system under test, which decides the faults that can happen to it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum SystemKind {
-    /// The built-in cluster.
-    #[default]
-    BuiltIn,
-    /// Nodes of a user in the simulated world. They suffer every fault, but lose records that they have synced only if they
-    /// promise to survive that: see [`SurvivedDamage`].
-    Driven,
-    /// A user's own system on Squall's own hosts. It suffers every fault that names no part of a protocol: see
-    /// [`Fault::suits_any_software`](super::Fault::suits_any_software).
-    Hosted,
-    /// Unmodified programs. They suffer faults of the network and pauses, and crashes only if these are selected by name: most such
-    /// programs keep nothing on their disks.
-    Program,
-    /// Unmodified servers, which keep their data in files. They suffer what happens to programs, crashes and faults of disks.
-    Server,
-    /// A user's own system under turmoil. It suffers only basic faults: see [`Fault::is_basic`](super::Fault::is_basic).
-    Own,
-}
+pub use super::system_kind::SystemKind;
 
 /// The cluster and the run for which a plan is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -140,10 +122,10 @@ pub struct Topology {
 impl Topology {
     /// The events at which faults are triggered. The second value is true if an event is rare: a few in a run.
     pub fn events(&self) -> &'static [(&'static str, bool)] {
-        match self.system {
-            SystemKind::Driven => DRIVEN_EVENTS,
-            SystemKind::Hosted | SystemKind::Program | SystemKind::Server => &[],
-            SystemKind::BuiltIn | SystemKind::Own => protocol_events(self.mode),
+        match self.system.traits().events {
+            EventSource::None => &[],
+            EventSource::Protocol => protocol_events(self.mode),
+            EventSource::DrivenNodes => DRIVEN_EVENTS,
         }
     }
 

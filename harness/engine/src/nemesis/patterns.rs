@@ -12,7 +12,7 @@ use super::faults::disk::DiskFault;
 use super::faults::link::LinkFault;
 use super::faults::partition::PartitionFault;
 use super::faults::process::{DiskLoss, ProcessFault};
-use super::model::{Mode, SystemKind, Topology};
+use super::model::{Mode, Topology};
 use super::shard_patterns::SHARD_PATTERNS;
 use super::target::{ClientSide, Links, Target};
 use super::view_patterns::VIEW_PATTERNS;
@@ -126,7 +126,7 @@ fn power_failure(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
 fn half_sent(draw: &mut Draw, topology: &Topology, gone: impl Into<Fault>) -> Vec<PatternPart> {
     let (lossy_ms, gone_ms) = (draw.range(200..=600), length_ms(draw, 200..=1_000));
     let proposal = if topology.mode == Mode::PrimaryBackup { "forward" } else { "accept" };
-    let is_selective = draw.chance(500_000) && topology.system == SystemKind::BuiltIn;
+    let is_selective = draw.chance(500_000) && topology.system.traits().is_protocol_known;
     let kinds = if is_selective { vec![proposal.to_owned()] } else { Vec::new() };
     let ppm = small(draw.range(300_000..=700_000));
     let follower = Target::Follower(small(draw.below(u64::from(topology.servers - 1))));

@@ -18,15 +18,17 @@ use squall_model::protocols::EVENT_KINDS;
 
 use super::aliases::{fold, without_alias};
 use super::catalogue::unknown_fault;
-use super::faults::Fault;
+use super::cue::no_pattern;
+use super::cue::{Cue, CueEvent};
+use super::disturbance::Disturbance;
+use super::disturbance::PlannedDisturbance;
 use super::line::{PlanLine, WHERE_EVENTS, suggestion};
 use super::model::DISK_EVENTS;
 use super::model::Topology;
-use super::operator::Action;
-use super::planned::{FaultId, PlannedFault};
+use super::planned::FaultId;
 use super::target::Target;
-use super::trigger::{LOG_EVENT, Moment, NTH_MAX, Trigger};
-use super::validate::{FAULTS_MAX, PlanError, contradictions, validate};
+use super::trigger::{Moment, NTH_MAX};
+use super::validate::{FAULTS_MAX, PlanError, check_contradictions, check_plan};
 
 /// An error in the text of a plan.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,19 +44,21 @@ pub struct ReadError {
 
 /// A plan that was read from text, with the line of each fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ParsedPlan {
+#[doc(hidden)]
+pub struct WrittenPlan {
     /// The faults of the plan, in the order of their lines.
-    pub faults: Vec<PlannedFault>,
-    lines: BTreeMap<FaultId, usize>,
+    pub faults: Vec<PlannedDisturbance>,
+    pub(crate) lines: BTreeMap<FaultId, usize>,
 }
 
-/// Reads a plan in words. [`ParsedPlan::check`] then tells if the plan suits a cluster.
+/// Reads a plan in words. [`WrittenPlan::check`] then tells if the plan suits a cluster.
 ///
 /// # Errors
 ///
 /// The first error in the text, with its line and column.
-pub fn read(text: &str) -> Result<ParsedPlan, ReadError> {
-    let mut plan = ParsedPlan { faults: Vec::new(), lines: BTreeMap::new() };
+#[doc(hidden)]
+pub fn read_plan(text: &str) -> Result<WrittenPlan, ReadError> {
+    let mut plan = WrittenPlan { faults: Vec::new(), lines: BTreeMap::new() };
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
     for (number, typed) in (1..).zip(text.split(['\n', '\r'])) {
         let folded = fold(typed);
@@ -85,7 +89,7 @@ pub fn read(text: &str) -> Result<ParsedPlan, ReadError> {
     Ok(plan)
 }
 
-impl ParsedPlan {
+impl WrittenPlan {
     /// Checks that the plan can run on this cluster, and that no fault keeps another one from firing.
     ///
     /// # Errors
@@ -96,7 +100,9 @@ impl ParsedPlan {
             let line = error.fault().and_then(|id| self.lines.get(&id)).copied().unwrap_or(1);
             ReadError { line, column: 1, message: error.to_string() }
         };
-        validate(&self.faults, topology).and_then(|()| contradictions(&self.faults)).map_err(with_line)
+        check_plan(&self.faults, topology)
+            .and_then(|()| check_contradictions(&self.faults))
+            .map_err(with_line)
     }
 }
 
@@ -106,7 +112,7 @@ fn id_in_brackets(line: &mut PlanLine<'_>) -> Result<FaultId, ReadError> {
 }
 
 /// Reads `at TIME: FAULT for TIME` or `on TRIGGER: FAULT for TIME`.
-fn planned_fault(id: FaultId, line: &mut PlanLine<'_>) -> Result<PlannedFault, ReadError> {
+fn planned_fault(id: FaultId, line: &mut PlanLine<'_>) -> Result<PlannedDisturbance, ReadError> {
     let (at_ms, on) = match line.word("at or on, as in at 1.2s: crash n1 for 300ms")? {
         "at" => (line.time()?, None),
         "on" => trigger(line)?,
@@ -121,34 +127,36 @@ fn planned_fault(id: FaultId, line: &mut PlanLine<'_>) -> Result<PlannedFault, R
     line.expect("for")?;
     let for_ms = line.time()?;
     line.end()?;
-    Ok(PlannedFault { id, at_ms, for_ms, on, fault })
+    Ok(PlannedDisturbance { id, at_ms, for_ms, on, fault })
 }
 
 /// Reads a fault: its name, then its values, as in `crash n1 losing unsynced`.
-fn fault(line: &mut PlanLine<'_>) -> Result<Fault, ReadError> {
+fn fault(line: &mut PlanLine<'_>) -> Result<Disturbance, ReadError> {
     let name = line.word("a fault, as in crash n1")?;
-    if let Some(action) = Action::from_name(name) {
-        return Ok(action.on(line.target()?));
-    }
-    let known = Fault::from_name(name).or_else(|| Fault::from_name(without_alias(name)));
+    let known = Disturbance::from_name(name).or_else(|| Disturbance::from_name(without_alias(name)));
     let mut fault = known.ok_or_else(|| line.complain(unknown_fault(name)))?;
     fault.fields().into_iter().try_for_each(|field| field.read(line))?;
     Ok(fault)
 }
 
 /// Reads `EVENT [before sync|before send] [of TARGET] [nth NUMBER] [from TIME]`. Returns the time and the trigger.
-fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<Trigger>), ReadError> {
+fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<Cue>), ReadError> {
     let event = line.word("an event, as in leader-elected")?;
     let known = [EVENT_KINDS, &DISK_EVENTS].concat();
     let mut trigger = match event {
-        "log" => Trigger::first(&format!("{LOG_EVENT}{}", line.typed("a pattern, as in /became leader/")?)),
-        _ if known.contains(&event) => Trigger::first(event),
+        "log" => {
+            let typed = line.typed("a pattern, as in /became leader/")?;
+            let pattern = typed.strip_prefix('/').and_then(|rest| rest.strip_suffix('/'));
+            let log = pattern.ok_or_else(|| line.complain(no_pattern(typed)))?.to_owned();
+            Cue { event: CueEvent::Line { log }, ..Cue::first(event) }
+        }
+        _ if known.contains(&event) => Cue::first(event),
         _ => {
             let advice = suggestion(event, &known, WHERE_EVENTS);
             return Err(line.complain(format!("unknown event {event:?}{advice}")));
         }
     };
-    trigger.log_pattern().transpose().map_err(|words| line.complain(words))?;
+    trigger.event.pattern().map_err(|words| line.complain(words))?;
     if line.takes("before") {
         trigger.moment = match line.word("sync or send")? {
             "sync" => Moment::BeforeSync,
@@ -178,3 +186,5 @@ fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<Trigger>), ReadError>
     let from_ms = if line.takes("from") { line.time()? } else { 0 };
     Ok((from_ms, Some(trigger)))
 }
+
+pub use crate::compat::nemesis::{ParsedPlan, read};

@@ -3,9 +3,10 @@
 //! Times count from the beginning of the fault, so that a fault of many steps keeps its rhythm however the run's own
 //! steps fall. The targets of a fault are servers by now, not roles. The interpreter carries the steps out.
 
-use super::faults::Fault;
+use super::disturbance::Disturbance;
 use super::faults::cluster::ClusterChange;
 use super::faults::process::DiskLoss;
+use super::faults::server::ServerFault;
 use super::surface::{ClockChange, DiskEffect, Endpoint, LinkEffect};
 use super::target::ClientSide;
 
@@ -22,6 +23,7 @@ pub(super) enum SurfaceCall {
     Clock { server: usize, change: ClockChange },
     Disk { server: usize, effect: DiskEffect },
     Administer { change: ClusterChange },
+    Machine { server: usize, fault: ServerFault },
     Lift,
 }
 
@@ -36,7 +38,7 @@ pub(super) struct Endpoints {
 }
 
 /// Lists the steps of a fault over `for_ms` milliseconds, in order of time.
-pub(super) fn steps(fault: &Fault, for_ms: u64, endpoints: &Endpoints) -> Vec<FaultStep> {
+pub(super) fn steps(fault: &Disturbance, for_ms: u64, endpoints: &Endpoints) -> Vec<FaultStep> {
     assert!(for_ms > 0, "a fault has a length");
     let steps = fault.definition().steps(for_ms, endpoints);
     assert!(!steps.is_empty(), "{fault} does nothing on {} servers", endpoints.servers);

@@ -9,9 +9,11 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use squall_model::role::Role;
 
+use super::cue::Cue;
 use super::faults::Fault;
 use super::faults::cluster::ClusterChange;
 use super::faults::process::DiskLoss;
+use super::faults::server::ServerFault;
 use super::planned::FaultId;
 use super::target::Target;
 use super::trigger::{FiredTrigger, Trigger};
@@ -155,6 +157,22 @@ pub trait Surface {
     }
     /// Begins to wait for the event of a fault's trigger.
     fn arm(&mut self, _fault: FaultId, _trigger: &Trigger) {}
+    /// Begins to wait for the cue of a fault. A surface that knows only triggers gets it as one.
+    #[doc(hidden)]
+    fn await_cue(&mut self, fault: FaultId, cue: &Cue) {
+        self.arm(fault, &cue.clone().into());
+    }
+
+    /// Returns true if the machines of this system can carry out a fault of servers.
+    #[doc(hidden)]
+    fn supports_on_machine(&self, _fault: &ServerFault) -> bool {
+        false
+    }
+
+    /// Lets the machine of a server begin a fault.
+    #[doc(hidden)]
+    fn begin_on_machine(&mut self, _id: FaultId, _server: usize, _fault: &ServerFault) {}
+
     /// Stops waiting for the event of a fault's trigger.
     fn disarm(&mut self, _fault: FaultId) {}
     /// Returns the triggers that fired since the last call, in order, and disarms them.

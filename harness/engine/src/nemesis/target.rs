@@ -8,7 +8,7 @@ use std::fmt::{self, Display, Formatter};
 use serde::{Deserialize, Serialize};
 use squall_model::role::Role;
 
-use super::faults::Fault;
+use super::disturbance::Disturbance;
 use super::steps::Endpoints;
 use super::surface::{Endpoint, Surface};
 use super::words::FaultField;
@@ -137,7 +137,11 @@ impl Display for Links {
 /// # Errors
 ///
 /// The reason why the fault cannot strike now, in words: a role is not played, or two roles are played by one server.
-pub(super) fn resolve(fault: &Fault, surface: &dyn Surface, actor: Option<usize>) -> Result<Fault, String> {
+pub(super) fn resolve(
+    fault: &Disturbance,
+    surface: &dyn Surface,
+    actor: Option<usize>,
+) -> Result<Disturbance, String> {
     let servers = u32::try_from(surface.servers()).expect("servers are few");
     let mut resolved = fault.clone();
     for target in resolved.targets_mut() {
@@ -178,7 +182,7 @@ fn separate(left: &mut Vec<Target>, right: &mut Vec<Target>, servers: u32) -> Re
 }
 
 /// The servers and clients at which a fault is aimed, after [`resolve`]. Empty for a fault of the whole network.
-pub(super) fn endpoints_of(fault: &Fault, all: &Endpoints) -> Vec<Endpoint> {
+pub(super) fn endpoints_of(fault: &Disturbance, all: &Endpoints) -> Vec<Endpoint> {
     let mut fault = fault.clone();
     let mut endpoints: Vec<Endpoint> =
         fault.fields().into_iter().flat_map(|field| field.endpoints(all)).collect();

@@ -10,13 +10,14 @@ use squall_model::protocols::message_kinds;
 use squall_model::role::Role;
 use thiserror::Error;
 
+use super::cue::{Cue, CueEvent};
+use super::disturbance::PlannedDisturbance;
 use super::faults::Downtime;
 use super::line::{WHERE_EVENTS, WHERE_MESSAGES, suggestion};
-use super::model::{DISK_EVENTS, SystemKind, Topology};
-use super::operator::Action;
-use super::planned::{FaultId, PlannedFault};
+use super::model::{DISK_EVENTS, Topology};
+use super::planned::FaultId;
 use super::target::{Links, Target};
-use super::trigger::{Moment, NTH_MAX, Trigger};
+use super::trigger::{Moment, NTH_MAX};
 
 /// The most faults in one plan.
 pub const FAULTS_MAX: usize = 1_000;
@@ -77,7 +78,8 @@ impl PlanError {
 /// # Errors
 ///
 /// The first fault that cannot run.
-pub fn validate(faults: &[PlannedFault], topology: &Topology) -> Result<(), PlanError> {
+#[doc(hidden)]
+pub fn check_plan(faults: &[PlannedDisturbance], topology: &Topology) -> Result<(), PlanError> {
     assert!(topology.servers > 0 && topology.clients > 0, "a topology has servers and clients: {topology:?}");
     if faults.len() > FAULTS_MAX {
         return Err(PlanError::TooMany { count: faults.len() });
@@ -98,7 +100,7 @@ pub fn validate(faults: &[PlannedFault], topology: &Topology) -> Result<(), Plan
 /// # Errors
 ///
 /// The first fault that can never fire.
-pub fn contradictions(faults: &[PlannedFault]) -> Result<(), PlanError> {
+pub(crate) fn check_contradictions(faults: &[PlannedDisturbance]) -> Result<(), PlanError> {
     for (position, planned) in faults.iter().enumerate() {
         for (other_position, other) in faults.iter().enumerate().filter(|(other, _)| *other != position) {
             let is_same = (planned.at_ms, planned.for_ms, &planned.on, &planned.fault)
@@ -121,7 +123,7 @@ pub fn contradictions(faults: &[PlannedFault]) -> Result<(), PlanError> {
 }
 
 /// Returns true if `planned` needs a running server that `other` keeps down from before it begins until after it ends.
-fn keeps_down(other: &PlannedFault, planned: &PlannedFault) -> bool {
+fn keeps_down(other: &PlannedDisturbance, planned: &PlannedDisturbance) -> bool {
     if other.on.is_some() || planned.on.is_some() {
         return false;
     }
@@ -135,7 +137,7 @@ fn keeps_down(other: &PlannedFault, planned: &PlannedFault) -> bool {
 
 /// Checks one fault of a plan against the cluster on which it runs.
 pub(super) struct FaultCheck<'plan> {
-    pub(super) planned: &'plan PlannedFault,
+    pub(super) planned: &'plan PlannedDisturbance,
     pub(super) topology: &'plan Topology,
 }
 
@@ -148,7 +150,7 @@ impl FaultCheck<'_> {
     }
 
     fn window(&self) -> Result<(), PlanError> {
-        let (PlannedFault { at_ms, for_ms, .. }, horizon_ms) = (self.planned, self.topology.horizon_ms);
+        let (PlannedDisturbance { at_ms, for_ms, .. }, horizon_ms) = (self.planned, self.topology.horizon_ms);
         if *for_ms == 0 {
             return Err(self.problem("it lasts 0 ms, but must last at least 1 ms"));
         }
@@ -186,12 +188,21 @@ impl FaultCheck<'_> {
         Err(self.problem(format!("mode {mode} has no {role}: write {names}, or a server")))
     }
 
-    fn trigger(&self, trigger: &Trigger) -> Result<(), PlanError> {
-        let is_known = EVENT_KINDS.contains(&trigger.event.as_str());
-        let (event, system) = (&trigger.event, self.topology.system);
-        let pattern = trigger.log_pattern().transpose().map_err(|words| self.problem(words))?;
-        if pattern.is_some() || DISK_EVENTS.contains(&event.as_str()) && system != SystemKind::Driven {
-            if system != SystemKind::Server {
+    fn trigger(&self, trigger: &Cue) -> Result<(), PlanError> {
+        let (event, traits) = (&trigger.event, self.topology.system.traits());
+        event.pattern().map_err(|words| self.problem(words))?;
+        let name = match event {
+            CueEvent::Named(name) if traits.names_own_events || !DISK_EVENTS.contains(&name.as_str()) => {
+                Some(name)
+            }
+            CueEvent::Named(_) | CueEvent::Line { .. } => None,
+        };
+        if let Some(name) = name {
+            if !traits.names_own_events && !EVENT_KINDS.contains(&name.as_str()) {
+                return Err(self.unknown("event", name, EVENT_KINDS, WHERE_EVENTS));
+            }
+        } else {
+            if !traits.has_machines {
                 return Err(self.problem(format!(
                     "the trigger {event} exists only for your own servers, which --programs names"
                 )));
@@ -201,8 +212,6 @@ impl FaultCheck<'_> {
                     self.problem(format!("a fault begins after {event}: remove \"before\" and its word"))
                 );
             }
-        } else if !is_known && system != SystemKind::Driven {
-            return Err(self.unknown("event", &trigger.event, EVENT_KINDS, WHERE_EVENTS));
         }
         self.number("nth", u64::from(trigger.nth), 1, u64::from(NTH_MAX))?;
         match trigger.of {
@@ -227,16 +236,10 @@ impl FaultCheck<'_> {
         if kinds.len() > MESSAGE_KINDS_MAX {
             return Err(self.problem(format!("the fault names more than {MESSAGE_KINDS_MAX} kinds of messages; split it into several faults")));
         }
-        if let (Some(action), Links::From(_)) = (Action::of_kinds(kinds), links) {
-            let words = format!("{} exists only for your own servers, which --programs names", action.name());
-            return if self.topology.system == SystemKind::Server {
-                Ok(())
-            } else {
-                Err(self.problem(words))
-            };
-        }
+
         let possible = message_kinds(self.topology.mode);
-        let is_possible = |kind: &str| possible.contains(&kind) || self.topology.system == SystemKind::Driven;
+        let is_possible =
+            |kind: &str| possible.contains(&kind) || self.topology.system.traits().names_own_events;
         let unknown = kinds.iter().find(|kind| !is_possible(kind));
         unknown.map_or(Ok(()), |kind| Err(self.unknown("message", kind, &possible, WHERE_MESSAGES)))
     }
@@ -325,3 +328,5 @@ impl FaultCheck<'_> {
         PlanError::Fault { id: self.planned.id, name: self.planned.fault.name(), problem: problem.into() }
     }
 }
+
+pub use crate::compat::nemesis::{contradictions, validate};

@@ -5,7 +5,7 @@
 use std::ptr;
 
 /// The number of messages of one kind that were sent, lost, delayed and duplicated in a run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct MessageCounts {
     /// The number of messages that were sent.
     pub sent: u64,

@@ -19,7 +19,7 @@ mod planned_schedule;
 mod recorded_world;
 mod simulation;
 mod tokio_world;
-mod trace;
+
 mod turmoil_hosts;
 mod world;
 
@@ -31,21 +31,26 @@ pub use lost_message::LostMessage;
 pub use message_counts::MessageCounts;
 pub(crate) use network::Latency;
 pub(crate) use node_log::NodeLog;
+pub(crate) use panics::Panic;
 pub use panics::{NEEDS_TURMOIL, PanicRecorder};
-pub(crate) use panics::{Panic, SETUP_CHECK};
 pub use planned_schedule::{PlannedAction, PlannedEvent, PlannedSchedule};
 pub(crate) use recorded_world::RecordedWorld;
 pub(crate) use simulation::{CLIENTS, HostFuture, Simulation};
 #[doc(hidden)]
 pub use squall_still::elapsed;
 pub(crate) use tokio_world::{TokioWorld, TokioWorldConfig, open_static_descriptors};
-pub use trace::{TraceEntry, packed_trace};
 pub(crate) use turmoil_hosts::{TurmoilFaults, TurmoilSurface};
-pub use world::NodeEvent;
 pub(crate) use world::server::{
     ClientOfServers, EventMonitors, HostableNode, Payload, RecordCodec, ReportedEvent, SerializedRecords,
     Server,
 };
 pub(crate) use world::{ClientsOfWorld, SimulatedWorld, World, WorldConfig};
 #[doc(hidden)]
-pub use world::{MachineReport, Machines};
+pub use {
+    node_log::log_output,
+    world::{MachineNews, ServerMachines},
+};
+
+#[doc(hidden)]
+pub use crate::compat::machines::{MachineReport, Machines};
+pub use crate::compat::outcome::{NodeEvent, TraceEntry, packed_trace};

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::fmt::{Debug, Write as _};
 use std::rc::Rc;
 
-use squall_model::node::Micros;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
@@ -16,8 +15,7 @@ use tracing::subscriber::DefaultGuard;
 use tracing::{Event, Metadata, Subscriber};
 
 use super::panics::from_its_package;
-use super::trace::TraceEntry;
-use super::world::{NODE_EVENTS_MAX, NodeEvent};
+use crate::facts::{Happening, SERVER_EVENTS_MAX, ServerEvent, Stream, TraceEvent, TraceStep};
 
 thread_local! {
     /// The log of the run on this thread; `None` if it has none.
@@ -32,7 +30,7 @@ thread_local! {
 struct LogState {
     /// The index of the server whose software runs; `None` while clients run.
     server: Option<usize>,
-    lines: Vec<NodeEvent>,
+    lines: Vec<ServerEvent>,
     spans: BTreeMap<u64, OpenSpan>,
     last_span: u64,
 }
@@ -81,13 +79,12 @@ impl NodeLog {
         LOG.try_with(|log| log.try_borrow().ok()?.as_ref()?.try_borrow().ok()?.server).ok()?
     }
 
-    /// Adds a line of the selected server. Its kind is `log` or `show`.
-    pub(crate) fn add(kind: &'static str, detail: String) {
+    /// Adds an event of the selected server.
+    pub(crate) fn add(what: Happening) {
         with_log(|log| {
-            let Some(server) = log.server.filter(|_| log.lines.len() < NODE_EVENTS_MAX) else { return };
-            let time =
-                Micros(u64::try_from(squall_still::elapsed().as_micros()).expect("simulated time fits"));
-            log.lines.push(NodeEvent { time, server, kind, detail, trace_position: 0 });
+            let Some(server) = log.server.filter(|_| log.lines.len() < SERVER_EVENTS_MAX) else { return };
+            let time_us = u64::try_from(squall_still::elapsed().as_micros()).expect("simulated time fits");
+            log.lines.push(ServerEvent { time_us, server, trace_position: 0, what });
         });
     }
 
@@ -97,27 +94,35 @@ impl NodeLog {
     pub(crate) fn finish(
         self,
         servers: &[String],
-        trace: &[TraceEntry],
-        events: &mut Vec<NodeEvent>,
+        trace: &[TraceEvent],
+        events: &mut Vec<ServerEvent>,
     ) -> Option<String> {
         let lines = with_log(|log| std::mem::take(&mut log.lines))?;
-        let is_full = lines.len() >= NODE_EVENTS_MAX;
+        let is_full = lines.len() >= SERVER_EVENTS_MAX;
         for line in lines {
-            let first = trace.partition_point(|entry| entry.time < line.time.0);
-            let is_earlier = |entry: &&TraceEntry| {
-                entry.time == line.time.0 && (entry.what != "send" || entry.node != servers[line.server])
+            let first = trace.partition_point(|entry| entry.time < line.time_us);
+            let is_earlier = |entry: &&TraceEvent| {
+                entry.time == line.time_us
+                    && (entry.what != TraceStep::Send || entry.node != servers[line.server])
             };
             let trace_position = first + trace[first..].iter().take_while(is_earlier).count();
-            events.push(NodeEvent { trace_position, ..line });
+            events.push(ServerEvent { trace_position, ..line });
         }
-        events.sort_by_key(|event| event.time);
-        is_full.then(|| format!("the log reached its bound of {NODE_EVENTS_MAX} lines and stops there"))
+        events.sort_by_key(|event| event.time_us);
+        is_full.then(|| format!("the log reached its bound of {SERVER_EVENTS_MAX} lines and stops there"))
     }
 }
 
 impl Drop for NodeLog {
     fn drop(&mut self) {
         LOG.set(None);
+    }
+}
+
+/// Adds a line that a program has written to the log of the selected server, unless `SQUALL_LOG` asks only for warnings.
+pub fn log_output(program: &str, is_of_server: bool, stream: Stream, line: &str) {
+    if tracing::enabled!(tracing::Level::INFO) {
+        NodeLog::add(Happening::Output { program: program.into(), is_of_server, stream, line: line.into() });
     }
 }
 
@@ -193,12 +198,12 @@ impl Subscriber for LogSubscriber {
         });
         let (metadata, spans) = (event.metadata(), spans.unwrap_or_default());
         let FieldText { message, others } = fields;
-        // Squall logs the output and the calls of programs itself.
-        let is_of_program = ["output", "call"].contains(&metadata.target());
+        // Squall logs the calls of programs itself.
+        let is_of_program = metadata.target() == "call";
         let place = metadata.file().zip(metadata.line()).filter(|_| !is_of_program);
         let place = place.map(|(file, line)| format!(" ({}:{line})", from_its_package(file).display()));
         let (level, target, place) = (metadata.level(), metadata.target(), place.unwrap_or_default());
-        NodeLog::add("log", format!("{level} {target}: {spans}{message}{others}{place}"));
+        NodeLog::add(Happening::Log { line: format!("{level} {target}: {spans}{message}{others}{place}") });
     }
 
     fn enter(&self, span: &Id) {

@@ -13,22 +13,23 @@ use squall_checker::Violation;
 use squall_model::node::Micros;
 
 use super::node_log::NodeLog;
-
-/// The check of a violation that is a mistake in the setup of a test. It makes a run unknown.
-pub(crate) const SETUP_CHECK: &str = "setup";
+use crate::facts::Finding;
+use crate::facts::GapCause;
 
 /// Texts of panics that show a mistake in the setup, each with its remedy.
-const HINTS: [(&str, &str); 3] = [
+const HINTS: [(&str, GapCause, &str); 3] = [
     (
         "IO is disabled",
+        GapCause::Setup,
         " The software opens a socket of tokio::net where that is not simulated. Run the test with `squall test`, or use \
          squall::host::net (with Simulator::Turmoil: turmoil::net).",
     ),
     (
         "can call blocking only when running on the multi-threaded runtime",
+        GapCause::Setup,
         ". Run the test with `squall test`, whose tokio has block_in_place on every host.",
     ),
-    ("scoped thread local", NEEDS_TURMOIL),
+    ("scoped thread local", GapCause::NeedsTurmoil, NEEDS_TURMOIL),
 ];
 
 /// The advice after the panic of a socket of turmoil in another simulator.
@@ -48,11 +49,13 @@ pub(crate) struct Panic {
     /// The file and the line of a panic; `None` for an error.
     place: Option<String>,
     text: String,
+    /// The mistake in the setup that the panic shows, if it does.
+    mistake: Option<GapCause>,
 }
 
 impl From<String> for Panic {
     fn from(text: String) -> Self {
-        Self { server: None, place: None, text }
+        Self { server: None, place: None, text, mistake: None }
     }
 }
 
@@ -60,12 +63,13 @@ impl From<&PanicHookInfo<'_>> for Panic {
     fn from(info: &PanicHookInfo<'_>) -> Self {
         let whole = info.to_string();
         let mut text = whole.split_once('\n').map_or("", |(_, message)| message).replace('\n', " ");
-        if let Some((_, hint)) = HINTS.iter().find(|(sign, _)| text.contains(sign)) {
-            text += hint;
+        let hint = HINTS.iter().find(|(sign, ..)| text.contains(sign));
+        if let Some((.., remedy)) = hint {
+            text += remedy;
         }
         let place =
             info.location().map(|at| format!("{}:{}", from_its_package(at.file()).display(), at.line()));
-        Self { server: NodeLog::selected(), place, text }
+        Self { server: NodeLog::selected(), place, text, mistake: hint.map(|(_, cause, _)| *cause) }
     }
 }
 
@@ -77,19 +81,23 @@ pub(super) fn from_its_package(file: &str) -> PathBuf {
 }
 
 impl Panic {
-    /// Returns the violation. Its kind names the place, so that shrinking does not slip from one panic to another.
-    pub(crate) fn into_violation(self, servers: &[String], now: Micros) -> Violation {
-        let (Self { server, place, text }, ms) = (self, now.0 / 1_000);
-        let check = if HINTS.iter().any(|(_, hint)| text.ends_with(hint)) { SETUP_CHECK } else { "panic" };
-        let Some(place) = place else {
-            return Violation::new(check, "error", format!("at {ms} ms, {text}"));
+    /// Returns the violation, or the mistake in the setup. The kind of a violation names the place, so that shrinking does not slip
+    /// from one panic to another.
+    pub(crate) fn into_finding(self, servers: &[String], now: Micros) -> Finding {
+        let Self { server, place, text, mistake } = self;
+        let (ms, node) = (now.0 / 1_000, server.map_or("the software", |server| &servers[server]));
+        let (kind, message) = match place {
+            Some(place) => {
+                (format!("panic-at-{place}"), format!("{node} panicked at {ms} ms, in {place}: {text}"))
+            }
+            None => ("error".into(), format!("at {ms} ms, {text}")),
         };
-        let node = server.map_or("the software", |server| &servers[server]);
-        Violation::new(
-            check,
-            &format!("panic-at-{place}"),
-            format!("{node} panicked at {ms} ms, in {place}: {text}"),
-        )
+        match mistake {
+            Some(cause) => Finding::Gap { cause, words: format!("error in the setup: {message}") },
+            None => {
+                Finding::Violation { violation: Box::new(Violation::new("panic", &kind, message)), server }
+            }
+        }
     }
 }
 

@@ -1,13 +1,12 @@
 //! The interface through which a run reads what happened in its simulated world, whatever runs there.
 
+use crate::facts::{ServerEvent, TraceEvent};
 use crate::nemesis::{Endpoint, Family, Surface};
 
 use super::coverage::Coverage;
 use super::lost_message::LostMessage;
 use super::message_counts::MessageCounts;
 use super::planned_schedule::PlannedSchedule;
-use super::trace::TraceEntry;
-use super::world::NodeEvent;
 
 /// A simulated world, as the outcome of a run describes it. Faults act on it through [`Surface`].
 pub(crate) trait RecordedWorld: Surface {
@@ -20,13 +19,13 @@ pub(crate) trait RecordedWorld: Surface {
     /// Returns the digest of everything that has happened in the simulated world so far.
     fn digest(&self) -> u128;
     /// Returns the events of nodes that the history shows.
-    fn node_events(&self) -> Vec<NodeEvent>;
+    fn node_events(&self) -> Vec<ServerEvent>;
     /// Returns how many messages of each kind were sent, lost, delayed and duplicated.
     fn message_counts(&self) -> Vec<(String, MessageCounts)>;
     /// Returns the events and states that occurred in the run, and forgets them.
     fn take_coverage(&mut self) -> Coverage;
     /// Takes the trace, which is empty unless the run records one.
-    fn take_trace(&mut self) -> Vec<TraceEntry>;
+    fn take_trace(&mut self) -> Vec<TraceEvent>;
     /// Returns a sentence for each limit of the simulation that the run reached, such as a full trace.
     fn bounds_hit(&self) -> Vec<String>;
     /// Returns a line about the state of each server, such as its role and its ballot.

@@ -6,22 +6,23 @@
 
 use std::cell::RefCell;
 use std::ops::Range;
-use std::pin::pin;
+
 use std::rc::Rc;
 use std::time::Duration;
 
 use squall_checker::{Completion, ProcessId};
 use squall_model::node::Micros;
-use squall_workloads::{Client, ClientScript, IssueContext, OpError, Workload};
+use squall_workloads::OpError;
+use squall_workloads::workload::RunRules;
 use tokio::sync::Notify;
 
 use crate::system::NodeName;
 
 use super::client_clock::ClientClock;
-use super::hosted_system::ConnectClient;
-use super::operations::WorkloadOperations;
+use super::connector::{AnyOp, AnyRet, Connection, Connector};
+use super::operations::{OperationEnd, Operations};
 use super::phase::{PhaseSignal, RunPhase};
-use super::recorder::{EventOrigin, OpOf, RetOf};
+use super::recorder::EventOrigin;
 
 /// The pause after a failed attempt, to connect or to have an operation succeed.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -52,17 +53,17 @@ pub(crate) struct SharedState {
 }
 
 /// A client of a run: its connection data, its workload, and the state that it shares with the run.
-pub(crate) struct ClientTask<C, W: Workload> {
-    pub(crate) connector: Rc<C>,
-    pub(crate) workload: Rc<W>,
-    pub(crate) operations: Rc<RefCell<WorkloadOperations<W>>>,
+pub(super) struct ClientTask {
+    pub(super) connector: Rc<dyn Connector>,
+    pub(super) operations: Rc<RefCell<dyn Operations>>,
+    pub(super) rules: RunRules,
     pub(crate) shared: SharedState,
     /// Notified when the nemesis crashes this client.
     pub(crate) crash: Rc<Notify>,
     /// The index of this client.
-    pub(crate) client: u32,
+    pub(crate) client: usize,
     /// The number of clients.
-    pub(crate) clients: u32,
+    pub(crate) clients: u64,
     pub(crate) servers: Vec<NodeName>,
     /// The index of the server to which this client connects first, and for its final reads.
     pub(crate) home: usize,
@@ -73,11 +74,11 @@ pub(crate) struct ClientTask<C, W: Workload> {
 }
 
 /// A client's current connection to the system, and the process under which the history shows it.
-struct Session<C> {
+struct Session {
     process: ProcessId,
     /// The index of the server.
     server: usize,
-    connection: C,
+    connection: Box<dyn Connection>,
 }
 
 /// The result of an operation, as far as it matters for the next step of the client.
@@ -91,19 +92,16 @@ enum Attempt {
     Indeterminate,
 }
 
-impl<C: ConnectClient, W: Workload> ClientTask<C, W>
-where
-    C::Client: Client<W::Spec>,
-{
+impl ClientTask {
     /// Executes the client in all phases of the run.
-    pub(crate) async fn run(self, script: ClientScript<W::Step>) {
-        let mut session = self.connect(ProcessId(self.client.into()), self.home).await;
-        if self.client == 0 && !self.workload.run_rules().has_no_ping {
+    pub(crate) async fn run(self) {
+        let mut session = self.connect(ProcessId(self.client as u64), self.home).await;
+        if self.client == 0 && !self.rules.has_no_ping {
             self.ping(&mut session).await;
         }
         let phase = &self.shared.phase;
         phase.reached(RunPhase::Chaos).await;
-        self.execute_script(script, &mut session).await;
+        self.execute_script(&mut session).await;
         phase.reached(RunPhase::Liveness).await;
         self.recover(&mut session).await;
         phase.reached(RunPhase::Quiet).await;
@@ -112,9 +110,9 @@ where
     }
 
     /// Connects to a server. Every attempt uses a new process, beginning with this one.
-    async fn connect(&self, mut process: ProcessId, mut server: usize) -> Session<C::Client> {
+    async fn connect(&self, mut process: ProcessId, mut server: usize) -> Session {
         loop {
-            let attempt = Rc::clone(&self.connector).connect(self.servers[server].clone(), process);
+            let attempt = self.connector.connect(self.servers[server].clone(), process);
             if let Some(Ok(connection)) = self.shared.clock.timeout(self.timeout, attempt).await {
                 return Session { process, server, connection };
             }
@@ -124,13 +122,13 @@ where
         }
     }
 
-    async fn reconnect(&self, session: &mut Session<C::Client>, server: usize) {
+    async fn reconnect(&self, session: &mut Session, server: usize) {
         *session = self.connect(self.next_process(session.process), server).await;
     }
 
     /// Returns the server that a client tries after an error of this one.
     fn server_after(&self, server: usize) -> usize {
-        let changes = C::CHANGES_SERVER && !self.workload.run_rules().keeps_server;
+        let changes = self.connector.changes_server() && !self.rules.keeps_server;
         if changes { (server + 1) % self.servers.len() } else { server }
     }
 
@@ -148,33 +146,34 @@ where
     /// Waits before a client repeats an operation. Without a pause, the connection of a user's own system that fails at once
     /// would stop the simulation.
     async fn pause(&self, is_reconnected: bool) {
-        if C::CHANGES_SERVER || !is_reconnected {
+        if self.connector.changes_server() || !is_reconnected {
             self.shared.clock.sleep(RETRY_PAUSE).await;
         }
     }
 
     /// Returns the process that this client uses after `process`. No two clients have a process in common.
     fn next_process(&self, process: ProcessId) -> ProcessId {
-        ProcessId(process.0 + u64::from(self.clients))
+        ProcessId(process.0 + self.clients)
     }
 
     /// Sends a request and waits for its result: until the timeout, and again while the system is known to work on it.
-    async fn invoke(&self, op: OpOf<W>, session: &mut Session<C::Client>) -> Result<RetOf<W>, OpError> {
-        let mut request = pin!(session.connection.invoke(op));
+    async fn invoke(&self, op: &AnyOp, session: &mut Session) -> Result<AnyRet, OpError> {
+        let mut request = session.connection.invoke(op);
         loop {
             if let Some(result) = self.shared.clock.timeout(self.timeout, request.as_mut()).await {
                 return result;
             }
-            if !self.workload.is_in_progress(Some(session.process)) {
+            if !self.operations.borrow().is_in_progress(Some(session.process)) {
                 return Err(OpError::Indeterminate("timed out".into()));
             }
         }
     }
 
     /// Sends requests until the system answers. They change nothing and are not part of the history.
-    async fn ping(&self, session: &mut Session<C::Client>) {
+    async fn ping(&self, session: &mut Session) {
         while self.shared.phase.current() == RunPhase::Start {
-            let error = match self.invoke(self.workload.ping(), session).await {
+            let ping = self.operations.borrow().ping();
+            let error = match self.invoke(&ping, session).await {
                 Ok(_) | Err(OpError::Refused(_)) => {
                     self.shared.progress.borrow_mut().has_answered = true;
                     return;
@@ -189,11 +188,11 @@ where
         }
     }
 
-    async fn execute_script(&self, script: ClientScript<W::Step>, session: &mut Session<C::Client>) {
-        let mut memory = W::Memory::default();
-        for step in script.steps {
-            self.shared.clock.sleep(Duration::from_millis(u64::from(step.pause_ms))).await;
-            if self.shared.phase.current() != RunPhase::Chaos || self.operations.borrow().recorder.is_full() {
+    async fn execute_script(&self, session: &mut Session) {
+        for step in 0.. {
+            let Some(pause_ms) = self.operations.borrow().pause_ms(self.client, step) else { return };
+            self.shared.clock.sleep(Duration::from_millis(pause_ms.into())).await;
+            if self.shared.phase.current() != RunPhase::Chaos || self.operations.borrow().is_full() {
                 return;
             }
             let mut now_ms = {
@@ -202,18 +201,18 @@ where
             };
             if self.scheduled_ms.contains(&now_ms) {
                 // A step stands for the same operation in every schedule, whatever its time and the answers before it.
-                (now_ms, memory) = (self.scheduled_ms.start, W::Memory::default());
+                now_ms = self.scheduled_ms.start;
+                self.operations.borrow_mut().forget(self.client);
             }
-            let issuer = IssueContext { client: self.client, now_ms, seen: &memory };
-            let op = self.workload.operation(&step, &issuer);
-            self.issue(op, session, Some(&mut memory)).await;
+            let op = self.operations.borrow().scripted(self.client, step, now_ms);
+            self.issue(&op, session, true).await;
         }
     }
 
     /// Takes operations that must succeed after all faults have ended, and repeats each one until it does.
-    async fn recover(&self, session: &mut Session<C::Client>) {
+    async fn recover(&self, session: &mut Session) {
         loop {
-            let next = self.operations.borrow_mut().required.pop_front();
+            let next = self.operations.borrow_mut().take_required();
             let Some(op) = next else { return };
             if !self.repeat(op, RunPhase::Liveness, session).await {
                 return;
@@ -224,12 +223,12 @@ where
         }
     }
 
-    async fn read_everything(&self, session: &mut Session<C::Client>) {
+    async fn read_everything(&self, session: &mut Session) {
         if session.server != self.home {
             self.reconnect(session, self.home).await;
         }
         loop {
-            let next = self.operations.borrow_mut().final_reads[self.client as usize].pop_front();
+            let next = self.operations.borrow_mut().take_final_read(self.client);
             let Some(op) = next else { return };
             if !self.repeat(op, RunPhase::Quiet, session).await {
                 return;
@@ -238,10 +237,10 @@ where
     }
 
     /// Repeats an operation until the system answers. Returns false if the phase ends before.
-    async fn repeat(&self, mut op: OpOf<W>, phase: RunPhase, session: &mut Session<C::Client>) -> bool {
+    async fn repeat(&self, mut op: AnyOp, phase: RunPhase, session: &mut Session) -> bool {
         self.shared.progress.borrow_mut().repeated += 1;
         loop {
-            match self.issue(op.clone(), session, None).await {
+            match self.issue(&op, session, false).await {
                 Attempt::Answered => {
                     self.shared.progress.borrow_mut().repeated -= 1;
                     return true;
@@ -252,17 +251,12 @@ where
             if self.shared.phase.current() > phase {
                 return false;
             }
-            op = self.operations.borrow_mut().next_attempt(op);
+            op = self.operations.borrow_mut().next_attempt(&op);
         }
     }
 
     /// Issues an operation and records its invocation and completion. After an error, the client connects again if it must.
-    async fn issue(
-        &self,
-        op: OpOf<W>,
-        session: &mut Session<C::Client>,
-        memory: Option<&mut W::Memory>,
-    ) -> Attempt {
+    async fn issue(&self, op: &AnyOp, session: &mut Session, is_scripted: bool) -> Attempt {
         let process = session.process;
         let node = self.servers[session.server].as_str();
         let origin = |time| EventOrigin { time, process, node };
@@ -271,11 +265,11 @@ where
             progress.in_flight += 1;
             progress.now
         };
-        self.operations.borrow_mut().recorder.invoke(origin(began), op.clone());
+        self.operations.borrow_mut().record_invocation(origin(began), op);
         let result = tokio::select! {
             biased;
             () = self.crash.notified() => Err(OpError::Indeterminate("client crashed".into())),
-            result = self.invoke(op.clone(), session) => result,
+            result = self.invoke(op, session) => result,
         };
         let next = result.as_ref().err().and_then(|error| self.next_server(error, session.server));
         let (completion, error, attempt) = match result {
@@ -287,16 +281,7 @@ where
             Err(OpError::Refused(why)) => (Completion::Fail, Some(why), Attempt::Answered),
             Err(OpError::Indeterminate(why)) => (Completion::Info, Some(why), Attempt::Indeterminate),
         };
-        if let Some(memory) = memory {
-            let ret = if let Completion::Ok(ret) = &completion { Some(ret) } else { None };
-            self.workload.remember(memory, &op, ret);
-        }
-        if let Completion::Ok(ret) = &completion
-            && self.shared.phase.current() == RunPhase::Quiet
-            && let Some(next) = self.workload.next_final_read(&op, ret)
-        {
-            self.operations.borrow_mut().final_reads[self.client as usize].push_front(next);
-        }
+
         let ended = {
             let mut progress = self.shared.progress.borrow_mut();
             progress.in_flight -= 1;
@@ -305,7 +290,9 @@ where
             }
             progress.now
         };
-        self.operations.borrow_mut().recorder.complete(origin(ended), &op, completion, error);
+        let is_final = self.shared.phase.current() == RunPhase::Quiet;
+        let end = OperationEnd { client: self.client, completion, error, is_scripted, is_final };
+        self.operations.borrow_mut().record_completion(origin(ended), op, end);
         if let Some(server) = next {
             self.reconnect(session, server).await;
         }

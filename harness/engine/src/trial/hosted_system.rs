@@ -13,6 +13,7 @@ use squall_checker::{ProcessId, Violation};
 use squall_model::node::Micros;
 use squall_workloads::OpError;
 
+use crate::facts::Finding;
 use crate::sim::{HostFuture, SimulatedWorld, first_difference};
 use crate::system::{NodeContext, NodeName, System, check};
 
@@ -25,7 +26,7 @@ pub(crate) trait HostedSystem {
     fn serve(self: Rc<Self>, context: NodeContext) -> HostFuture;
 
     /// Checks invariants inside the system. The error is the first that is broken.
-    fn probe(&self) -> Result<(), Violation>;
+    fn probe(&self) -> Result<(), Vec<Finding>>;
 
     /// Checks the final state of the system, for example that all replicas are equal. `is_up` tells by its index if a server runs.
     fn settled(&self, is_up: &dyn Fn(usize) -> bool) -> Result<(), Violation>;
@@ -44,6 +45,11 @@ pub(crate) trait HostedSystem {
     /// Executes all servers for one simulated millisecond, under the event loop.
     fn run_servers(&self) {
         unreachable!("the event loop runs only state machines");
+    }
+
+    /// Returns the number of datagrams that turmoil has carried for the simulated world.
+    fn turmoil_datagrams(&self) -> u64 {
+        0
     }
 
     /// Returns the simulated world of the servers. Without one, faults are turmoil's own.
@@ -94,8 +100,8 @@ impl<S: System> HostedSystem for S {
         Box::pin(System::serve(self, context))
     }
 
-    fn probe(&self) -> Result<(), Violation> {
-        check::<S>(|| System::probe(self))
+    fn probe(&self) -> Result<(), Vec<Finding>> {
+        check::<S>(|| System::probe(self)).map_err(|violation| vec![violation.into()])
     }
 
     fn settled(&self, is_up: &dyn Fn(usize) -> bool) -> Result<(), Violation> {

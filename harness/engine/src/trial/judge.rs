@@ -1,19 +1,20 @@
-//! Decides the verdict of a run, by the workload's checks and by the least activity that the plan requires.
+//! Checks the history of a run: by the checks of its workload, and by the least activity that its plan requires.
 //!
-//! A violation makes a run invalid. A valid run with too little activity is vacuous: it shows nothing about the system.
+//! A valid run with too little activity is vacuous: it shows nothing about the system.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use cpu_time::ThreadTime;
-use squall_checker::{Bounds, CheckOutcome, Completion, History, Operation, Verdict};
+use squall_checker::{Bounds, CheckOutcome, Completion, History, Operation, Verdict, Violation};
 use squall_workloads::Workload;
 
-use super::outcome::{FaultRecord, OperationCounts, Outcome};
 use super::plan::Minima;
 use super::recorder::{EVENTS_MAX, OpOf, Recorder, RetOf};
+use super::result::{FaultEpisode, OperationCounts, RunResult};
 use super::rules::TrialRules;
+use crate::facts::Finding;
 
 type OperationOf<W> = Operation<OpOf<W>, RetOf<W>>;
 
@@ -25,55 +26,83 @@ pub(crate) fn judge<W: Workload>(
     minima: Option<Minima>,
     chaos_operations: usize,
     trial: &TrialRules,
-    outcome: &mut Outcome,
+    outcome: &mut RunResult,
 ) {
-    let Outcome { verdict, remarks, violations, .. } = outcome;
     let is_full = recorder.is_full();
-    if is_full {
-        remarks.push(format!("the history reached its bound of {EVENTS_MAX} events; clients stopped there"));
-    }
     let (lines, history) = recorder.finish();
     let (checks, is_late) = check(workload, &history, trial);
-    let violations_inside = std::mem::take(violations);
-    for check in checks {
-        *verdict = check.verdict.max(*verdict);
-        remarks.extend(check.reason.iter().map(|reason| format!("{}: {reason}", check.check)));
-        violations.extend(check.violations.iter().cloned());
-        outcome.checks.push(check);
+    add_checks(
+        outcome,
+        checks,
+        &CheckedHistory { operations: history.operations().len(), is_full, is_late },
+        trial,
+    );
+    if let Some(minima) = minima {
+        let chaos = &history.operations()[..chaos_operations];
+        let reasons = reasons_for_vacuity(workload, chaos, &outcome.faults, minima);
+        outcome.findings.0.extend(reasons.into_iter().map(|words| Finding::TooLittle { words }));
     }
-    if let Some(time) = trial.check_max.filter(|_| *verdict == Verdict::Unknown) {
-        let bound = if is_late {
+    outcome.operations = count_by_outcome(workload, history.operations());
+    outcome.lines = lines;
+}
+
+/// The size of a checked history, and the bounds that it has reached.
+struct CheckedHistory {
+    operations: usize,
+    /// True if clients have stopped because the history was full.
+    is_full: bool,
+    /// True if the time of the checks has run out.
+    is_late: bool,
+}
+
+/// Adds the findings of the checks, before those that the run has made inside the system.
+fn add_checks(
+    outcome: &mut RunResult,
+    checks: Vec<CheckOutcome>,
+    history: &CheckedHistory,
+    trial: &TrialRules,
+) {
+    let mut found = Vec::new();
+    if history.is_full {
+        let words = format!("the history reached its bound of {EVENTS_MAX} events; clients stopped there");
+        found.push(Finding::Undecided { words });
+    }
+    found.extend(checks.iter().flat_map(findings_of));
+    let worst = checks.iter().map(|check| check.verdict).max();
+    if let Some(time) = trial.check_max.filter(|_| worst == Some(Verdict::Unknown)) {
+        let bound = if history.is_late {
             format!("within {} CPU seconds", time.as_secs())
         } else {
             "within its bounds".into()
         };
-        remarks.push(format!(
+        found.push(Finding::remark(format!(
             "the checker's search for an order of {} operations did not end {bound}. Use fewer .clients(…) or a shorter \
              .duration_ms(…), let results reveal the state soon (a queue needs more removals than additions), give the Spec \
              partitions, or raise .check_s(…)",
-            history.operations().len()
-        ));
-        outcome.is_repeatable &= !is_late;
+            history.operations
+        )));
+        outcome.is_repeatable &= !history.is_late;
     }
-    violations.extend(violations_inside);
-    if !violations.is_empty() {
-        *verdict = Verdict::Invalid;
-    }
-    if *verdict == Verdict::Valid
-        && let Some(minima) = minima
-    {
-        let chaos = &history.operations()[..chaos_operations];
-        let reasons = reasons_for_vacuity(workload, chaos, &outcome.faults, minima);
-        if !reasons.is_empty() {
-            *verdict = Verdict::Vacuous;
-            remarks.extend(reasons);
+    outcome.findings.0.splice(0..0, found);
+    outcome.checks = checks;
+}
+
+/// Returns findings that have at least the verdict of a check, even if the check gives no reason for it.
+fn findings_of(check: &CheckOutcome) -> Vec<Finding> {
+    let mut found: Vec<Finding> = check.violations.iter().cloned().map(Finding::from).collect();
+    let reason = check.reason.as_deref().unwrap_or("the check gives no reason for its verdict");
+    let words = format!("{}: {reason}", check.check);
+    match check.verdict {
+        Verdict::Invalid if found.is_empty() => {
+            found.push(Violation::new(&check.check, "invalid", words).into())
+        }
+        Verdict::Unknown => found.push(Finding::Undecided { words }),
+        Verdict::Vacuous => found.push(Finding::TooLittle { words }),
+        Verdict::Valid | Verdict::Invalid => {
+            found.extend(check.reason.is_some().then_some(Finding::Remark { words }))
         }
     }
-    if is_full {
-        *verdict = Verdict::Unknown.max(*verdict);
-    }
-    outcome.operations = count_by_outcome(workload, history.operations());
-    outcome.lines = lines;
+    found
 }
 
 /// Runs the checks of a workload. Also returns true if their time has run out.
@@ -118,7 +147,7 @@ fn count_by_outcome<W: Workload>(workload: &W, operations: &[OperationOf<W>]) ->
 fn reasons_for_vacuity<W: Workload>(
     workload: &W,
     chaos: &[OperationOf<W>],
-    faults: &[FaultRecord],
+    faults: &[FaultEpisode],
     minima: Minima,
 ) -> Vec<String> {
     let mut reasons = Vec::new();

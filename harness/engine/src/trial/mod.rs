@@ -1,47 +1,67 @@
-//! Runs: their plans, phases, clients, histories and outcomes.
+//! Runs: their plans, phases, clients, histories and results.
 
 mod client_clock;
 mod client_executor;
 mod client_task;
 mod config;
+mod connector;
+mod context;
 mod hosted_system;
 mod judge;
+mod mode;
 mod operations;
 mod options;
-mod outcome;
 mod phase;
 pub mod plan;
 mod planted_bug;
 pub mod record;
 mod recorder;
 mod recovery;
-mod released;
+mod result;
 mod rules;
 mod run;
 pub mod run_summary;
 mod running_cluster;
+mod settings;
 mod simulated_thread;
+mod spec;
+mod spec_file;
 mod story;
 mod system_under_test;
 mod variations;
 
-pub use config::{
-    DRIVEN_MODE, HOSTED_MODE, InvalidPlan, MAELSTROM_MODE, OWN_MODE, RunConfig, SERVERS_MODE, limits,
-};
+pub use config::{InvalidPlan, limits};
 pub(crate) use hosted_system::{ConnectClient, Service};
 pub use options::{RunOptions, Simulator};
-pub use outcome::{FaultRecord, OperationCounts, Outcome};
 pub use phase::RunPhase;
-pub use plan::{Minima, Plan, PlanSettings};
-pub use planted_bug::{PlantedBug, has_bug};
+pub use plan::Minima;
+pub use planted_bug::has_bug;
 pub use recorder::{Actor, HistoryLine};
-pub(crate) use recorder::{OpOf, RetOf};
-pub use recovery::{Recovery, recoveries};
 #[doc(hidden)]
-pub use rules::{Activity, TrialRules};
+pub use recorder::{OpOf, RetOf};
+pub use recovery::Recovery;
+pub use result::OperationCounts;
 pub(crate) use run::run;
 pub(crate) use running_cluster::RunningCluster;
 pub(crate) use simulated_thread::SimulatedThread;
+pub(crate) use spec_file::SpecFile;
 pub use story::{Story, StoryStep};
 pub use system_under_test::SystemUnderTest;
 pub use variations::{DifferentEvent, NearestRun, Need, RunDifference, Variations, Window};
+#[doc(hidden)]
+pub use {
+    context::{CallRecord, Debugger, DebuggerStop, RecordedCall, RunContext},
+    mode::{ModeTraits, SystemMode},
+    result::{FaultEpisode, RunResult},
+    rules::{Activity, TrialRules},
+    settings::{RunSettings, SwitchedBug, SystemRules},
+    spec::{InvalidStep, RunSpec, SCHEMA_LATEST, SeedSettings},
+};
+
+pub use crate::compat::outcome::{FaultRecord, Outcome};
+pub use crate::compat::plan::{
+    DRIVEN_MODE, HOSTED_MODE, MAELSTROM_MODE, OWN_MODE, Plan, PlanSettings, RunConfig, SERVERS_MODE,
+};
+#[cfg(feature = "built-in")]
+pub use crate::compat::planted_bug::PlantedBug;
+pub use crate::compat::runs::recoveries;

@@ -1,55 +1,104 @@
 //! The operations of a run: their history, and those that clients must still issue after the chaos phase.
 //!
-//! The step loop uses the trait [`Operations`], so that it is compiled once and not for every workload.
+//! The step loop and the clients use the trait [`Operations`], so that they are compiled once and not for every workload.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use squall_checker::{Completion, ProcessId};
 use squall_model::node::Micros;
-use squall_workloads::Workload;
+use squall_workloads::workload::RunRules;
+use squall_workloads::{ClientScript, IssueContext, Workload};
 
+use super::connector::{AnyOp, AnyRet, typed_op};
 use super::judge::judge;
-use super::outcome::Outcome;
-use super::plan::{Minima, Plan};
-use super::recorder::{OpOf, Recorder};
+use super::plan::Minima;
+use super::recorder::{EventOrigin, OpOf, Recorder, RetOf};
+use super::result::RunResult;
 use super::rules::TrialRules;
+use super::spec::RunSpec;
 
 /// The operations of a run: their history, and those that clients must still issue.
-pub(crate) struct WorkloadOperations<W: Workload> {
+pub(super) struct WorkloadOperations<W: Workload> {
     workload: Rc<W>,
-    pub(crate) recorder: Recorder<W>,
+    recorder: Recorder<W>,
+    scripts: Vec<ClientScript<W::Step>>,
+    /// The observations of each client, by its index.
+    memories: Vec<W::Memory>,
     /// The operations that must succeed after all faults have ended, and that no client has taken yet.
-    pub(crate) required: VecDeque<OpOf<W>>,
+    required: VecDeque<OpOf<W>>,
     /// The final reads that each client has not issued yet, by the index of the client.
-    pub(crate) final_reads: Vec<VecDeque<OpOf<W>>>,
+    final_reads: Vec<VecDeque<OpOf<W>>>,
     /// The next id for an operation outside the scripts.
     next_id: u32,
 }
 
 impl<W: Workload> WorkloadOperations<W> {
-    pub(crate) fn new(workload: Rc<W>, plan: &Plan<W::Step>) -> Self {
+    pub(super) fn new(workload: Rc<W>, plan: &RunSpec<W::Step>) -> Self {
         let ids = plan.script.iter().flat_map(|script| script.steps.iter().map(|step| step.id));
         let steps = plan.script.iter().map(|script| script.steps.len()).sum();
         Self {
             recorder: Recorder::new(Rc::clone(&workload), steps),
             workload,
+            scripts: plan.script.clone(),
+            memories: plan.script.iter().map(|_| W::Memory::default()).collect(),
             required: VecDeque::new(),
             final_reads: plan.script.iter().map(|_| VecDeque::new()).collect(),
             next_id: ids.max().map_or(0, |id| id + 1),
         }
     }
-
-    /// Returns the operation that follows an attempt without an answer.
-    pub(crate) fn next_attempt(&mut self, op: OpOf<W>) -> OpOf<W> {
-        self.workload.next_attempt(op, &mut || {
-            self.next_id += 1;
-            self.next_id - 1
-        })
-    }
 }
 
-/// The operations of a run, as the step loop uses them, whatever their workload is.
-pub(crate) trait Operations {
+/// The end of an operation.
+pub(super) struct OperationEnd {
+    pub(super) client: usize,
+    pub(super) completion: Completion<AnyRet>,
+    /// The reason for a failure or an unknown outcome.
+    pub(super) error: Option<String>,
+    /// True if the operation is a step of the client's script, whose later steps may depend on it.
+    pub(super) is_scripted: bool,
+    /// True if the run is at its final reads, of which a result may ask for one more.
+    pub(super) is_final: bool,
+}
+
+/// The operations of a run, as the step loop and the clients use them, whatever their workload is.
+pub(super) trait Operations {
+    /// Returns the number of clients.
+    fn clients(&self) -> usize;
+
+    fn run_rules(&self) -> RunRules;
+
+    /// Returns true while the system is known to work on an operation of this process, or of any. That time counts for no limit.
+    fn is_in_progress(&self, process: Option<ProcessId>) -> bool;
+
+    /// Returns true if the history has reached its bound, so that clients stop.
+    fn is_full(&self) -> bool;
+
+    /// Returns an operation that changes nothing.
+    fn ping(&self) -> AnyOp;
+
+    /// Returns the pause before a step of a client's script, in milliseconds; `None` after the last step.
+    fn pause_ms(&self, client: usize, step: usize) -> Option<u32>;
+
+    /// Returns the operation that a step stands for at this time of the chaos phase.
+    fn scripted(&self, client: usize, step: usize, now_ms: u64) -> AnyOp;
+
+    /// Clears the observations of a client.
+    fn forget(&mut self, client: usize);
+
+    /// Takes an operation that must succeed after all faults have ended.
+    fn take_required(&mut self) -> Option<AnyOp>;
+
+    fn take_final_read(&mut self, client: usize) -> Option<AnyOp>;
+
+    /// Returns the operation that follows an attempt without an answer.
+    fn next_attempt(&mut self, op: &AnyOp) -> AnyOp;
+
+    fn record_invocation(&mut self, origin: EventOrigin<'_>, op: &AnyOp);
+
+    /// Records the completion of an operation, and lets its client act on it.
+    fn record_completion(&mut self, origin: EventOrigin<'_>, op: &AnyOp, end: OperationEnd);
+
     /// Returns the number of operations that clients have issued so far.
     fn issued(&self) -> usize;
 
@@ -77,11 +126,88 @@ pub(crate) trait Operations {
         minima: Option<Minima>,
         chaos_operations: usize,
         trial: &TrialRules,
-        outcome: &mut Outcome,
+        outcome: &mut RunResult,
     );
 }
 
 impl<W: Workload> Operations for WorkloadOperations<W> {
+    fn clients(&self) -> usize {
+        self.scripts.len()
+    }
+
+    fn run_rules(&self) -> RunRules {
+        self.workload.run_rules()
+    }
+
+    fn is_in_progress(&self, process: Option<ProcessId>) -> bool {
+        self.workload.is_in_progress(process)
+    }
+
+    fn is_full(&self) -> bool {
+        self.recorder.is_full()
+    }
+
+    fn ping(&self) -> AnyOp {
+        Box::new(self.workload.ping())
+    }
+
+    fn pause_ms(&self, client: usize, step: usize) -> Option<u32> {
+        Some(self.scripts[client].steps.get(step)?.pause_ms)
+    }
+
+    fn scripted(&self, client: usize, step: usize, now_ms: u64) -> AnyOp {
+        let issuer = IssueContext {
+            client: u32::try_from(client).expect("bounded"),
+            now_ms,
+            seen: &self.memories[client],
+        };
+        Box::new(self.workload.operation(&self.scripts[client].steps[step], &issuer))
+    }
+
+    fn forget(&mut self, client: usize) {
+        self.memories[client] = W::Memory::default();
+    }
+
+    fn take_required(&mut self) -> Option<AnyOp> {
+        Some(Box::new(self.required.pop_front()?))
+    }
+
+    fn take_final_read(&mut self, client: usize) -> Option<AnyOp> {
+        Some(Box::new(self.final_reads[client].pop_front()?))
+    }
+
+    fn next_attempt(&mut self, op: &AnyOp) -> AnyOp {
+        Box::new(self.workload.next_attempt(typed_op::<W>(op).clone(), &mut || {
+            self.next_id += 1;
+            self.next_id - 1
+        }))
+    }
+
+    fn record_invocation(&mut self, origin: EventOrigin<'_>, op: &AnyOp) {
+        self.recorder.invoke(origin, typed_op::<W>(op).clone());
+    }
+
+    fn record_completion(&mut self, origin: EventOrigin<'_>, op: &AnyOp, end: OperationEnd) {
+        let op = typed_op::<W>(op);
+        let completion = match end.completion {
+            Completion::Ok(ret) => {
+                Completion::Ok(*ret.downcast::<RetOf<W>>().expect("a run has one workload"))
+            }
+            Completion::Fail => Completion::Fail,
+            Completion::Info => Completion::Info,
+        };
+        let ret = if let Completion::Ok(ret) = &completion { Some(ret) } else { None };
+        if end.is_scripted {
+            self.workload.remember(&mut self.memories[end.client], op, ret);
+        }
+        if let Some(next) =
+            ret.filter(|_| end.is_final).and_then(|ret| self.workload.next_final_read(op, ret))
+        {
+            self.final_reads[end.client].push_front(next);
+        }
+        self.recorder.complete(origin, op, completion, end.error);
+    }
+
     fn issued(&self) -> usize {
         self.recorder.invoked().count()
     }
@@ -125,7 +251,7 @@ impl<W: Workload> Operations for WorkloadOperations<W> {
         minima: Option<Minima>,
         chaos_operations: usize,
         trial: &TrialRules,
-        outcome: &mut Outcome,
+        outcome: &mut RunResult,
     ) {
         let recorder = std::mem::replace(&mut self.recorder, Recorder::new(Rc::clone(&self.workload), 0));
         judge(&*self.workload, recorder, minima, chaos_operations, trial, outcome);

@@ -8,7 +8,9 @@ use std::cell::Cell;
 use tokio::sync::Notify;
 
 /// A phase of a run. The phases follow each other in this order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum RunPhase {
     /// The system starts, until it answers for the first time.

@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 use squall_checker::{Cycle, LegalStep, OpId, Verdict, Violation};
 
-use crate::trial::{OperationCounts, Outcome, RunConfig, Story};
+use crate::trial::{OperationCounts, RunConfig, RunResult, RunSettings, Story};
 
 /// The number of the format in which runs are printed and stored as JSON.
 pub const SCHEMA: u32 = 1;
@@ -81,14 +81,21 @@ impl From<&Violation> for ViolationLine {
 
 impl RunLine {
     /// Creates the summary of a run, which has not been stored.
-    pub fn new(config: &RunConfig, seed: u64, outcome: &Outcome, elapsed_ms: u64, replay: String) -> Self {
+    #[doc(hidden)]
+    pub fn from_result(
+        config: &RunSettings,
+        seed: u64,
+        outcome: &RunResult,
+        elapsed_ms: u64,
+        replay: String,
+    ) -> Self {
         Self {
             schema: SCHEMA,
-            verdict: outcome.verdict,
+            verdict: outcome.verdict(),
             seed,
             digest: outcome.digest.clone(),
-            mode: config.mode.clone(),
-            workload: config.workload_name().into(),
+            mode: config.mode.to_string(),
+            workload: config.workload.clone(),
             operations: outcome.operations,
             faults: FaultCounts {
                 injected: outcome.faults_injected() as u64,
@@ -96,7 +103,7 @@ impl RunLine {
             },
             simulated_ms: outcome.simulated_us / 1_000,
             elapsed_ms,
-            violations: outcome.violations.iter().map(ViolationLine::from).collect(),
+            violations: outcome.findings.violations().map(ViolationLine::from).collect(),
             results: None,
             replay,
         }
@@ -134,17 +141,24 @@ pub struct RunRecord {
 
 impl RunRecord {
     /// Creates the content of `run.json` for a run.
-    pub fn new(build: String, started: String, run: RunLine, config: RunConfig, outcome: &Outcome) -> Self {
+    #[doc(hidden)]
+    pub fn from_result(
+        build: String,
+        started: String,
+        run: RunLine,
+        config: &RunSettings,
+        outcome: &RunResult,
+    ) -> Self {
         Self {
             schema: SCHEMA,
             build,
             started,
             run,
-            config,
+            config: config.clone().into(),
             outside_model: outcome.outside_model,
-            remarks: outcome.remarks.clone(),
+            remarks: outcome.findings.remarks(),
             story: None,
-            explanations: outcome.violations.iter().map(|violation| violation.steps.clone()).collect(),
+            explanations: outcome.findings.violations().map(|violation| violation.steps.clone()).collect(),
             recovery_us: outcome.recovery_us,
             trace_omitted: 0,
         }

@@ -99,9 +99,9 @@ pub(crate) struct Recorder<W: Workload> {
 }
 
 /// The type of the operations of a workload.
-pub(crate) type OpOf<W> = <<W as Workload>::Spec as Spec>::Op;
+pub type OpOf<W> = <<W as Workload>::Spec as Spec>::Op;
 /// The type of the results that operations of a workload return.
-pub(crate) type RetOf<W> = <<W as Workload>::Spec as Spec>::Ret;
+pub type RetOf<W> = <<W as Workload>::Spec as Spec>::Ret;
 
 impl<W: Workload> Recorder<W> {
     /// Creates an empty recorder with memory for this number of operations.

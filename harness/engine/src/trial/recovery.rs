@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::nemesis::Family;
 
-use super::outcome::{FaultRecord, Outcome};
 use super::phase::RunPhase;
 use super::recorder::Actor;
+use super::result::{FaultEpisode, RunResult};
 
 /// The time that a system needed to work again after a group of overlapping faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,20 +29,23 @@ pub struct Recovery {
     pub full_us: Option<u64>,
 }
 
-/// Measures how long the system needed to recover from each group of overlapping faults, in order of time.
-pub fn recoveries(outcome: &Outcome) -> Vec<Recovery> {
-    let over_us = outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Quiet).map(|(_, at_us)| *at_us);
-    let over_us = over_us.unwrap_or(outcome.simulated_us);
-    let mut groups = overlapping_faults(&outcome.faults);
-    let begins: Vec<u64> = groups.iter().map(|group| group.began_us).collect();
-    let times = OperationTimes::from_outcome(outcome);
-    let measured = |(nth, group): (usize, &mut FaultGroup)| {
-        let until_us = begins.get(nth + 1).copied().unwrap_or(u64::MAX).min(over_us);
-        let (first_us, full_us) = times.recovery_after(group.healed_us, until_us);
-        let families = std::mem::take(&mut group.families);
-        Recovery { families, healed_us: group.healed_us, first_us, full_us }
-    };
-    groups.iter_mut().enumerate().map(measured).collect()
+impl RunResult {
+    /// Measures how long the system needed to recover from each group of overlapping faults, in order of time.
+    pub fn recoveries(&self) -> Vec<Recovery> {
+        let over_us =
+            self.phases.iter().find(|(phase, _)| *phase == RunPhase::Quiet).map(|(_, at_us)| *at_us);
+        let over_us = over_us.unwrap_or(self.simulated_us);
+        let mut groups = overlapping_faults(&self.faults);
+        let begins: Vec<u64> = groups.iter().map(|group| group.began_us).collect();
+        let times = OperationTimes::from_outcome(self);
+        let measured = |(nth, group): (usize, &mut FaultGroup)| {
+            let until_us = begins.get(nth + 1).copied().unwrap_or(u64::MAX).min(over_us);
+            let (first_us, full_us) = times.recovery_after(group.healed_us, until_us);
+            let families = std::mem::take(&mut group.families);
+            Recovery { families, healed_us: group.healed_us, first_us, full_us }
+        };
+        groups.iter_mut().enumerate().map(measured).collect()
+    }
 }
 
 /// A group of overlapping faults.
@@ -52,7 +55,7 @@ struct FaultGroup {
     healed_us: u64,
 }
 
-fn overlapping_faults(faults: &[FaultRecord]) -> Vec<FaultGroup> {
+fn overlapping_faults(faults: &[FaultEpisode]) -> Vec<FaultGroup> {
     let mut spans: Vec<(u64, u64, Family)> = faults
         .iter()
         .filter(|fault| fault.withheld.is_none())
@@ -83,7 +86,7 @@ struct OperationTimes {
 }
 
 impl OperationTimes {
-    fn from_outcome(outcome: &Outcome) -> Self {
+    fn from_outcome(outcome: &RunResult) -> Self {
         let mut times = Self { successes: BTreeMap::new(), invocations: BTreeMap::new() };
         for line in &outcome.lines {
             let Actor::Process(process) = line.process else { continue };

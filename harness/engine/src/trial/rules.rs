@@ -1,12 +1,14 @@
-//! The settings of a trial that its plans do not hold: bounds, allowed escapes, and the rules of its disks.
+//! The settings of a trial that concern the machine on which it runs: bounds of real time, and allowed escapes.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+use super::settings::SystemRules;
 use squall_checker::verdict::Progress;
 
-/// The settings of a trial that its plans do not hold. A stored run is replayed by its test, which has them.
+/// The settings of a trial beside its plans. Only `SystemUnderTest::run_by` reads the rules of disks and the simulated times here,
+/// because a released `Plan` has no fields for them.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct TrialRules {
@@ -41,8 +43,8 @@ impl Default for TrialRules {
         Self {
             allowed_escapes: Vec::new(),
             has_strict_disks: false,
-            start_ms: 10_000,
-            final_reads_ms: 20_000,
+            start_ms: SystemRules::START_MS,
+            final_reads_ms: SystemRules::FINAL_READS_MS,
             stall_max: Duration::from_secs(20),
             check_max: None,
             activity: Arc::default(),

@@ -6,26 +6,30 @@ use std::fmt::{self, Display, Formatter};
 
 use squall_checker::Verdict;
 
-use super::config::RunConfig;
-use super::outcome::Outcome;
-use super::released::offered_system;
+use squall_workloads::choice::WorkloadChoice;
+
+use super::result::RunResult;
+use super::settings::RunSettings;
 use super::story::Story;
+use crate::compat::commands::offered_system;
 
 #[expect(deprecated, reason = "its released path")]
-pub use super::released::offer_commands_by;
+pub use crate::compat::commands::offer_commands_by;
+pub use crate::compat::runs::{RunSummary, complaint};
 
 /// The maximum number of sentences in a summary. Further ones are only counted.
 const SENTENCES_MAX: usize = 3;
 
 /// A run, to be formatted as a summary of a few lines.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
-pub struct RunSummary<'a> {
+pub struct ResultSummary<'a> {
     /// The configuration of the run.
-    pub config: &'a RunConfig,
+    pub config: &'a RunSettings,
     /// The seed that generated the plan.
     pub seed: u64,
     /// The outcome of the run, which the summary describes.
-    pub outcome: &'a Outcome,
+    pub outcome: &'a RunResult,
     /// The folder with the report and the plan, if the run was stored.
     pub results: Option<&'a str>,
     /// The size of the shrunk plan in words, if the plan was shrunk.
@@ -78,15 +82,16 @@ pub fn replay_command(path: &str) -> String {
     squall_command(&format!("replay {}", shell_quote(path)))
 }
 
-impl RunSummary<'_> {
+impl ResultSummary<'_> {
     /// Returns the first line: the verdict, the check, the seed, and the size of the run.
     pub fn headline(&self) -> String {
         let Self { config, outcome, seed, .. } = *self;
-        let check =
-            outcome.violations.first().map_or(String::new(), |first| complaint(&config.workload, first));
+        let check = outcome
+            .first_violation()
+            .map_or(String::new(), |first| failed_check(&config.workload_choice(), first));
         let counts = outcome.operations;
         let mut sizes = vec![
-            config.mode.clone(),
+            config.mode.to_string(),
             pluralize(u64::from(config.nodes), "node"),
             pluralize(u64::from(config.clients), "client"),
             pluralize(counts.ok + counts.fail + counts.info, "operation"),
@@ -95,7 +100,7 @@ impl RunSummary<'_> {
         let shrunk = self.shrunk.map_or(String::new(), |sizes| format!("; shrunk to {sizes}"));
         let outside = if outcome.outside_model { "; outside the fault model" } else { "" };
         let unsure = if outcome.is_repeatable { "" } else { "; not reproducible" };
-        let (verdict, mut workload) = (outcome.verdict, config.workload_name());
+        let (verdict, mut workload) = (outcome.verdict(), config.workload.as_str());
         if workload == "none" {
             workload = "the system";
             sizes.drain(2..4);
@@ -108,10 +113,10 @@ impl RunSummary<'_> {
 
     /// Returns one sentence for each violation, or for each reason of an unknown or vacuous verdict.
     pub fn sentences(&self) -> Vec<String> {
-        let all: Vec<String> = match self.outcome.verdict {
-            Verdict::Invalid => self.outcome.violations.iter().map(|one| one.message.clone()).collect(),
+        let all: Vec<String> = match self.outcome.verdict() {
+            Verdict::Invalid => self.outcome.findings.violations().map(|one| one.message.clone()).collect(),
             Verdict::Valid => Vec::new(),
-            Verdict::Vacuous | Verdict::Unknown => self.outcome.remarks.clone(),
+            Verdict::Vacuous | Verdict::Unknown => self.outcome.findings.remarks(),
         };
         let more = all.len().saturating_sub(SENTENCES_MAX);
         let mut sentences: Vec<String> = all.iter().take(SENTENCES_MAX).map(|text| one_line(text)).collect();
@@ -124,15 +129,15 @@ impl RunSummary<'_> {
 
 /// Says that a check has failed, as the words that follow the name of the workload.
 #[doc(hidden)]
-pub fn complaint(workload: &str, violation: &squall_checker::Violation) -> String {
+pub fn failed_check(workload: &WorkloadChoice, violation: &squall_checker::Violation) -> String {
     let check: &str = &violation.check;
     match check {
         "durable" => " lost an acknowledged write".into(),
         "linearizable" | "exactly-once" => format!(" is not {check}"),
-        "transactions" if workload == check => " are not strictly serializable".into(),
-        "transactions" if workload.starts_with("transactions:") => {
-            format!(" are not {}", &workload["transactions:".len()..])
-        }
+        "transactions" if workload.name == check => match workload.settings.level {
+            Some(level) => format!(" are not {level}"),
+            None => " are not strictly serializable".into(),
+        },
         "transactions" => " has transactions that are not isolated".into(),
         "monitor" if violation.kind == "exit" => " makes a program exit".into(),
         "monitor" => " breaks an invariant".into(),
@@ -148,134 +153,19 @@ fn one_line(text: &str) -> String {
     text.replace(['\n', '\r'], " ")
 }
 
-impl Display for RunSummary<'_> {
+impl Display for ResultSummary<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.headline())?;
         let story = self.story.map(|story| story.to_string().lines().map(str::to_owned).collect());
         for line in story.unwrap_or_else(|| self.sentences()) {
             write!(f, "\n  {line}")?;
         }
-        if let (Some(folder), true) = (self.results, self.outcome.verdict != Verdict::Valid) {
+        if let (Some(folder), true) = (self.results, self.outcome.verdict() != Verdict::Valid) {
             let keep = format!("replay {} --save tests/regressions", shell_quote(folder));
             write!(f, "\n  report:    {folder}/report.html")?;
             write!(f, "\n  replay:    {}", replay_command(folder))?;
             write!(f, "\n  keep it:   {}", squall_command(&keep))?;
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use squall_checker::Violation;
-
-    use super::*;
-    use crate::nemesis::Family;
-    use crate::trial::{FaultRecord, OperationCounts};
-
-    fn fault(id: u32) -> FaultRecord {
-        FaultRecord {
-            id,
-            family: Family::Link,
-            description: "lose 10% of replies".into(),
-            targets: Vec::new(),
-            start_us: 0,
-            end_us: None,
-            effective: 1,
-            withheld: None,
-        }
-    }
-
-    fn outcome(verdict: Verdict, messages: &[&str]) -> Outcome {
-        let violation = |message: &&str| Violation {
-            check: "exactly-once".into(),
-            kind: "duplicated".into(),
-            key: Some("k3".into()),
-            message: (*message).into(),
-            operations: Vec::new(),
-            edges: Vec::new(),
-            steps: Vec::new(),
-            longest_order: Vec::new(),
-        };
-        Outcome {
-            verdict,
-            violations: messages.iter().map(violation).collect(),
-            remarks: vec!["vacuous: operations that succeeded: 0, at least 100 needed".into()],
-            checks: Vec::new(),
-            digest: String::new(),
-            operations: OperationCounts { ok: 300, fail: 4, info: 8 },
-            faults: (0..4).map(fault).collect(),
-            outside_model: false,
-            phases: Vec::new(),
-            simulated_us: 0,
-            recovery_us: None,
-            lines: Vec::new(),
-            node_events: Vec::new(),
-            nodes: Vec::new(),
-            messages: Vec::new(),
-            node_states: Vec::new(),
-            coverage: Default::default(),
-            trace: Vec::new(),
-            processor_time: Default::default(),
-            is_repeatable: true,
-            calls_digest: 0,
-        }
-    }
-
-    fn summary(outcome: &Outcome, results: Option<&str>) -> String {
-        let config = RunConfig { clients: 8, ..RunConfig::default() };
-        RunSummary { config: &config, seed: 0x3f2a, outcome, results, shrunk: None, story: None }.to_string()
-    }
-
-    #[test]
-    fn the_summary_of_a_failure_names_the_report_and_the_replay_command() {
-        let twice =
-            "append k3 17 by process 2 was applied twice: read k3 by process 5 returned [4, 17, 9, 17]";
-        let text = summary(
-            &outcome(Verdict::Invalid, &[twice]),
-            Some("results/append/20260712T101500Z-paxos-0x3f2a"),
-        );
-        insta::assert_snapshot!(text, @r"
-        invalid: append is not exactly-once, seed 0x3f2a (paxos, 5 nodes, 8 clients, 312 operations, 4 faults)
-          append k3 17 by process 2 was applied twice: read k3 by process 5 returned [4, 17, 9, 17]
-          report:    results/append/20260712T101500Z-paxos-0x3f2a/report.html
-          replay:    squall replay results/append/20260712T101500Z-paxos-0x3f2a
-          keep it:   squall replay results/append/20260712T101500Z-paxos-0x3f2a --save tests/regressions
-        ");
-    }
-
-    #[test]
-    fn the_summary_of_a_shrunk_failure_has_its_new_size() {
-        let (outcome, config) = (outcome(Verdict::Invalid, &["one"]), RunConfig::default());
-        let shrunk = Some("3 nodes, 2 clients, 4 operations, 1 fault");
-        let summary =
-            RunSummary { config: &config, seed: 7, outcome: &outcome, results: None, shrunk, story: None };
-        insta::assert_snapshot!(summary.headline(), @"invalid: append is not exactly-once, seed 0x7 (paxos, 5 nodes, 10 clients, 312 operations, 4 faults; shrunk to 3 nodes, 2 clients, 4 operations, 1 fault)");
-    }
-
-    #[test]
-    fn only_the_first_violations_are_listed_each_on_one_line() {
-        let outcome = outcome(Verdict::Invalid, &["one", "two\nlines", "three", "four", "five"]);
-        insta::assert_snapshot!(summary(&outcome, None), @r"
-        invalid: append is not exactly-once, seed 0x3f2a (paxos, 5 nodes, 8 clients, 312 operations, 4 faults)
-          one
-          two lines
-          three
-          and 2 more
-        ");
-    }
-
-    #[test]
-    fn a_vacuous_run_has_its_reasons_and_a_valid_run_one_line() {
-        let mut vacuous = outcome(Verdict::Vacuous, &[]);
-        vacuous.outside_model = true;
-        insta::assert_snapshot!(summary(&vacuous, Some("a folder")), @r"
-        vacuous: append, seed 0x3f2a (paxos, 5 nodes, 8 clients, 312 operations, 4 faults; outside the fault model)
-          vacuous: operations that succeeded: 0, at least 100 needed
-          report:    a folder/report.html
-          replay:    squall replay 'a folder'
-          keep it:   squall replay 'a folder' --save tests/regressions
-        ");
-        assert_eq!(summary(&outcome(Verdict::Valid, &[]), Some("x")).lines().count(), 1);
     }
 }

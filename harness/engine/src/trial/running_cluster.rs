@@ -5,7 +5,7 @@
 //! datagram or a due action, so that an idle server costs almost no time. Turmoil's own link faults are not used:
 //! they would cut whole links and drop all messages in flight. In the event loop there are no sockets.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::rc::Rc;
 
@@ -14,6 +14,7 @@ use squall_model::node::{Micros, Node, NodeId};
 use tokio::sync::{Notify, oneshot};
 use turmoil::net::UdpSocket;
 
+use crate::facts::Finding;
 use crate::nemesis::Surface;
 use crate::sim::{
     AnyEventLoop, CLIENTS, ClientOfServers, ClientsOfWorld, EventLoop, HostFuture, Server, SimulatedWorld,
@@ -36,6 +37,8 @@ pub(crate) struct RunningCluster<C: Node> {
     clients: Rc<RefCell<dyn ClientsOfWorld<C>>>,
     names: Vec<NodeName>,
     transport: Transport,
+    /// The number of datagrams that sockets of turmoil have delivered.
+    carried: Cell<u64>,
 }
 
 /// The simulator that carries datagrams between the servers and the clients.
@@ -65,7 +68,7 @@ impl<C: ClientOfServers> RunningCluster<C> {
             Simulator::Tokio => panic!("the built-in cluster runs under turmoil or in the event loop"),
         };
         let clients = Rc::clone(&world);
-        Self { names: NodeName::numbered(servers), world, clients, transport }
+        Self { names: NodeName::numbered(servers), world, clients, transport, carried: Cell::new(0) }
     }
 
     /// Returns the number of servers.
@@ -124,20 +127,27 @@ impl<C: ClientOfServers> RunningCluster<C> {
                 biased;
                 received = socket.socket.recv_from(&mut number) => {
                     received?;
+                    self.carried.update(|count| count + 1);
                     self.world.borrow_mut().receive_carried(u64::from_le_bytes(number));
                 }
                 () = waker.notified() => {}
             }
-            socket.exchange(&mut *self.world.borrow_mut(), host)?;
+            socket.exchange(&mut *self.world.borrow_mut(), host, &self.carried)?;
         }
     }
 }
 
 impl HostSocket {
     /// Passes all received datagrams to the world, and sends all due datagrams.
-    fn exchange(&self, world: &mut dyn SimulatedWorld, host: usize) -> std::io::Result<()> {
+    fn exchange(
+        &self,
+        world: &mut dyn SimulatedWorld,
+        host: usize,
+        carried: &Cell<u64>,
+    ) -> std::io::Result<()> {
         let mut number = [0; DATAGRAM_BYTES];
         while self.socket.try_recv_from(&mut number).is_ok() {
+            carried.update(|count| count + 1);
             world.receive_carried(u64::from_le_bytes(number));
         }
         let mut result = Ok(());
@@ -159,7 +169,7 @@ impl<C: ClientOfServers> HostedSystem for RunningCluster<C> {
         Box::pin(self.run_host(context.index))
     }
 
-    fn probe(&self) -> Result<(), Violation> {
+    fn probe(&self) -> Result<(), Vec<Finding>> {
         self.world.borrow().probe()
     }
 
@@ -188,7 +198,7 @@ impl<C: ClientOfServers> HostedSystem for RunningCluster<C> {
             Transport::Turmoil { client_socket, .. } => {
                 if let Some(socket) = &*client_socket.borrow() {
                     socket
-                        .exchange(&mut *self.world.borrow_mut(), host)
+                        .exchange(&mut *self.world.borrow_mut(), host, &self.carried)
                         .expect("datagrams between known hosts");
                 }
             }
@@ -201,6 +211,10 @@ impl<C: ClientOfServers> HostedSystem for RunningCluster<C> {
             unreachable!("turmoil executes the servers itself")
         };
         event_loop.run_servers();
+    }
+
+    fn turmoil_datagrams(&self) -> u64 {
+        self.carried.get()
     }
 
     fn world(&self) -> Option<Rc<RefCell<dyn SimulatedWorld>>> {

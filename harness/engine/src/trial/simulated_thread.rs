@@ -4,16 +4,17 @@ use std::panic::resume_unwind;
 use std::thread;
 
 use cpu_time::ThreadTime;
-use squall_checker::Verdict;
+
 use squall_still::{Confinement, Stall};
 
+use crate::facts::{Finding, Findings, GapCause};
 use crate::sim::{NodeLog, PanicRecorder, open_static_descriptors};
 
-use super::config::{DRIVEN_MODE, HOSTED_MODE, OWN_MODE, RunConfig};
-use super::options::RunOptions;
-use super::outcome::Outcome;
+use super::context::RunContext;
 use super::planted_bug::{share_bugs, switch_on};
+use super::result::RunResult;
 use super::rules::TrialRules;
+use super::settings::RunSettings;
 
 /// The size of the stack on which a user's system runs, as large as that of a main thread.
 const STACK_BYTES: usize = 8 << 20;
@@ -21,9 +22,8 @@ const STACK_BYTES: usize = 8 << 20;
 /// The settings of the thread of one run.
 pub(crate) struct SimulatedThread<'a> {
     pub(crate) key: u64,
-    pub(crate) config: &'a RunConfig,
-    pub(crate) options: RunOptions,
-    pub(crate) rules: &'a TrialRules,
+    pub(crate) config: &'a RunSettings,
+    pub(crate) context: &'a RunContext,
     /// Returns the names of the servers.
     pub(crate) nodes: &'a dyn Fn() -> Vec<String>,
 }
@@ -32,15 +32,16 @@ impl SimulatedThread<'_> {
     /// Calls `run` on a new thread, and adds its log and its processor time to the outcome.
     ///
     /// `HashMap` and `rand` draw random numbers once per thread, so each run needs a new thread.
-    pub(crate) fn run(self, run: impl FnOnce() -> Outcome + Send) -> Outcome {
-        let Self { key, config, options, rules, nodes } = self;
+    pub(crate) fn run(self, run: Box<dyn FnOnce() -> RunResult + Send + '_>) -> RunResult {
+        let Self { key, config, context: RunContext { options, rules, .. }, nodes } = self;
         let run_simulated = || {
             let _run = squall_still::Run::enter(key);
             fastrand::seed(key);
             switch_on(&config.bugs);
             let log = NodeLog::start();
             let mut outcome = run();
-            outcome.remarks.extend(log.finish(&outcome.nodes, &outcome.trace, &mut outcome.node_events));
+            let remark = log.finish(&outcome.nodes, &outcome.trace, &mut outcome.node_events);
+            outcome.findings.add_remarks(remark);
             outcome
         };
         let run_here = || {
@@ -49,13 +50,13 @@ impl SimulatedThread<'_> {
             outcome
         };
         // The nodes that stand for programs are Squall's own, and need the real machine.
-        if ![HOSTED_MODE, OWN_MODE, DRIVEN_MODE].contains(&config.mode.as_str()) {
+        if !config.mode.traits().is_of_a_test {
             return thread::scope(|scope| {
                 let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, run_here);
                 thread.expect("the system has threads").join().unwrap_or_else(|panic| resume_unwind(panic))
             });
         }
-        if config.mode == HOSTED_MODE {
+        if config.mode.traits().has_simulated_descriptors {
             open_static_descriptors();
         }
         let mut confinement = Confinement::default();
@@ -84,7 +85,7 @@ pub(super) fn in_place(place: &str) -> String {
 }
 
 /// Returns the outcome of a run that was given up.
-fn stalled(stall: &Stall, nodes: Vec<String>, rules: &TrialRules) -> Outcome {
+fn stalled(stall: &Stall, nodes: Vec<String>, rules: &TrialRules) -> RunResult {
     let node = stall.node.and_then(|node| nodes.get(node)).map_or("a client or a check", String::as_str);
     let remark = format!(
         "{node} has kept simulated time from passing for {} s of wall time{}. Let loops await or sleep, and let `probe` take no \
@@ -92,10 +93,9 @@ fn stalled(stall: &Stall, nodes: Vec<String>, rules: &TrialRules) -> Outcome {
         rules.stall_max.as_secs(),
         in_place(&stall.place),
     );
-    Outcome {
-        verdict: Verdict::Unknown,
-        remarks: vec![remark],
+    RunResult {
+        findings: Findings(vec![Finding::Gap { cause: GapCause::Stall, words: remark }]),
         is_repeatable: false,
-        ..Outcome::empty(nodes)
+        ..RunResult::empty(nodes)
     }
 }

@@ -6,13 +6,15 @@ use squall_workloads::{Client, Workload};
 
 use crate::system::System;
 
-use super::config::HOSTED_MODE;
+use super::context::RunContext;
+use super::mode::SystemMode;
 use super::options::{RunOptions, Simulator};
-use super::outcome::Outcome;
-use super::plan::Plan;
+use super::result::RunResult;
 use super::rules::TrialRules;
 use super::run::run;
 use super::simulated_thread::SimulatedThread;
+use super::spec::RunSpec;
+use super::{Outcome, Plan};
 
 /// A system that can run plans, any number of times and on any thread.
 ///
@@ -51,6 +53,12 @@ pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
         self.run(workload, plan, options)
     }
 
+    /// Runs a plan with all its facts as fields. Squall's own systems implement this, and their other functions call it.
+    #[doc(hidden)]
+    fn run_spec(&self, workload: &W, spec: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
+        crate::compat::runs::run_spec(self, workload, spec, context)
+    }
+
     /// Returns the simulator in which trials run the system if they do not select one.
     fn default_simulator(&self) -> Simulator {
         Simulator::Turmoil
@@ -70,7 +78,7 @@ where
     W: Workload + Clone,
 {
     fn mode(&self) -> String {
-        HOSTED_MODE.into()
+        SystemMode::Hosted.into()
     }
 
     fn nodes(&self) -> u32 {
@@ -81,19 +89,17 @@ where
         Simulator::Tokio
     }
 
-    fn run(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions) -> Outcome {
-        self.run_by(workload, plan, options, &TrialRules::default())
-    }
+    crate::released_run_functions!(W);
 
-    fn run_by(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions, rules: &TrialRules) -> Outcome {
+    fn run_spec(&self, workload: &W, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
         assert!(
-            options.simulator != Simulator::EventLoop,
+            context.options.simulator != Simulator::EventLoop,
             "the event loop runs only state machines: use Simulator::Turmoil or Simulator::Tokio"
         );
         let nodes = &|| self().nodes().iter().map(ToString::to_string).collect();
-        SimulatedThread { key: plan.key, config: &plan.config, options, rules, nodes }.run(|| {
+        SimulatedThread { key: plan.key, config: &plan.config, context, nodes }.run(Box::new(|| {
             let system = Rc::new(self());
-            run(system.clone(), system, Rc::new(workload.clone()), plan, options, rules)
-        })
+            run(system.clone(), system, Rc::new(workload.clone()), plan, context)
+        }))
     }
 }

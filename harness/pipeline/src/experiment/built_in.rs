@@ -4,20 +4,20 @@ use std::sync::{Arc, LazyLock};
 
 use squall_cluster::bugs::{Bug, Mode};
 
-use squall_engine::built_in::BuiltInCluster;
+use squall_engine::built_in::{BuiltInCluster, BuiltInWorkload, built_in_workloads};
 use squall_engine::nemesis::{self, Selection};
+use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
 use squall_engine::trial::{
-    InvalidPlan, Outcome, PlanSettings, PlantedBug, RunConfig, RunOptions, Simulator,
+    RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SwitchedBug, SystemMode,
 };
+use squall_model::protocols::ReadPath;
 
 use super::config::{ExperimentConfig, steps_per_client};
 use super::error::ExperimentError;
-use super::names::{
-    UnknownName, create_workload, find_scenario, parse_bug, parse_mode, parse_read_path, parse_simulator,
-};
-use super::scenarios::Scenario;
-use super::tested_system::{OwnSystem, Subject, TestedSystem, Traits};
-use super::{ClusterPlan, ClusterWorkload, Experiment, MODES, check_steps};
+use super::names::{UnknownName, find, parse_mode, parse_simulator};
+use super::scenarios::find_scenario;
+use super::tested_system::{Runner, Subject, TestedSystem, Traits};
+use super::{Experiment, MODES, check_steps};
 
 /// The longest time that a client needs for one operation without faults, with the pause before it, in milliseconds.
 const STEP_MS_MAX: u64 = 400;
@@ -25,14 +25,14 @@ const STEP_MS_MAX: u64 = 400;
 #[derive(Debug)]
 pub(super) struct BuiltIn;
 
-impl OwnSystem for BuiltIn {
-    fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan {
+impl Runner for BuiltIn {
+    fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
         cluster_and_workload(&settings.config).1.plan(settings, seed)
     }
 
-    fn check(&self, plan: &ClusterPlan) -> Result<(), ExperimentError> {
+    fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError> {
         plan.check()?;
-        let workload = check_config(&plan.config, parse_mode(&plan.config.mode)?)?;
+        let workload = check_config(&plan.config, parse_mode(plan.config.mode.name())?)?;
         check_steps(plan)?;
         Ok(workload.check(plan)?)
     }
@@ -43,19 +43,19 @@ impl OwnSystem for BuiltIn {
         &NAMES
     }
 
-    fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
+    fn run(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
         let (cluster, workload) = cluster_and_workload(&plan.config);
-        workload.run(&cluster, plan, options)
+        workload.run(&cluster, plan, context)
     }
 }
 
 impl Subject for BuiltIn {
-    fn runner(&self) -> &dyn OwnSystem {
+    fn runner(&self) -> &dyn Runner {
         self
     }
 
-    fn has_mode(&self, mode: &str) -> bool {
-        MODES.iter().any(|(_, name, _)| *name == mode)
+    fn has_mode(&self, mode: &SystemMode) -> bool {
+        mode.protocol().is_some()
     }
 
     fn options(&self) -> RunOptions {
@@ -63,7 +63,7 @@ impl Subject for BuiltIn {
     }
 
     fn traits(&self) -> Traits {
-        Traits { second_simulator: Some(Simulator::Turmoil), is_slow: false, is_in_squall: true }
+        Traits { reference_simulator: Some(Simulator::Turmoil), is_slow: false, is_in_squall: true }
     }
 
     fn experiment(
@@ -71,13 +71,13 @@ impl Subject for BuiltIn {
         system: &TestedSystem,
         requested: &ExperimentConfig,
     ) -> Result<Experiment, ExperimentError> {
-        let default = RunConfig::default();
+        let default = RunSettings::default();
         let scenario = requested.scenario.as_deref().map(find_scenario).transpose()?;
         let mode_of_scenario = scenario.map(|scenario| scenario.mode.name().to_owned());
-        let mode_name = requested.mode.clone().or(mode_of_scenario).unwrap_or(default.mode);
+        let mode_name = requested.mode.clone().or(mode_of_scenario).unwrap_or(default.mode.into());
         let mode = parse_mode(&mode_name)?;
         let workload_name = requested.workload.clone().unwrap_or(default.workload);
-        create_workload(&workload_name, 1)?;
+        find_workload(&workload_name, 1)?;
         let selection =
             scenario.map(|scenario| scenario.nemesis.to_owned()).or_else(|| requested.nemesis.clone());
         let selection =
@@ -89,9 +89,9 @@ impl Subject for BuiltIn {
             requested.operations.map(|total| steps_per_client(total, clients)).transpose()?;
         let duration_of_steps = steps_per_client.map(|steps| (u64::from(steps) + 1) * STEP_MS_MAX);
         let recovery_ms = if mode == Mode::Sharded { 5_000 } else { default.recovery_ms };
-        let bugs = requested.bugs.iter().map(|name| Ok(parse_bug(name)?.name().to_owned()));
-        let config = RunConfig {
-            mode: mode_name,
+        let bugs = requested.bugs.iter().map(|name| Ok(SwitchedBug::everywhere(parse_bug(name)?.name())));
+        let config = RunSettings {
+            mode: SystemMode::Cluster(mode),
             workload: workload_name,
             nemesis: match (&requested.scenario, &requested.plan) {
                 (Some(name), _) => format!("scenario {name}"),
@@ -106,57 +106,53 @@ impl Subject for BuiltIn {
             reads: requested.reads.as_deref().map(parse_read_path).transpose()?.unwrap_or(reads),
             bugs: bugs.collect::<Result<_, UnknownName>>()?,
             recovery_ms: requested.recovery_ms.unwrap_or(recovery_ms),
-            ..RunConfig::default()
+            ..RunSettings::default()
         };
         check_config(&config, mode)?;
-        let mut faults = scenario.and_then(Scenario::faults);
+        let mut faults = scenario.and_then(|scenario| scenario.planned_faults());
         if let Some(faults) = &faults {
-            nemesis::validate(faults, &config.topology()).map_err(InvalidPlan::from)?;
+            nemesis::check_plan(faults, &config.topology()).map_err(InvalidPlan::from)?;
         }
         if let Some(plan) = &requested.plan {
             faults = Some(plan.faults(&config)?);
         }
         let simulator = requested.simulator.as_deref().map(parse_simulator).transpose()?;
         let simulator = simulator.unwrap_or(self.options().simulator);
-        Ok(Experiment {
-            system: system.clone(),
-            settings: PlanSettings { config, nemesis, steps_per_client, swarm: true },
-            options: RunOptions { simulator, until_breach: requested.until_breach, ..RunOptions::default() },
-            faults,
-            may_leave_model: requested.plan.is_some(),
-        })
+        let options = RunOptions { simulator, until_breach: requested.until_breach, ..RunOptions::default() };
+        let usual =
+            Experiment::new(system.clone(), SeedSettings { config, nemesis, steps_per_client, swarm: true });
+        Ok(Experiment { options, faults, may_leave_model: requested.plan.is_some(), ..usual })
     }
 }
 
 /// Returns the cluster and the workload that a checked configuration names.
-pub(crate) fn cluster_and_workload(config: &RunConfig) -> (BuiltInCluster, Arc<dyn ClusterWorkload>) {
-    let mode = parse_mode(&config.mode).expect("plans are checked before they are run");
+pub(crate) fn cluster_and_workload(config: &RunSettings) -> (BuiltInCluster, Arc<dyn BuiltInWorkload>) {
+    let mode = config.mode.protocol().expect("plans are checked before they are run");
     let workload =
-        create_workload(&config.workload, config.keys).expect("plans are checked before they are run");
+        find_workload(&config.workload, config.keys).expect("plans are checked before they are run");
     (BuiltInCluster::new(mode, config.nodes), workload)
 }
 
 /// Checks that the mode, the workload and the bugs of a configuration fit each other. Returns the workload.
-fn check_config(config: &RunConfig, mode: Mode) -> Result<Arc<dyn ClusterWorkload>, ExperimentError> {
+fn check_config(config: &RunSettings, mode: Mode) -> Result<Arc<dyn BuiltInWorkload>, ExperimentError> {
     config.check()?;
-    for name in &config.bugs {
-        // In a plan, a bug may be switched off on one node.
-        let bug = PlantedBug::parse(name).map_or_else(|| parse_bug(name), |planted| Ok(planted.bug))?;
+    for switched in &config.bugs {
+        let bug = parse_bug(&switched.name)?;
         if !bug.modes().contains(&mode) {
             let possible: Vec<_> = bug.modes().iter().map(|mode| mode.name()).collect();
             return Err(ExperimentError::BugElsewhere {
                 bug: bug.name(),
-                mode: config.mode.clone(),
+                mode: config.mode.to_string(),
                 possible: possible.join(" or "),
             });
         }
     }
-    let workload = create_workload(&config.workload, config.keys)?;
+    let workload = find_workload(&config.workload, config.keys)?;
     if !workload.suits(mode) {
         let possible = MODES.iter().filter(|(mode, ..)| workload.suits(*mode)).map(|(_, name, _)| *name);
         return Err(ExperimentError::WorkloadElsewhere {
             workload: config.workload.clone(),
-            mode: config.mode.clone(),
+            mode: config.mode.to_string(),
             possible: possible.collect::<Vec<_>>().join(" or "),
         });
     }
@@ -169,4 +165,26 @@ fn default_nodes(mode: Mode) -> u32 {
         Mode::Paxos | Mode::PrimaryBackup => 5,
         Mode::Sharded => 7,
     }
+}
+
+/// Creates the workload with this name and number of keys.
+///
+/// # Errors
+///
+/// If the name is unknown.
+pub fn find_workload(name: &str, keys: u32) -> Result<Arc<dyn BuiltInWorkload>, UnknownName> {
+    find("workload", name, built_in_workloads(), |(_, name, _)| name).map(|(create, ..)| create(keys))
+}
+
+/// Returns the planted bug with this name or number.
+///
+/// # Errors
+///
+/// If the name is unknown.
+pub fn parse_bug(name: &str) -> Result<Bug, UnknownName> {
+    Bug::parse(name).map_or_else(|| find("bug", name, Bug::ALL, Bug::name), Ok)
+}
+
+fn parse_read_path(name: &str) -> Result<ReadPath, UnknownName> {
+    find("read path", name, &ReadPath::ALL, ReadPath::name)
 }

@@ -2,8 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use squall_engine::nemesis::{self, PlannedFault};
-use squall_engine::trial::{RunConfig, limits};
+use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::{self};
+use squall_engine::trial::RunSettings;
+use squall_engine::trial::limits;
 
 use super::error::ExperimentError;
 
@@ -63,12 +65,12 @@ impl PlanText {
     }
 
     /// Parses the faults and checks them against the configuration of the run.
-    pub(super) fn faults(&self, config: &RunConfig) -> Result<Vec<PlannedFault>, ExperimentError> {
+    pub(super) fn faults(&self, config: &RunSettings) -> Result<Vec<PlannedDisturbance>, ExperimentError> {
         let path = self.path.clone();
         if self.is_whole() {
             return Err(ExperimentError::WholePlan { path });
         }
-        let read = nemesis::read(&self.text);
+        let read = nemesis::read_plan(&self.text);
         let checked = read.and_then(|written| written.check(&config.topology()).map(|()| written.faults));
         checked.map_err(|source| ExperimentError::Plan { path, source })
     }

@@ -1,8 +1,8 @@
 //! The reasons for which an experiment cannot run.
 
-use squall_engine::built_in::InvalidStep;
 use squall_engine::nemesis::{ReadError, SelectionError};
 use squall_engine::trial::InvalidPlan;
+use squall_engine::trial::InvalidStep;
 use squall_engine::trial::limits;
 
 use super::names::UnknownName;

@@ -2,11 +2,12 @@
 
 use squall_engine::nemesis::catalogue::SelectedName;
 
-use squall_engine::nemesis::{Family, Fault, Selection, SystemKind};
-use squall_engine::trial::RunConfig;
+use squall_engine::nemesis::Disturbance;
+use squall_engine::nemesis::{Family, Selection};
+use squall_engine::trial::RunSettings;
 
 /// Returns true if the fault can happen to programs in real time.
-pub(super) fn happens_in_real_time(fault: &Fault) -> bool {
+pub(super) fn happens_in_real_time(fault: &Disturbance) -> bool {
     !matches!(fault.family(), Family::Disk | Family::Clock)
 }
 
@@ -21,19 +22,23 @@ pub(super) struct LeftOut {
 
 impl LeftOut {
     /// Finds the names that are left out of a run. `None` if there is none.
-    pub(super) fn find(config: &RunConfig, is_in_real_time: bool) -> Option<Self> {
+    pub(super) fn find(config: &RunSettings, is_in_real_time: bool) -> Option<Self> {
         let Ok(Selection::Named(names)) = config.nemesis.parse() else { return None };
         let topology = config.topology();
         let is_drawn = |name: &&SelectedName| {
-            let kinds = Selection::Named(vec![**name]).kinds(&topology);
-            kinds.iter().any(|kind| !is_in_real_time || happens_in_real_time(&kind.fault))
+            let selection = Selection::Named(vec![**name]);
+            let is_of_servers =
+                config.mode.nodes().has_machines && !selection.named_server_faults().is_empty();
+            let mut kinds = selection.kinds(&topology).into_iter();
+            is_of_servers
+                || kinds.any(|kind| !is_in_real_time || happens_in_real_time(&kind.fault.clone().into()))
         };
         let left_out: Vec<&str> =
             names.iter().filter(|name| !is_drawn(name)).map(SelectedName::name).collect();
         left_out.first()?;
-        let system = match (topology.system, topology.servers) {
-            (SystemKind::Program, 1) => "1 Maelstrom node".into(),
-            (SystemKind::Program, nodes) => format!("{nodes} Maelstrom nodes"),
+        let system = match (config.mode.traits().is_graded, topology.servers) {
+            (true, 1) => "1 Maelstrom node".into(),
+            (true, nodes) => format!("{nodes} Maelstrom nodes"),
             (_, 1) => format!("1 server in mode {}", config.mode),
             (_, servers) => format!("{servers} servers in mode {}", config.mode),
         };

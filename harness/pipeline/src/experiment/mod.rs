@@ -3,13 +3,15 @@
 //! An experiment comes from command-line flags, from the settings of a soak, or from a plan. It is checked when it
 //! is created, so that it can always run. A seed or a plan decides everything else.
 
+#[cfg(feature = "built-in")]
 mod built_in;
 mod config;
 mod error;
 mod left_out;
 mod names;
-mod released;
+#[cfg(feature = "built-in")]
 mod scenarios;
+
 mod tested_system;
 #[cfg(test)]
 pub mod tests;
@@ -20,21 +22,29 @@ use std::collections::BTreeSet;
 use squall_model::protocols::Mode;
 
 use crate::clocks::thread_cpu_time;
-use crate::determinism::{ConfirmedRun, NotDeterministic, confirm, rerun_with};
-use squall_engine::built_in::InvalidStep;
-use squall_engine::nemesis::PlannedFault;
-use squall_engine::trial::{Minima, Outcome, PlanSettings, RunConfig, RunOptions, Simulator, limits};
+use crate::compat::experiment::ReleasedConfig;
+use crate::determinism::{ConfirmedRun, confirm};
+use squall_engine::trial::InvalidStep;
+use squall_engine::trial::{Minima, RunOptions, Simulator, limits};
 
-pub(crate) use built_in::cluster_and_workload;
 pub use config::{ExperimentConfig, PlanText};
 pub use error::ExperimentError;
 use left_out::{LeftOut, happens_in_real_time};
-pub use names::{UnknownName, create_workload, find_scenario, parse_bug, parse_mode, parse_simulator};
-pub use scenarios::{SCENARIOS, Scenario};
-pub use squall_engine::built_in::{ClusterPlan, ClusterWorkload, WorkloadConstructor, cluster_workloads};
-pub use tested_system::OwnSystem;
-pub use tested_system::TestedSystem;
-pub use user_system::{TrialSubject, with_json_steps};
+pub use names::{UnknownName, parse_mode, parse_simulator};
+use squall_checker::Verdict;
+use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::trial::{RunContext, RunResult, RunSettings, RunSpec, SeedSettings};
+pub use tested_system::{Runner, TestedSystem};
+pub use user_system::TrialSubject;
+#[cfg(feature = "built-in")]
+pub(crate) use {built_in::cluster_and_workload, names::find};
+#[cfg(feature = "built-in")]
+pub use {
+    built_in::{find_workload, parse_bug},
+    scenarios::{SCENARIOS, Scenario, find_scenario},
+};
+
+pub use crate::compat::experiment::offered::*;
 
 /// The modes of the built-in cluster, with their names and descriptions.
 pub const MODES: &[(Mode, &str, &str)] = &[
@@ -52,18 +62,26 @@ pub const MODES: &[(Mode, &str, &str)] = &[
 #[derive(Clone, Debug)]
 pub struct Experiment {
     system: TestedSystem,
-    settings: PlanSettings,
+    settings: SeedSettings,
     options: RunOptions,
     /// The list of faults that every run has instead of random ones.
-    faults: Option<Vec<PlannedFault>>,
+    faults: Option<Vec<PlannedDisturbance>>,
     /// True if the faults of this list begin even when they leave the fault model.
     may_leave_model: bool,
+    pub(crate) released_config: ReleasedConfig,
 }
 
 impl Experiment {
     /// Returns the experiment with random faults and the system's usual options.
-    fn new(system: TestedSystem, settings: PlanSettings) -> Self {
-        Self { options: system.subject.options(), system, settings, faults: None, may_leave_model: false }
+    fn new(system: TestedSystem, settings: SeedSettings) -> Self {
+        Self {
+            options: system.subject.options(),
+            system,
+            settings,
+            faults: None,
+            may_leave_model: false,
+            released_config: ReleasedConfig::default(),
+        }
     }
 
     /// Returns the experiment that runs a plan on the same system, with the same options.
@@ -71,9 +89,9 @@ impl Experiment {
     /// # Errors
     ///
     /// The first reason for which the plan cannot run.
-    pub fn for_plan(&self, plan: &ClusterPlan) -> Result<Self, ExperimentError> {
+    pub fn for_spec(&self, plan: &RunSpec) -> Result<Self, ExperimentError> {
         self.system.subject.runner().check(plan)?;
-        let settings = PlanSettings { config: plan.config.clone(), ..self.settings.clone() };
+        let settings = SeedSettings { config: plan.config.clone(), ..self.settings.clone() };
         Ok(Self { settings, ..self.clone() })
     }
 
@@ -83,7 +101,7 @@ impl Experiment {
     }
 
     /// Returns the configuration of the runs. A seed may vary some of its times.
-    pub fn config(&self) -> &RunConfig {
+    pub fn settings(&self) -> &RunSettings {
         &self.settings.config
     }
 
@@ -93,7 +111,7 @@ impl Experiment {
     }
 
     /// Returns the plan that a seed generates in this experiment.
-    pub fn plan(&self, seed: u64) -> ClusterPlan {
+    pub fn spec(&self, seed: u64) -> RunSpec {
         let mut plan = self.system.subject.runner().plan(&self.settings, seed);
         if self.system.is_in_real_time {
             plan.faults.retain(|planned| planned.on.is_none() && happens_in_real_time(&planned.fault));
@@ -127,53 +145,48 @@ impl Experiment {
         self
     }
 
-    /// Runs a plan with the options of this experiment.
-    pub fn run(&self, plan: &ClusterPlan) -> Outcome {
-        self.run_with(plan, self.options)
+    /// Returns this experiment in the system's reference simulator, if it has one: the built-in cluster then runs inside turmoil.
+    #[must_use]
+    pub fn in_reference_simulator(self) -> Self {
+        let simulator = self.system.traits().reference_simulator.unwrap_or(self.options.simulator);
+        self.with_simulator(simulator)
     }
 
-    fn run_with(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
+    /// Runs a plan with the options of this experiment.
+    pub fn execute(&self, plan: &RunSpec) -> RunResult {
+        self.execute_in(plan, &self.options.into())
+    }
+
+    /// Runs a plan with other options, or with observers.
+    pub fn execute_in(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
         let began = thread_cpu_time();
-        let mut outcome = self.system.subject.runner().run(plan, options);
+        let mut outcome = self.system.subject.runner().run(plan, context);
         let mut usage = self.system.usage.lock().expect("no panic while it is held");
         *usage = (usage.0 + 1, usage.1 + thread_cpu_time().saturating_sub(began));
         drop(usage);
         // A plan without minima was shrunk or written by hand, so its faults no longer follow from the selection.
         let left_out = plan.minima.and_then(|_| LeftOut::find(&plan.config, self.system.is_in_real_time));
-        outcome.remarks.extend(left_out.map(|left_out| left_out.remark));
+        outcome.findings.add_remarks(left_out.map(|left_out| left_out.remark));
         outcome
     }
 
-    /// Runs a plan like [`run`](Self::run), and also records every message and event.
-    pub fn run_traced(&self, plan: &ClusterPlan) -> Outcome {
-        self.run_with(plan, self.options.traced())
+    /// Runs a plan like [`execute`](Self::execute), and also records every message and event.
+    pub fn execute_traced(&self, plan: &RunSpec) -> RunResult {
+        self.execute_in(plan, &self.options.traced().into())
     }
 
-    /// Runs a plan again, with every message and event recorded if `is_traced`. Returns the second outcome if both runs are
-    /// equal.
-    ///
-    /// # Errors
-    ///
-    /// The first event that differs between the runs.
-    pub fn rerun(
-        &self,
-        plan: &ClusterPlan,
-        first: &Outcome,
-        is_traced: bool,
-    ) -> Result<Outcome, Box<NotDeterministic>> {
-        let options = if is_traced { self.options.traced() } else { self.options };
-        rerun_with(&|options| self.run_with(plan, options), first, options)
-    }
-
-    /// Runs a plan again if it has failed or `is_repeated`: see [`confirm`].
-    pub fn confirm(&self, plan: &ClusterPlan, first: Outcome, is_repeated: bool) -> ConfirmedRun {
-        confirm(&|options| self.run_with(plan, options), self.options, first, is_repeated)
+    /// Runs a plan again if it has failed or `is_repeated`: see [`confirm`]. The second run is in the system's reference simulator.
+    pub fn confirm(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
+        let reference =
+            self.system.traits().reference_simulator.filter(|_| first.verdict() == Verdict::Invalid);
+        let options = RunOptions { simulator: reference.unwrap_or(self.options.simulator), ..self.options };
+        confirm(&|context| self.execute_in(plan, context), options, first, is_repeated)
     }
 }
 
 /// Checks that every step of a script has an id of its own, and no endless pause. With a repeated id two operations would
 /// write the same element, and the verdict on a correct cluster would be invalid.
-fn check_steps(plan: &ClusterPlan) -> Result<(), ExperimentError> {
+fn check_steps(plan: &RunSpec) -> Result<(), ExperimentError> {
     /// The first id that a script must not use: ids from here on belong to operations outside the script.
     const ID_MAX: u32 = 1 << 30;
     let mut seen = BTreeSet::new();

@@ -1,15 +1,9 @@
 //! Looks up what people select by name, and suggests the nearest name for an unknown one.
 
-use std::sync::Arc;
-
-use squall_cluster::bugs::{Bug, Mode};
-use squall_model::protocols::ReadPath;
-
-use squall_engine::built_in::{ClusterWorkload, cluster_workloads};
 use squall_engine::trial::Simulator;
+use squall_model::protocols::Mode;
 
 use super::MODES;
-use super::scenarios::{SCENARIOS, Scenario};
 
 /// The lowest similarity of two names at which one is suggested for the other.
 const SIMILARITY_MIN: f64 = 0.7;
@@ -58,7 +52,7 @@ impl UnknownName {
 }
 
 /// Returns the item with this name. `what` is the kind of the items for the error message.
-fn find<T: Copy>(
+pub(crate) fn find<T: Copy>(
     what: &'static str,
     name: &str,
     items: &[T],
@@ -79,24 +73,6 @@ pub fn parse_mode(name: &str) -> Result<Mode, UnknownName> {
     find("mode", name, MODES, |(_, name, _)| name).map(|(mode, ..)| mode)
 }
 
-/// Creates the workload with this name and number of keys.
-///
-/// # Errors
-///
-/// If the name is unknown.
-pub fn create_workload(name: &str, keys: u32) -> Result<Arc<dyn ClusterWorkload>, UnknownName> {
-    find("workload", name, cluster_workloads(), |(_, name, _)| name).map(|(create, ..)| create(keys))
-}
-
-/// Returns the planted bug with this name or number.
-///
-/// # Errors
-///
-/// If the name is unknown.
-pub fn parse_bug(name: &str) -> Result<Bug, UnknownName> {
-    Bug::parse(name).map_or_else(|| find("bug", name, Bug::ALL, Bug::name), Ok)
-}
-
 /// Returns the simulator with this name.
 ///
 /// # Errors
@@ -104,19 +80,6 @@ pub fn parse_bug(name: &str) -> Result<Bug, UnknownName> {
 /// If the name is unknown.
 pub fn parse_simulator(name: &str) -> Result<Simulator, UnknownName> {
     find("simulator", name, &Simulator::ALL, Simulator::name)
-}
-
-pub(super) fn parse_read_path(name: &str) -> Result<ReadPath, UnknownName> {
-    find("read path", name, &ReadPath::ALL, ReadPath::name)
-}
-
-/// Returns the scenario with this name.
-///
-/// # Errors
-///
-/// If the name is unknown.
-pub fn find_scenario(name: &str) -> Result<&'static Scenario, UnknownName> {
-    find("scenario", name, &SCENARIOS.iter().collect::<Vec<_>>(), |scenario| scenario.name)
 }
 
 #[cfg(test)]

@@ -5,7 +5,9 @@
 
 use squall_model::protocols::ReadPath;
 
-use squall_engine::nemesis::{Mode, PlannedFault, read};
+use super::names::{UnknownName, find};
+use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::{Mode, read_plan};
 
 /// A named list of faults, with the settings under which they reveal bugs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,10 +125,19 @@ const LATE_ANSWERS: &str = "
 
 impl Scenario {
     /// Parses the fixed list of faults. Returns `None` if faults are random.
-    pub fn faults(&self) -> Option<Vec<PlannedFault>> {
+    pub fn planned_faults(&self) -> Option<Vec<PlannedDisturbance>> {
         let text = (!self.faults.is_empty()).then_some(self.faults)?;
-        Some(read(text).expect("scenarios are tested").faults)
+        Some(read_plan(text).expect("scenarios are tested").faults)
     }
+}
+
+/// Returns the scenario with this name.
+///
+/// # Errors
+///
+/// If the name is unknown.
+pub fn find_scenario(name: &str) -> Result<&'static Scenario, UnknownName> {
+    find("scenario", name, &SCENARIOS.iter().collect::<Vec<_>>(), |scenario| scenario.name)
 }
 
 #[cfg(test)]
@@ -157,11 +168,11 @@ mod tests {
     fn stale_read(reads: &str, seeds: std::ops::Range<u64>) -> Option<bool> {
         let experiment = experiment(&format!("--workload register --reads {reads} --simulator event-loop"));
         seeds.into_iter().find_map(|seed| {
-            let mut plan = experiment.plan(seed);
+            let mut plan = experiment.spec(seed);
             plan.faults = read(CLOCKS_SET_BACK).expect("a plan").faults;
             plan.limits.may_leave = true;
             plan.minima = None;
-            let outcome = experiment.run(&plan);
+            let outcome = experiment.execute(&plan);
             (!outcome.violations.is_empty()).then_some(outcome.outside_model)
         })
     }

@@ -11,45 +11,53 @@ use std::time::Duration;
 use crate::invocation::Invocation;
 use crate::store::{build_id, files_id};
 use squall_engine::nemesis::Selection;
-use squall_engine::trial::{
-    InvalidPlan, MAELSTROM_MODE, Outcome, PlanSettings, RunOptions, SERVERS_MODE, Simulator,
-};
+use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
+use squall_engine::trial::{RunContext, RunResult, RunSpec, SeedSettings, SystemMode, SystemRules};
 
-use super::built_in::BuiltIn;
 use super::left_out::LeftOut;
-use super::{ClusterPlan, Experiment, ExperimentConfig, ExperimentError};
+use super::{Experiment, ExperimentConfig, ExperimentError};
 
 /// A system under a workload. The steps of its plans are JSON values, so that all plans have one type.
-pub trait OwnSystem: fmt::Debug + Send + Sync {
+pub trait Runner: fmt::Debug + Send + Sync {
     /// Generates the plan that a seed stands for under these settings.
-    fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan;
+    fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec;
 
     /// Checks that the system can run a plan.
     ///
     /// # Errors
     ///
     /// The first reason for which it cannot.
-    fn check(&self, plan: &ClusterPlan) -> Result<(), ExperimentError>;
+    fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError>;
 
     /// Returns the names of the bugs that plans can switch on.
     fn bugs(&self) -> &[String];
 
     /// Runs a plan that has passed [`check`](Self::check).
-    fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome;
+    fn run(&self, plan: &RunSpec, context: &RunContext) -> RunResult;
+
+    /// Checks that the system has what the selected faults need.
+    fn check_selection(&self, _selection: &Selection) -> Result<(), InvalidPlan> {
+        Ok(())
+    }
 }
 
 /// A kind of system: how it runs plans, and which experiment the flags of a command select.
 pub(super) trait Subject: fmt::Debug + Send + Sync {
     /// Returns the part that generates, checks and runs plans.
-    fn runner(&self) -> &dyn OwnSystem;
+    fn runner(&self) -> &dyn Runner;
 
     /// Returns true if the plans of this mode are for this system.
-    fn has_mode(&self, mode: &str) -> bool;
+    fn has_mode(&self, mode: &SystemMode) -> bool;
 
     /// Returns the options of runs for which none are requested.
     fn options(&self) -> RunOptions;
 
     fn traits(&self) -> Traits;
+
+    /// Returns the rules that apply where a plan states none.
+    fn rules(&self) -> SystemRules {
+        SystemRules::default()
+    }
 
     /// Checks a configuration and creates its experiment on `system`, whose subject this is.
     fn experiment(
@@ -62,8 +70,8 @@ pub(super) trait Subject: fmt::Debug + Send + Sync {
 /// The properties in which systems differ for the code that tests them.
 #[derive(Clone, Copy, Debug)]
 pub struct Traits {
-    /// Another simulator that gives the same runs. Shrunk plans are confirmed in it.
-    pub second_simulator: Option<Simulator>,
+    /// A slower simulator that gives the same runs. Single runs use it, and every stored failure is confirmed in it.
+    pub reference_simulator: Option<Simulator>,
     /// True if a run takes long enough that searches must save runs.
     pub(crate) is_slow: bool,
     /// True if the crate `squall` has the system's code: a plan alone is then a test, and the catalogues of planted bugs and
@@ -96,8 +104,14 @@ impl TestedSystem {
     }
 
     /// Returns the built-in cluster, in all its modes.
+    #[cfg(feature = "built-in")]
     pub fn built_in() -> Self {
-        Self::new(BuiltIn)
+        Self::new(super::built_in::BuiltIn)
+    }
+
+    /// Returns true if the plans of this mode are for this system.
+    pub(crate) fn has_mode(&self, mode: &SystemMode) -> bool {
+        self.subject.has_mode(mode)
     }
 
     /// Returns this system with the way in which commands name it, and the files that make a build of it.
@@ -117,7 +131,7 @@ impl TestedSystem {
 
     /// Returns true if the nodes are programs.
     pub(crate) fn has_programs(&self) -> bool {
-        [SERVERS_MODE, MAELSTROM_MODE].into_iter().any(|mode| self.subject.has_mode(mode))
+        [SystemMode::Servers, SystemMode::Maelstrom].iter().any(|mode| self.subject.has_mode(mode))
     }
 
     pub fn invocation(&self) -> &Invocation {
@@ -133,6 +147,11 @@ impl TestedSystem {
         self.subject.traits()
     }
 
+    /// Gives a plan that was read from a file the rules of this system, where it states none. Plans of schema 1 never do.
+    pub(crate) fn add_rules_to(&self, plan: &mut RunSpec) {
+        plan.config.rules = plan.config.rules.or(self.subject.rules());
+    }
+
     /// Returns the simulator of runs for which none is requested.
     pub fn simulator(&self) -> Simulator {
         self.subject.options().simulator
@@ -146,7 +165,7 @@ impl TestedSystem {
     /// Checks a configuration and creates its experiment.
     pub fn experiment(&self, requested: &ExperimentConfig) -> Result<Experiment, ExperimentError> {
         let experiment = self.subject.experiment(self, requested)?;
-        match LeftOut::find(experiment.config(), self.is_in_real_time) {
+        match LeftOut::find(experiment.settings(), self.is_in_real_time) {
             Some(LeftOut { remark, is_everything: true }) if self.is_in_real_time => {
                 Err(InvalidPlan::Contradiction(format!("{remark}: select others, or remove --real-time"))
                     .into())
@@ -155,17 +174,30 @@ impl TestedSystem {
         }
     }
 
+    #[cfg(feature = "built-in")]
+    #[expect(clippy::unnecessary_wraps, reason = "fails without the built-in cluster")]
+    fn for_other_mode(&self, _mode: &SystemMode) -> Result<Self, InvalidPlan> {
+        Ok(Self { usage: Arc::clone(&self.usage), ..Self::built_in() })
+    }
+
+    #[cfg(not(feature = "built-in"))]
+    fn for_other_mode(&self, mode: &SystemMode) -> Result<Self, InvalidPlan> {
+        Err(InvalidPlan::Contradiction(format!(
+            "the plan is of mode {mode}, which is not that of your system"
+        )))
+    }
+
     /// Returns the experiment that can run a plan. A plan names its mode, so one of the built-in cluster always runs there.
-    pub(crate) fn experiment_of(&self, plan: &ClusterPlan) -> Result<Experiment, ExperimentError> {
-        let system = if self.subject.has_mode(&plan.config.mode) {
+    pub(crate) fn experiment_of(&self, plan: &RunSpec) -> Result<Experiment, ExperimentError> {
+        let system = if self.has_mode(&plan.config.mode) {
             self.clone()
         } else {
-            Self { usage: Arc::clone(&self.usage), ..Self::built_in() }
+            self.for_other_mode(&plan.config.mode)?
         };
         system.subject.runner().check(plan)?;
         let config = plan.config.clone();
         let settings =
-            PlanSettings { config, nemesis: Selection::None, steps_per_client: None, swarm: false };
+            SeedSettings { config, nemesis: Selection::None, steps_per_client: None, swarm: false };
         Ok(Experiment::new(system, settings))
     }
 }

@@ -7,17 +7,18 @@ use std::sync::Arc;
 use squall_workloads::Workload;
 
 use crate::clocks::charge_thread;
-use squall_engine::built_in::with_steps_of;
 use squall_engine::nemesis::{self, Selection};
+use squall_engine::trial::{InvalidPlan, RunOptions, SystemUnderTest, TrialRules};
 use squall_engine::trial::{
-    InvalidPlan, Outcome, Plan, PlanSettings, RunOptions, SystemUnderTest, TrialRules,
+    RunContext, RunResult, RunSpec, SeedSettings, SwitchedBug, SystemMode, SystemRules,
 };
+use squall_workloads::choice::WorkloadChoice;
 
 use super::config::{ExperimentConfig, steps_per_client};
 use super::error::ExperimentError;
 use super::names::{UnknownName, parse_simulator};
-use super::tested_system::{OwnSystem, Subject, TestedSystem, Traits};
-use super::{ClusterPlan, Experiment, check_steps};
+use super::tested_system::{Runner, Subject, TestedSystem, Traits};
+use super::{Experiment, check_steps};
 
 /// The system and the workload of a trial.
 pub struct TrialSubject<S, W> {
@@ -34,12 +35,12 @@ impl<S, W> fmt::Debug for TrialSubject<S, W> {
     }
 }
 
-impl<S: SystemUnderTest<W>, W: Workload + Send> OwnSystem for TrialSubject<S, W> {
-    fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan {
-        with_json_steps(&Plan::generate(settings, &self.workload, seed))
+impl<S: SystemUnderTest<W>, W: Workload + Send> Runner for TrialSubject<S, W> {
+    fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        RunSpec::generate(settings, &self.workload, seed).with_json_steps()
     }
 
-    fn check(&self, plan: &ClusterPlan) -> Result<(), ExperimentError> {
+    fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError> {
         plan.check()?;
         let (nodes, mode) = (plan.config.nodes, &plan.config.mode);
         if !self.system.can_have(nodes) {
@@ -49,7 +50,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Send> OwnSystem for TrialSubject<S, W>
             return Err(InvalidPlan::Contradiction(reason).into());
         }
         check_steps(plan)?;
-        with_steps_of(&self.workload, plan)?;
+        plan.with_steps_of(&self.workload)?;
         Ok(())
     }
 
@@ -57,22 +58,21 @@ impl<S: SystemUnderTest<W>, W: Workload + Send> OwnSystem for TrialSubject<S, W>
         &self.bugs
     }
 
-    fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
-        let plan = with_steps_of(&self.workload, plan).expect("plans are checked before they are run");
-        let outcome = self.system.run_by(&self.workload, &plan, options, &self.rules);
+    fn run(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
+        let plan = plan.with_steps_of(&self.workload).expect("plans are checked before they are run");
+        let outcome = self.system.run_spec(
+            &self.workload,
+            &plan,
+            &RunContext { rules: self.rules.clone(), ..context.clone() },
+        );
         charge_thread(outcome.processor_time);
         outcome
     }
 }
 
-/// Returns a copy of a plan with its steps as JSON values.
-pub fn with_json_steps<T: serde::Serialize>(plan: &Plan<T>) -> ClusterPlan {
-    plan.try_map(|_, _, step| serde_json::to_value(step)).expect("steps are plain data")
-}
-
 impl Experiment {
     /// Returns the usual experiment of a user's system.
-    pub fn own(runner: Arc<dyn OwnSystem>, settings: PlanSettings, options: RunOptions) -> Self {
+    pub fn of_runner(runner: Arc<dyn Runner>, settings: SeedSettings, options: RunOptions) -> Self {
         Self::new(TestedSystem::new(UserSystem { runner, usual: settings.clone(), options }), settings)
     }
 }
@@ -80,26 +80,75 @@ impl Experiment {
 /// A user's system with the settings that flags change.
 #[derive(Debug)]
 struct UserSystem {
-    runner: Arc<dyn OwnSystem>,
-    usual: PlanSettings,
+    runner: Arc<dyn Runner>,
+    usual: SeedSettings,
     options: RunOptions,
 }
 
+impl UserSystem {
+    /// Checks that no flag is given which would have no effect on this system.
+    fn reject_other_flags(&self, requested: &ExperimentConfig) -> Result<(), ExperimentError> {
+        // Every field is named, so that a new flag cannot be ignored unnoticed.
+        let ExperimentConfig {
+            mode,
+            workload,
+            scenario,
+            keys,
+            reads,
+            nemesis: _,
+            nodes: _,
+            clients: _,
+            operations: _,
+            duration_ms: _,
+            recovery_ms: _,
+            bugs: _,
+            plan: _,
+            simulator: _,
+            until_breach: _,
+        } = requested;
+        let usual = &self.usual.config;
+        if let Some(mode) = mode.as_ref().filter(|mode| *mode != usual.mode.name()) {
+            return Err(UnknownName::new("mode of your system", mode, &[usual.mode.name()]).into());
+        }
+        // Programs get their workload when they are created. A test has only its own.
+        if let Some(name) = workload.as_ref().filter(|name| {
+            usual.mode.traits().is_of_a_test && WorkloadChoice::parse(name).name != usual.workload
+        }) {
+            return Err(UnknownName::new("workload of your test", name, &[&usual.workload]).into());
+        }
+        let of_built_in = [
+            ("--scenario", scenario.is_some(), "select faults with --nemesis or --plan"),
+            ("--keys", keys.is_some(), "the workload decides the number of keys, so remove it"),
+            ("--reads", reads.is_some(), "your system decides how it serves reads, so remove it"),
+        ];
+        let Some((flag, _, remedy)) = of_built_in.into_iter().find(|(_, is_given, _)| *is_given) else {
+            return Ok(());
+        };
+        let reason =
+            format!("{flag} is for the built-in cluster, and has no effect in mode {}; {remedy}", usual.mode);
+        Err(InvalidPlan::Contradiction(reason).into())
+    }
+}
+
 impl Subject for UserSystem {
-    fn runner(&self) -> &dyn OwnSystem {
+    fn runner(&self) -> &dyn Runner {
         &*self.runner
     }
 
-    fn has_mode(&self, mode: &str) -> bool {
-        self.usual.config.mode == mode
+    fn has_mode(&self, mode: &SystemMode) -> bool {
+        self.usual.config.mode == *mode
     }
 
     fn options(&self) -> RunOptions {
         self.options
     }
 
+    fn rules(&self) -> SystemRules {
+        self.usual.config.rules
+    }
+
     fn traits(&self) -> Traits {
-        Traits { second_simulator: None, is_slow: true, is_in_squall: false }
+        Traits { reference_simulator: None, is_slow: true, is_in_squall: false }
     }
 
     fn experiment(
@@ -107,11 +156,9 @@ impl Subject for UserSystem {
         system: &TestedSystem,
         requested: &ExperimentConfig,
     ) -> Result<Experiment, ExperimentError> {
-        if let Some(mode) = requested.mode.as_ref().filter(|mode| !self.has_mode(mode)) {
-            return Err(UnknownName::new("mode of your system", mode, &[&self.usual.config.mode]).into());
-        }
+        self.reject_other_flags(requested)?;
         let mut experiment = Experiment::new(system.clone(), self.usual.clone());
-        let PlanSettings { config, nemesis, steps_per_client: steps, .. } = &mut experiment.settings;
+        let SeedSettings { config, nemesis, steps_per_client: steps, .. } = &mut experiment.settings;
         config.nodes = requested.nodes.unwrap_or(config.nodes);
         config.clients = requested.clients.unwrap_or(config.clients);
         config.duration_ms = requested.duration_ms.unwrap_or(config.duration_ms);
@@ -122,18 +169,19 @@ impl Subject for UserSystem {
         if let Some(selection) = &requested.nemesis {
             *nemesis = selection.parse::<Selection>()?;
             nemesis.check(&config.topology())?;
+            self.runner.check_selection(nemesis)?;
             config.nemesis.clone_from(selection);
         }
         for bug in &requested.bugs {
             if !self.runner.bugs().contains(bug) {
                 return Err(ExperimentError::BugNotPlanted { bug: bug.clone() });
             }
-            config.bugs.push(bug.clone());
+            config.bugs.push(SwitchedBug::everywhere(bug));
         }
         config.check()?;
         if let Some(plan) = &requested.plan {
             let faults = plan.faults(config)?;
-            nemesis::validate(&faults, &config.topology()).map_err(InvalidPlan::from)?;
+            nemesis::check_plan(&faults, &config.topology()).map_err(InvalidPlan::from)?;
             config.nemesis = format!("plan {}", plan.file_name());
             (experiment.faults, experiment.may_leave_model) = (Some(faults), true);
         }
@@ -143,7 +191,7 @@ impl Subject for UserSystem {
         experiment.options.until_breach = requested.until_breach;
         if requested.nodes.is_some() {
             // Only the system knows which sizes it can have.
-            experiment.for_plan(&experiment.plan(0))?;
+            experiment.for_spec(&experiment.spec(0))?;
         }
         Ok(experiment)
     }

@@ -7,10 +7,14 @@ use squall_explore::{Cause, DiskAfterCrash, SentMessage, Story};
 use squall_model::node::NodeId;
 use squall_workloads::ScriptedStep;
 
-use crate::experiment::{ClusterPlan, Experiment};
-use squall_engine::nemesis::{DiskFault, DiskLoss, Fault, PlannedFault, ProcessFault, Target};
+use crate::experiment::Experiment;
+use crate::experiment::{ClusterPlan, TestedSystem};
+use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::{DiskFault, DiskLoss, Fault, ProcessFault, Target};
 use squall_engine::sim::{PlannedAction, PlannedEvent, PlannedSchedule};
-use squall_engine::trial::{Outcome, Simulator};
+use squall_engine::trial::Outcome;
+use squall_engine::trial::Simulator;
+use squall_engine::trial::{RunResult, RunSpec};
 
 use super::origin::{Origin, client_events, set_schedule};
 use super::timing::{impossible_timers, time_steps};
@@ -33,8 +37,8 @@ pub struct Confirmed {
 }
 
 /// Returns true if a run breaks the rule.
-fn shows(outcome: &Outcome, rule: &str) -> bool {
-    outcome.violations.iter().any(|violation| match rule {
+fn shows(outcome: &RunResult, rule: &str) -> bool {
+    outcome.findings.violations().any(|violation| match rule {
         "not linearizable" => outcome.checks.iter().any(|check| check.verdict == Verdict::Invalid),
         "panic" => violation.check == "panic",
         _ => violation.kind == rule,
@@ -44,27 +48,27 @@ fn shows(outcome: &Outcome, rule: &str) -> bool {
 /// Runs the schedule of a story in both simulators. Returns `None` unless both runs break the same rule.
 pub fn confirm(origin: &Origin, story: &Story) -> Option<Confirmed> {
     let (experiment, plan, first) = repeat(origin, story)?;
-    let outcome = experiment.with_simulator(Simulator::Turmoil).run_traced(&plan);
+    let outcome = experiment.with_simulator(Simulator::Turmoil).execute_traced(&plan);
     (outcome.digest == first.digest).then(|| Confirmed {
-        plan,
-        outcome,
+        plan: plan.into(),
+        outcome: outcome.into(),
         impossible_timers: impossible_timers(story),
     })
 }
 
 /// Returns a plan that follows a story and breaks its rule in the event loop, with its experiment and its outcome.
-pub(super) fn repeat(origin: &Origin, story: &Story) -> Option<(Experiment, ClusterPlan, Outcome)> {
+pub(super) fn repeat(origin: &Origin, story: &Story) -> Option<(Experiment, RunSpec, RunResult)> {
     let has_damage = story.steps.iter().any(|step| step.cause == Cause::Crash(DiskAfterCrash::Damaged));
     (0..if story.is_hang() || has_damage { ATTEMPTS } else { 1 }).find_map(|attempt| {
         let plan = plan(origin, story, attempt);
-        let experiment = Experiment::from_plan(&plan).ok()?;
-        let outcome = experiment.run(&plan);
+        let experiment = TestedSystem::built_in().experiment_of(&plan).ok()?;
+        let outcome = experiment.execute(&plan);
         shows(&outcome, story.rule()).then_some((experiment, plan, outcome))
     })
 }
 
 /// Returns the plan of the run up to the origin, which goes on with the steps of a story.
-fn plan(origin: &Origin, story: &Story, attempt: u32) -> ClusterPlan {
+fn plan(origin: &Origin, story: &Story, attempt: u32) -> RunSpec {
     let mut plan = origin.plan.clone();
     // A restart, a sync of the disk and a message fit between two steps.
     let (settled, step_ms) = (plan.scheduled_ms(), plan.config.sync_max_ms + 4);
@@ -104,7 +108,7 @@ fn plan(origin: &Origin, story: &Story, attempt: u32) -> ClusterPlan {
                 let id = (attempt + 1..)
                     .find(|id| plan.faults.iter().all(|fault| fault.id != *id))
                     .expect("few faults");
-                plan.faults.push(PlannedFault { id, at_ms, for_ms: 1, on: None, fault });
+                plan.faults.push(PlannedDisturbance { id, at_ms, for_ms: 1, on: None, fault: fault.into() });
             }
         }
         answered.extend(client.filter(|_| step.ends_operation).map(|client| (client, at_ms)));

@@ -166,7 +166,8 @@ impl Exploring {
     /// Begins an exploration. The error is a story without steps, if the cluster breaks a rule while it starts.
     fn new(origin: &Origin, settings: &ExploreSettings) -> Result<Self, Story> {
         let Some(start) = &origin.start else {
-            let violation = origin.outcome.violations.last().expect("only a broken rule prevents a start");
+            let violation =
+                origin.outcome.findings.violations().last().expect("only a broken rule prevents a start");
             let breach = format!("{}: {}", violation.kind, violation.message);
             return Err(Story { breach, steps: Vec::new(), armed_before: Vec::new() });
         };

@@ -7,9 +7,10 @@ use squall_explore::{FaultKinds, Goal};
 use squall_workloads::{ClientScript, ScriptedStep};
 
 use crate::clocks::saturated;
-use crate::experiment::ClusterPlan;
+use squall_engine::facts::TraceStep;
+use squall_engine::nemesis::Disturbance;
 use squall_engine::nemesis::{DiskFault, Fault};
-use squall_engine::trial::Outcome;
+use squall_engine::trial::{RunResult, RunSpec};
 
 use super::operations::parse_operations;
 use super::origin::{Origin, OriginError, chaos_ms, client_events, explorable, require};
@@ -35,8 +36,8 @@ pub enum RunMoment {
 /// A run of the built-in cluster in which searches can begin.
 #[derive(Clone, Debug)]
 pub struct RecordedRun {
-    plan: ClusterPlan,
-    outcome: Outcome,
+    plan: RunSpec,
+    outcome: RunResult,
     /// The steps that the clients go on with, in place of those of the plan.
     script: Option<Vec<ClientScript<Value>>>,
 }
@@ -48,12 +49,12 @@ impl RecordedRun {
     /// # Errors
     ///
     /// The reason why no search can begin in this run.
-    pub fn new(plan: ClusterPlan, operations: Option<&str>) -> Result<Self, OriginError> {
+    pub fn from_spec(plan: RunSpec, operations: Option<&str>) -> Result<Self, OriginError> {
         require(
             plan.schedule.is_none(),
             "this run is the result of a search; use one of `squall run` or `squall soak`",
         )?;
-        let outcome = explorable(&plan)?.run_traced(&plan);
+        let outcome = explorable(&plan)?.execute_traced(&plan);
         let script = operations.map(parse_operations).transpose()?;
         let known: &[&str] = match &*plan.config.workload {
             "append" => &["append", "read"],
@@ -75,8 +76,12 @@ impl RecordedRun {
 
     /// Adds the kinds of faults that the run has: disks that lose records, and clients that give up.
     pub fn add_faults_to(&self, kinds: &mut FaultKinds) {
-        let loses_records =
-            |fault: &Fault| matches!(fault, Fault::Disk(DiskFault::Wipe { .. } | DiskFault::BitFlip { .. }));
+        let loses_records = |fault: &Disturbance| {
+            matches!(
+                fault,
+                Disturbance::Common(Fault::Disk(DiskFault::Wipe { .. } | DiskFault::BitFlip { .. }))
+            )
+        };
         kinds.disk_losses |= self.plan.faults.iter().any(|planned| loses_records(&planned.fault));
         if self.outcome.operations.info + self.outcome.operations.fail > 0 {
             kinds.connections = kinds.connections.max(2);
@@ -95,11 +100,9 @@ impl RecordedRun {
             RunMoment::Time(time) => (Some(saturated(time.as_millis())), "choose a time between them"),
             RunMoment::Event(Goal { event, node }) => {
                 let is_of = |name: &str| node.is_none_or(|node| node.to_string() == name);
-                let events = self
-                    .outcome
-                    .trace
-                    .iter()
-                    .filter(|entry| entry.what == "event" && entry.kind == event && is_of(&entry.node));
+                let events = self.outcome.trace.iter().filter(|entry| {
+                    entry.what == TraceStep::Event && entry.kind == **event && is_of(&entry.node)
+                });
                 (
                     events.map(|entry| entry.time / 1_000 + 1).find(|ms| *ms >= began),
                     "it has no such event between them",

@@ -13,12 +13,11 @@ use squall_model::protocols::ReadPath;
 use squall_model::server_view::ServerView;
 use squall_workloads::ClientScript;
 
-use crate::experiment::{
-    ClusterPlan, Experiment, ExperimentConfig, ExperimentError, TestedSystem, cluster_and_workload,
-    parse_mode,
-};
+use crate::compat::experiment::ReleasedConfig;
+use crate::experiment::{Experiment, ExperimentConfig, ExperimentError, TestedSystem, cluster_and_workload};
 use squall_engine::sim::PlannedSchedule;
-use squall_engine::trial::{Actor, Outcome, RunConfig, RunPhase};
+use squall_engine::trial::{Actor, RunPhase};
+use squall_engine::trial::{RunResult, RunSettings, RunSpec};
 
 use super::operations::{InvalidOperations, parse_operations};
 
@@ -68,13 +67,14 @@ pub(super) fn require(holds: bool, problem: impl Into<String>) -> Result<(), Ori
 #[derive(Clone, Debug)]
 pub struct Origin {
     /// The plan of the run up to this moment.
-    pub(super) plan: ClusterPlan,
+    pub(super) plan: RunSpec,
     /// The outcome of that run.
-    pub(super) outcome: Outcome,
+    pub(super) outcome: RunResult,
     /// The further steps of each client.
     pub(super) script: Vec<ClientScript<Value>>,
     /// The cluster at this moment; `None` if the run has already broken an invariant.
     pub(super) start: Option<ClusterStart>,
+    pub(crate) released_config: ReleasedConfig,
 }
 
 impl SmallCluster {
@@ -114,8 +114,8 @@ impl SmallCluster {
             ..ExperimentConfig::default()
         };
         let experiment = TestedSystem::built_in().experiment(&requested)?;
-        let (mut plan, usual) = (experiment.plan(0), experiment.config().clone());
-        plan.config = RunConfig {
+        let (mut plan, usual) = (experiment.spec(0), experiment.settings().clone());
+        plan.config = RunSettings {
             compaction_slots: self.compaction_slots.unwrap_or(usual.compaction_slots),
             unreplicated: self.unreplicated,
             latency_min_ms: 1,
@@ -138,9 +138,9 @@ impl SmallCluster {
 }
 
 /// Returns the experiment of a plan, if a search can begin in its run.
-pub(super) fn explorable(plan: &ClusterPlan) -> Result<Experiment, OriginError> {
+pub(super) fn explorable(plan: &RunSpec) -> Result<Experiment, OriginError> {
     require(
-        parse_mode(&plan.config.mode).is_ok(),
+        plan.config.mode.protocol().is_some(),
         "only the built-in cluster can be copied; for your own nodes, call squall::explore in a test",
     )?;
     let (experiment, workload) = (TestedSystem::built_in().experiment_of(plan)?, &*plan.config.workload);
@@ -156,16 +156,16 @@ pub(super) fn explorable(plan: &ClusterPlan) -> Result<Experiment, OriginError> 
 }
 
 /// Lets a plan stand still at a time of its chaos phase. Returns the run so far, and the cluster unless a rule is broken.
-fn run_until(plan: &mut ClusterPlan, from_ms: u64) -> Result<(Outcome, Option<Situation>), OriginError> {
+fn run_until(plan: &mut RunSpec, from_ms: u64) -> Result<(RunResult, Option<Situation>), OriginError> {
     plan.minima = None;
     plan.faults.retain(|fault| fault.at_ms < from_ms);
     let mut settle_ms = SETTLE_MS;
     // The bound on the length of a plan ends this loop.
     loop {
         set_schedule(plan, PlannedSchedule { from_ms, until_ms: from_ms + settle_ms, events: Vec::new() });
-        let (cluster, workload) = cluster_and_workload(explorable(plan)?.config());
+        let (cluster, workload) = cluster_and_workload(explorable(plan)?.settings());
         match workload.situation(&cluster, plan) {
-            (outcome, _) if !outcome.violations.is_empty() => return Ok((outcome, None)),
+            (outcome, _) if outcome.first_violation().is_some() => return Ok((outcome, None)),
             (outcome, Some(situation)) => return Ok((outcome, Some(situation))),
             (_, None) => settle_ms *= 2,
         }
@@ -173,22 +173,22 @@ fn run_until(plan: &mut ClusterPlan, from_ms: u64) -> Result<(Outcome, Option<Si
 }
 
 /// Gives a plan a schedule, and lets its chaos phase end half a second later, or with its last fault.
-pub(super) fn set_schedule(plan: &mut ClusterPlan, schedule: PlannedSchedule) {
+pub(super) fn set_schedule(plan: &mut RunSpec, schedule: PlannedSchedule) {
     plan.config.duration_ms =
         plan.faults.iter().map(|fault| fault.end_ms()).fold(schedule.until_ms + 500, u64::max);
     plan.schedule = Some(schedule);
 }
 
 /// Returns the time at which a run's chaos phase began, in milliseconds.
-pub(super) fn chaos_ms(outcome: &Outcome) -> u64 {
+pub(super) fn chaos_ms(outcome: &RunResult) -> u64 {
     let chaos = outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos);
     chaos.map_or(outcome.simulated_us, |(_, began)| *began) / 1_000
 }
 
 /// Iterates over the invocations of a run, or its completions: each with its client and its time in the chaos phase.
 pub(super) fn client_events(
-    plan: &ClusterPlan,
-    outcome: &Outcome,
+    plan: &RunSpec,
+    outcome: &RunResult,
     invocations: bool,
 ) -> impl Iterator<Item = (usize, u64)> {
     outcome.lines.iter().filter(move |line| (line.kind == "invoke") == invocations).filter_map(|line| {
@@ -201,7 +201,7 @@ pub(super) fn client_events(
 impl Origin {
     /// Lets schedules begin at a time of a plan's chaos phase. The plan must have no operations from then on.
     pub(super) fn new(
-        mut plan: ClusterPlan,
+        mut plan: RunSpec,
         from_ms: u64,
         mut script: Vec<ClientScript<Value>>,
     ) -> Result<Self, OriginError> {
@@ -212,8 +212,8 @@ impl Origin {
         )?;
         script.resize_with(clients, || ClientScript { steps: Vec::new() });
         let (outcome, situation) = run_until(&mut plan, from_ms)?;
-        let further = ClusterPlan { script, ..plan.clone() };
-        let requests = cluster_and_workload(explorable(&further)?.config()).1.requests(&further);
+        let further = RunSpec { script, ..plan.clone() };
+        let requests = cluster_and_workload(explorable(&further)?.settings()).1.requests(&further);
         // Between the servers of a new cluster, only heartbeats are under way. They would multiply all worlds.
         let start =
             situation.map(|situation| ClusterStart::new(situation, requests, from_ms == 0)).transpose();
@@ -222,11 +222,11 @@ impl Origin {
                 "the search cannot begin here: {why}; choose an earlier moment with --at, or a shrunk plan"
             ))
         })?;
-        Ok(Self { plan, outcome, script: further.script, start })
+        Ok(Self { plan, outcome, script: further.script, start, released_config: ReleasedConfig::default() })
     }
 
     /// Returns the configuration of the cluster.
-    pub fn config(&self) -> &RunConfig {
+    pub fn settings(&self) -> &RunSettings {
         &self.plan.config
     }
 

@@ -10,9 +10,10 @@ use std::collections::BTreeSet;
 use squall_workloads::decide::Draw;
 
 use squall_engine::nemesis::{
-    ClientSide, DiskLoss, Fault, LinkFault, Links, Mode, Moment, PARTIES, PartitionFault, PlannedFault,
-    ProcessFault, SystemKind, Target, Topology, Trigger,
+    ClientSide, DiskLoss, Fault, LinkFault, Links, Mode, Moment, PARTIES, PartitionFault, ProcessFault,
+    Target, Topology,
 };
+use squall_engine::nemesis::{Cue, PlannedDisturbance};
 
 /// The greatest duration of an aimed fault, in milliseconds.
 const FAULT_MS_MAX: u64 = 600;
@@ -53,13 +54,13 @@ impl Aims {
         let start = (!topology.events().is_empty()).then_some(("booted", true));
         let events = topology.events().iter().copied().chain(start);
         let steps_of = |(event, is_rare)| moments.map(|moment| (event, is_rare, moment));
-        let of_disks = SERVER_EVENTS.into_iter().filter(|_| topology.system == SystemKind::Server);
+        let of_disks = SERVER_EVENTS.into_iter().filter(|_| topology.system.traits().has_machines);
         let of_disks = of_disks.map(|(event, is_rare)| (event, is_rare, Moment::After));
         Self { steps: events.flat_map(steps_of).chain(of_disks).collect(), left: Vec::new() }
     }
 
     /// Draws one or two faults at one of the steps with the fewest faults so far.
-    pub(super) fn faults(&mut self, topology: &Topology, draw: &mut Draw) -> Vec<PlannedFault> {
+    pub(super) fn faults(&mut self, topology: &Topology, draw: &mut Draw) -> Vec<PlannedDisturbance> {
         if self.steps.is_empty() {
             return Vec::new();
         }
@@ -73,9 +74,9 @@ impl Aims {
         let for_ms = draw.range(1..=FAULT_MS_MAX.min(topology.horizon_ms / FAULT_FRACTION).max(1));
         let at_ms = draw.range(0..=topology.horizon_ms.saturating_sub(for_ms) / 2);
         let target = draw_target(topology.mode, draw);
-        let planned = |nth, fault| {
-            let on = Some(Trigger { event: event.to_owned(), moment, of: None, nth });
-            PlannedFault { id: 0, at_ms, for_ms, on, fault }
+        let planned = |nth, fault: Fault| {
+            let on = Some(Cue { moment, nth, ..Cue::first(event) });
+            PlannedDisturbance { id: 0, at_ms, for_ms, on, fault: fault.into() }
         };
         match draw.below(1_000_000) {
             choice if choice < CRASH_PPM.into() => vec![planned(nth, draw_crash(target, draw))],

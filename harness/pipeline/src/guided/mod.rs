@@ -19,16 +19,16 @@ use squall_workloads::Decide;
 use squall_workloads::decide::Draw;
 
 use crate::clocks::Stopwatch;
-use crate::experiment::{ClusterPlan, Experiment};
+use crate::experiment::Experiment;
 use crate::soak::{CoverageTable, Panicked, ReachedEvents, in_parallel_until};
-use squall_engine::nemesis::PlannedFault;
 use squall_engine::sim::Coverage;
-use squall_engine::trial::Outcome;
 
 use aim::Aims;
+use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::trial::{RunResult, RunSpec};
 
 #[doc(hidden)]
-pub use crate::compat::names::in_guided::*;
+pub use crate::compat::{names::in_guided::*, soaks::Candidate};
 
 /// The number of plans that are made before the coverage of their runs is taken into account.
 pub const BATCH: usize = 8;
@@ -42,7 +42,7 @@ const AIMED: RangeInclusive<u64> = 4..=16;
 /// A kept plan, which reached new coverage.
 #[derive(Clone, Debug)]
 struct CorpusEntry {
-    plan: ClusterPlan,
+    plan: RunSpec,
     /// The number of events and states that no earlier run had reached.
     news: usize,
     /// The number of times that the plan was mutated.
@@ -51,9 +51,9 @@ struct CorpusEntry {
 
 /// A plan that the search made and that is to be run.
 #[derive(Clone, Debug)]
-pub struct Candidate {
+pub struct GuidedPlan {
     /// The plan to run.
-    pub plan: ClusterPlan,
+    pub plan: RunSpec,
     /// True if the plan was mutated, false if it was drawn from a seed.
     pub is_changed: bool,
 }
@@ -105,7 +105,7 @@ impl GuidedSearch {
     pub fn new(experiment: Experiment, seed_first: u64) -> Self {
         Self {
             covered: CoverageTable::new(experiment.mode()),
-            aims: Aims::new(&experiment.config().topology()),
+            aims: Aims::new(&experiment.settings().topology()),
             experiment,
             decide: Decide::new(seed_first).derive("guided", &[]),
             seed_first,
@@ -116,26 +116,26 @@ impl GuidedSearch {
     }
 
     /// Makes the next [`BATCH`] plans.
-    pub fn batch(&mut self) -> Vec<Candidate> {
+    pub fn next_plans(&mut self) -> Vec<GuidedPlan> {
         (0..BATCH).map(|_| self.candidate()).collect()
     }
 
-    fn candidate(&mut self) -> Candidate {
+    fn candidate(&mut self) -> GuidedPlan {
         let number = self.made;
         self.made += 1;
         let mut draw = self.decide.at("candidate", &[number]);
-        let drawn = self.experiment.plan(self.seed_first.wrapping_add(number));
+        let drawn = self.experiment.spec(self.seed_first.wrapping_add(number));
         if !draw.chance(MUTATED_PPM) {
-            return Candidate { plan: drawn, is_changed: false };
+            return GuidedPlan { plan: drawn, is_changed: false };
         }
         let parents = self.parents(&mut draw);
         let topology = drawn.config.topology();
-        let aimed: Vec<PlannedFault> =
+        let aimed: Vec<PlannedDisturbance> =
             (0..draw.range(AIMED)).flat_map(|_| self.aims.faults(&topology, &mut draw)).collect();
         let parents = parents.map(|(first, second)| (&self.corpus[first].plan, &self.corpus[second].plan));
         match mutate::mutated(parents, &drawn, &aimed, &self.experiment, &mut draw) {
-            Some(plan) => Candidate { plan, is_changed: true },
-            None => Candidate { plan: drawn, is_changed: false },
+            Some(plan) => GuidedPlan { plan, is_changed: true },
+            None => GuidedPlan { plan: drawn, is_changed: false },
         }
     }
 
@@ -159,7 +159,7 @@ impl GuidedSearch {
     }
 
     /// Adds the coverage of a run, and keeps its plan if the coverage is new. Runs must be added in the order of their plans.
-    fn learn(&mut self, candidate: &Candidate, coverage: &RunCoverage) {
+    fn learn(&mut self, candidate: &GuidedPlan, coverage: &RunCoverage) {
         let mut news = self.covered.add(coverage.reached);
         news += coverage.states.iter().filter(|state| self.states.insert(**state)).count();
         if news == 0 {
@@ -195,21 +195,21 @@ impl GuidedSearch {
     /// # Errors
     ///
     /// Returns the first error of `take`, or a panic of Squall itself.
-    pub fn step<E: From<Panicked>>(
+    pub fn run_batch<E: From<Panicked>>(
         &mut self,
         jobs: usize,
         known: &mut BTreeMap<u64, GuidedRun>,
         is_interrupted: &dyn Fn() -> bool,
         take: &mut dyn FnMut(&GuidedRun) -> Result<(), E>,
-    ) -> Result<Vec<(Candidate, GuidedRun)>, E> {
-        let batch: Vec<(u64, Candidate)> = (self.made..).zip(self.batch()).collect();
+    ) -> Result<Vec<(GuidedPlan, GuidedRun)>, E> {
+        let batch: Vec<(u64, GuidedPlan)> = (self.made..).zip(self.next_plans()).collect();
         let missing: Vec<_> =
             batch.iter().filter(|(number, _)| !known.contains_key(number)).cloned().collect();
         let (missing, experiment) = (Mutex::new(missing.into_iter()), self.experiment.clone());
         let next = move || missing.lock().expect("no panic while it is held").next();
-        let work = move |(_, candidate): &(u64, Candidate)| {
+        let work = move |(_, candidate): &(u64, GuidedPlan)| {
             let stopwatch = Stopwatch::start();
-            (experiment.run(&candidate.plan), stopwatch.wall_ms())
+            (experiment.execute(&candidate.plan), stopwatch.wall_ms())
         };
         in_parallel_until::<_, _, E>(
             is_interrupted,
@@ -220,7 +220,7 @@ impl GuidedSearch {
                 let panicked = |message| Panicked { task: format!("run {number}"), message };
                 let (outcome, elapsed_ms) = result.map_err(panicked)?;
                 let coverage = self.coverage(&outcome.coverage);
-                let (Outcome { verdict, digest, .. }, is_changed) = (outcome, candidate.is_changed);
+                let (verdict, digest, is_changed) = (outcome.verdict(), outcome.digest, candidate.is_changed);
                 let run = GuidedRun { number, verdict, digest, is_changed, elapsed_ms, coverage };
                 take(&run)?;
                 known.insert(number, run);
@@ -236,16 +236,17 @@ impl GuidedSearch {
 
 /// Counts the runs until one is invalid, in a guided search or seed after seed. `None` if it takes more than `runs_max`.
 pub fn runs_to_find(experiment: &Experiment, seed_first: u64, runs_max: u64, is_guided: bool) -> Option<u64> {
-    let is_found = |outcome: &Outcome| outcome.verdict == Verdict::Invalid;
+    let is_found = |outcome: &RunResult| outcome.verdict() == Verdict::Invalid;
     if !is_guided {
-        let found = |nth: &u64| is_found(&experiment.run(&experiment.plan(seed_first.wrapping_add(*nth))));
+        let found =
+            |nth: &u64| is_found(&experiment.execute(&experiment.spec(seed_first.wrapping_add(*nth))));
         return (0..runs_max).find(found).map(|nth| nth + 1);
     }
     let mut search = GuidedSearch::new(experiment.clone(), seed_first);
     let mut runs = 0;
     while runs < runs_max {
-        for candidate in search.batch() {
-            let outcome = experiment.run(&candidate.plan);
+        for candidate in search.next_plans() {
+            let outcome = experiment.execute(&candidate.plan);
             runs += 1;
             if is_found(&outcome) {
                 return Some(runs);

@@ -4,10 +4,12 @@
 
 use squall_workloads::decide::Draw;
 
-use crate::experiment::{ClusterPlan, Experiment};
-use squall_engine::nemesis::budget::stopped_ms;
+use crate::experiment::Experiment;
+use squall_engine::nemesis::FaultId;
+use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::budget::time_without_service_ms;
 use squall_engine::nemesis::generate::STOPPED_PERCENT_MAX;
-use squall_engine::nemesis::{FaultId, PlannedFault};
+use squall_engine::trial::RunSpec;
 
 /// The largest number of faults in a mutated plan.
 const FAULTS_MAX: usize = 30;
@@ -19,12 +21,12 @@ const ATTEMPTS: usize = 8;
 /// Mutates the first of two kept plans and adds the aimed faults. Without kept plans, adds them to the drawn plan. Returns
 /// `None` if no attempt gives a plan that can run.
 pub(super) fn mutated(
-    parents: Option<(&ClusterPlan, &ClusterPlan)>,
-    drawn: &ClusterPlan,
-    aimed: &[PlannedFault],
+    parents: Option<(&RunSpec, &RunSpec)>,
+    drawn: &RunSpec,
+    aimed: &[PlannedDisturbance],
     experiment: &Experiment,
     draw: &mut Draw,
-) -> Option<ClusterPlan> {
+) -> Option<RunSpec> {
     let before = parents.map_or(drawn, |(plan, _)| plan);
     for left in (1..=ATTEMPTS).rev() {
         let mut next = before.clone();
@@ -40,7 +42,7 @@ pub(super) fn mutated(
         next.faults.extend(aimed[..aimed.len() * left / ATTEMPTS].iter().cloned());
         renumber(&mut next.faults);
         let topology = next.config.topology();
-        let stopped = stopped_ms(&next.faults, &topology) * 100;
+        let stopped = time_without_service_ms(&next.faults, &topology) * 100;
         let is_within_bounds =
             stopped <= topology.horizon_ms * STOPPED_PERCENT_MAX && next.faults.len() <= FAULTS_MAX;
         if is_within_bounds && !next.faults.is_empty() && next != *before && next.check().is_ok() {
@@ -51,9 +53,9 @@ pub(super) fn mutated(
 }
 
 /// Makes one random change to a plan: to a fault, to the list of faults, or to the operations and random decisions.
-fn mutate(plan: &mut ClusterPlan, other: &ClusterPlan, experiment: &Experiment, draw: &mut Draw) {
+fn mutate(plan: &mut RunSpec, other: &RunSpec, experiment: &Experiment, draw: &mut Draw) {
     let horizon_ms = plan.config.duration_ms;
-    let fresh = |draw: &mut Draw| experiment.plan(draw.u64() >> 1);
+    let fresh = |draw: &mut Draw| experiment.spec(draw.u64() >> 1);
     let at = draw.index(plan.faults.len().max(1));
     match draw.below(8) {
         0 => {
@@ -98,15 +100,15 @@ fn mutate(plan: &mut ClusterPlan, other: &ClusterPlan, experiment: &Experiment, 
         // Keeps the faults and draws everything else anew: operations, latencies and random decisions.
         6 => {
             let faults = std::mem::take(&mut plan.faults);
-            *plan = ClusterPlan { faults, ..fresh(draw) };
+            *plan = RunSpec { faults, ..fresh(draw) };
         }
         _ => plan.key = draw.u64(),
     }
 }
 
 /// Adds the faults of another plan after those of the first, both in half of their time.
-fn combine(plan: &mut ClusterPlan, other: &ClusterPlan) {
-    let halved = |fault: &PlannedFault, from_ms: u64| PlannedFault {
+fn combine(plan: &mut RunSpec, other: &RunSpec) {
+    let halved = |fault: &PlannedDisturbance, from_ms: u64| PlannedDisturbance {
         at_ms: from_ms + fault.at_ms / 2,
         for_ms: fault.for_ms.div_ceil(2),
         ..fault.clone()
@@ -120,7 +122,7 @@ fn combine(plan: &mut ClusterPlan, other: &ClusterPlan) {
 }
 
 /// Gives each fault an id of its own, from 1. The first fault with an id keeps it, because its random decisions depend on it.
-fn renumber(faults: &mut [PlannedFault]) {
+fn renumber(faults: &mut [PlannedDisturbance]) {
     let mut used = std::collections::BTreeSet::from([0]);
     let mut free: FaultId = faults.iter().map(|fault| fault.id).max().unwrap_or(0) + 1;
     for fault in faults.iter_mut() {

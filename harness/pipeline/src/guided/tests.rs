@@ -8,9 +8,9 @@ use squall_engine::nemesis::{Mode, Target, Topology};
 const SMALL: &str = "--nodes 3 --clients 3 --duration 800ms --simulator event-loop";
 
 /// Runs a batch of plans, except for the known runs.
-fn step(search: &mut GuidedSearch, jobs: usize, known: &[GuidedRun]) -> Vec<(Candidate, GuidedRun)> {
+fn step(search: &mut GuidedSearch, jobs: usize, known: &[GuidedRun]) -> Vec<(GuidedPlan, GuidedRun)> {
     let mut known = known.iter().map(|run| (run.number, run.clone())).collect();
-    search.step(jobs, &mut known, &|| false, &mut |_| Ok::<_, Panicked>(())).expect("no panic")
+    search.run_batch(jobs, &mut known, &|| false, &mut |_| Ok::<_, Panicked>(())).expect("no panic")
 }
 
 fn digests(jobs: usize) -> (Vec<String>, usize, usize) {
@@ -47,10 +47,10 @@ fn mutated_plans_can_run() {
 /// A search that waited for its first kept plans would find bugs eight runs later.
 #[test]
 fn the_first_plans_have_faults_at_steps_of_the_protocol() {
-    let batch = GuidedSearch::new(experiment(SMALL), 3).batch();
-    let aims = |candidate: &&Candidate| {
+    let batch = GuidedSearch::new(experiment(SMALL), 3).next_plans();
+    let aims = |candidate: &&GuidedPlan| {
         let strikes_actor =
-            |fault: &PlannedFault| fault.on.is_some() && fault.fault.targets().contains(&Target::Actor);
+            |fault: &PlannedDisturbance| fault.on.is_some() && fault.fault.targets().contains(&Target::Actor);
         candidate.is_changed && candidate.plan.faults.iter().filter(|fault| strikes_actor(fault)).count() > 2
     };
     let aimed = batch.iter().filter(aims).count();
@@ -61,9 +61,9 @@ fn the_first_plans_have_faults_at_steps_of_the_protocol() {
 fn only_plans_with_new_coverage_are_kept() {
     let experiment = experiment(SMALL);
     let mut search = GuidedSearch::new(experiment.clone(), 3);
-    let plan = experiment.plan(3);
-    let coverage = search.coverage(&experiment.run(&plan).coverage);
-    let candidate = Candidate { plan, is_changed: false };
+    let plan = experiment.spec(3);
+    let coverage = search.coverage(&experiment.execute(&plan).coverage);
+    let candidate = GuidedPlan { plan, is_changed: false };
     search.learn(&candidate, &coverage);
     search.learn(&candidate, &coverage);
     assert_eq!(search.corpus(), 1);
@@ -97,14 +97,14 @@ fn an_interrupted_search_is_restored_from_its_runs() {
     assert_eq!((whole.states(), whole.corpus()), (again.states(), again.corpus()));
     assert_eq!(whole.covered(), again.covered());
     let plans =
-        |search: &mut GuidedSearch| search.batch().into_iter().map(|one| one.plan).collect::<Vec<_>>();
+        |search: &mut GuidedSearch| search.next_plans().into_iter().map(|one| one.plan).collect::<Vec<_>>();
     assert_eq!(plans(&mut whole), plans(&mut again));
 }
 
 #[test]
 fn faults_fall_on_every_step_of_the_protocol_before_any_step_gets_a_second_one() {
     for mode in [Mode::Single, Mode::Paxos, Mode::PrimaryBackup, Mode::Sharded] {
-        let topology = Topology { mode, ..experiment(SMALL).plan(1).config.topology() };
+        let topology = Topology { mode, ..experiment(SMALL).spec(1).config.topology() };
         let mut aims = aim::Aims::new(&topology);
         let mut draw = Decide::new(1).at("aims", &[]);
         let mut events: BTreeSet<&str> =
@@ -115,14 +115,14 @@ fn faults_fall_on_every_step_of_the_protocol_before_any_step_gets_a_second_one()
             let mut steps = BTreeSet::new();
             for _ in 0..events.len() * 3 {
                 let faults = aims.faults(&topology, &mut draw);
-                let in_time = |fault: &PlannedFault| fault.at_ms + fault.for_ms <= topology.horizon_ms;
+                let in_time = |fault: &PlannedDisturbance| fault.at_ms + fault.for_ms <= topology.horizon_ms;
                 assert!(!faults.is_empty() && faults.iter().all(in_time), "{faults:?}");
-                let is_other = |fault: &PlannedFault| {
+                let is_other = |fault: &PlannedDisturbance| {
                     fault.fault.targets().iter().any(|target| *target != Target::Actor)
                 };
                 others += u32::from(faults.iter().any(is_other));
                 if let [lost, crash] = &faults[..] {
-                    let nth = |fault: &PlannedFault| fault.on.as_ref().map_or(0, |trigger| trigger.nth);
+                    let nth = |fault: &PlannedDisturbance| fault.on.as_ref().map_or(0, |trigger| trigger.nth);
                     assert_eq!((lost.fault.name(), crash.fault.name()), ("loss", "crash"));
                     assert!(nth(lost) < nth(crash), "messages are lost before the crash: {faults:?}");
                     pairs += 1;

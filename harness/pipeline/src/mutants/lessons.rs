@@ -11,9 +11,10 @@ use std::fmt::{self, Display, Formatter};
 use serde::Serialize;
 use squall_cluster::bugs::Bug;
 
-use crate::experiment::{ClusterPlan, Experiment, ExperimentConfig};
+use crate::experiment::{ClusterPlan, ExperimentConfig, TestedSystem};
 use crate::shrink::PlanSize;
-use crate::story::tell;
+use crate::story::find_story;
+use squall_engine::trial::RunSpec;
 use squall_engine::trial::Story;
 
 use super::hunts_of;
@@ -44,9 +45,12 @@ pub struct Lesson {
 impl Lesson {
     /// Runs the stored plan of a bug. Returns `None` if it has none that fails.
     pub fn new(bug: Bug) -> Option<Self> {
-        let plan = planted_failures().into_iter().find(|plan| plan.config.bugs == [bug.name()])?;
-        let hunt = hunts_of(bug).into_iter().find(|hunt| hunt.mode == plan.config.mode)?;
-        let outcome = Experiment::from_plan(&plan).ok()?.run_traced(&plan);
+        let plan = planted_failures()
+            .into_iter()
+            .find(|plan| plan.config.bugs == [bug.name()])
+            .map(RunSpec::from)?;
+        let hunt = hunts_of(bug).into_iter().find(|hunt| hunt.mode == plan.config.mode.name())?;
+        let outcome = TestedSystem::built_in().experiment_of(&plan).ok()?.execute_traced(&plan);
         Some(Self {
             name: bug.name(),
             mistake: bug.summary(),
@@ -56,7 +60,7 @@ impl Lesson {
                 plan.seed
             ),
             size: PlanSize::from(&plan),
-            story: tell(&plan.config, &outcome)?,
+            story: find_story(&plan.config, &outcome)?,
         })
     }
 }

@@ -15,10 +15,9 @@ use squall_checker::Verdict;
 use squall_cluster::bugs::{Bug, Mode};
 
 use crate::clocks::{thread_cpu_time, thread_cpu_us_since};
-use crate::experiment::{
-    ClusterPlan, Experiment, ExperimentConfig, ExperimentError, Scenario, TestedSystem, parse_mode,
-};
-use crate::shrink::{Cause, PlanSize, RUNS_MAX, ShrinkOptions, shrink};
+use crate::experiment::ClusterPlan;
+use crate::experiment::{Experiment, ExperimentConfig, ExperimentError, Scenario, TestedSystem, parse_mode};
+use crate::shrink::{Cause, PlanSize, RUNS_MAX, ShrinkOptions, shrink_plan};
 use crate::soak::{Panicked, Percentiles, VerdictCounts, in_parallel};
 use squall_engine::trial::Simulator;
 
@@ -200,9 +199,10 @@ pub fn hunts_of(bug: Bug) -> Vec<Hunt> {
 /// Returns the hunts for the bugs that are planted in a user's system.
 pub fn own_hunts(experiment: &Experiment) -> Vec<Hunt> {
     // A hunt has static names, and a process measures one system.
-    let lasting = |name: &String| &*name.clone().leak();
-    let (mode, workload) = (lasting(&experiment.config().mode), lasting(&experiment.config().workload));
-    let hunt = |bug| Hunt { bug: lasting(bug), mode, workload, scenario: None, expected: &[] };
+    let lasting = |name: &str| &*name.to_owned().leak();
+    let (mode, workload) =
+        (lasting(experiment.settings().mode.name()), lasting(&experiment.settings().workload));
+    let hunt = |bug: &String| Hunt { bug: lasting(bug), mode, workload, scenario: None, expected: &[] };
     experiment.system().bugs().iter().map(hunt).collect()
 }
 
@@ -315,14 +315,14 @@ impl MutantTask {
             Self::Hunt(hunt, experiment) => TaskResult::Hunt(Box::new(run_hunt(*hunt, experiment, settings))),
             Self::Control(flags, experiment, seeds) => {
                 let run = |seed: u64| {
-                    let outcome = experiment.run(&experiment.plan(seed));
-                    let failure = outcome.violations.first().map(|violation| {
+                    let outcome = experiment.execute(&experiment.spec(seed));
+                    let failure = outcome.first_violation().map(|violation| {
                         let (check, message) = (&violation.check, &violation.message);
                         let again =
                             experiment.system().invocation().command(&format!("run{flags} --seed {seed}"));
                         format!("seed {seed:#x} ({again}): {check}: {message}")
                     });
-                    (outcome.verdict, failure)
+                    (outcome.verdict(), failure)
                 };
                 TaskResult::Control(seeds.clone().map(run).collect())
             }
@@ -347,10 +347,10 @@ fn run_hunt(hunt: Hunt, experiment: &Experiment, settings: &MutantSettings) -> H
         if result.seeds_per_find.len() >= settings.finds_max {
             break;
         }
-        let outcome = experiment.run(&experiment.plan(seed));
+        let outcome = experiment.execute(&experiment.spec(seed));
         result.seeds += 1;
         seeds_since_find += 1;
-        if let (Verdict::Invalid, Some(cause)) = (outcome.verdict, Cause::from_outcome(&outcome)) {
+        if let (Verdict::Invalid, Some(cause)) = (outcome.verdict(), Cause::from_result(&outcome)) {
             result.cpu_us_per_find.push(thread_cpu_us_since(cpu_began));
             result.seeds_per_find.push(seeds_since_find);
             (seeds_since_find, cpu_began) = (0, thread_cpu_time());
@@ -368,7 +368,7 @@ fn shrunk_find(experiment: &Experiment, seed: u64) -> Option<(ShrunkFind, Cluste
     let cpu_began = thread_cpu_time();
     let options =
         ShrinkOptions { jobs: 1, runs_max: RUNS_MAX, should_stop: &|| false, on_progress: &|_, _| {} };
-    let shrunk = shrink(experiment, &experiment.plan(seed), &options)?;
+    let shrunk = shrink_plan(experiment, &experiment.spec(seed), &options)?;
     let find = ShrunkFind {
         size: PlanSize::from(&shrunk.plan),
         runs: shrunk.runs,
@@ -376,5 +376,5 @@ fn shrunk_find(experiment: &Experiment, seed: u64) -> Option<(ShrunkFind, Cluste
         is_minimal: shrunk.is_minimal,
         holds_under_turmoil: shrunk.simulator == Simulator::EventLoop,
     };
-    Some((find, shrunk.plan))
+    Some((find, shrunk.plan.into()))
 }

@@ -6,11 +6,11 @@ use squall_programs::{MaelstromSystem, MaelstromTestSystem};
 use squall_workloads::decide::Draw;
 use squall_workloads::{Decide, MaelstromTest, MaelstromWorkload};
 
-use crate::experiment::{ClusterPlan, Experiment, ExperimentError, OwnSystem, TrialSubject, with_json_steps};
-use squall_engine::nemesis::{ClientSide, FAULTS_MAX, PartitionFault, PlannedFault, Selection, Target};
-use squall_engine::trial::{
-    InvalidPlan, MAELSTROM_MODE, Outcome, Plan, PlanSettings, RunConfig, RunOptions, Simulator, limits,
-};
+use crate::experiment::{Experiment, ExperimentError, Runner, TrialSubject};
+use squall_engine::nemesis::PlannedDisturbance;
+use squall_engine::nemesis::{ClientSide, FAULTS_MAX, PartitionFault, Selection, Target};
+use squall_engine::trial::{InvalidPlan, RunOptions, Simulator, limits};
+use squall_engine::trial::{RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SystemMode};
 
 /// Maelstrom's defaults: the number of nodes, the duration, and the time for which clients wait, in milliseconds.
 #[doc(hidden)]
@@ -29,12 +29,12 @@ pub const PARTITION: &str = "partition";
 pub(super) fn experiment(test: MaelstromTest, system: impl FnOnce(u32) -> MaelstromSystem) -> Experiment {
     let is_alone = test.workload() == MaelstromWorkload::Echo && test.pace().is_none();
     let nodes = if is_alone { 1 } else { NODES };
-    let usual = super::config(MAELSTROM_MODE, nodes, &test);
+    let usual = super::config(SystemMode::Maelstrom, nodes, &test);
     let settings = match test.pace() {
-        None => PlanSettings { config: usual, nemesis: Selection::All, steps_per_client: None, swarm: true },
+        None => SeedSettings { config: usual, nemesis: Selection::All, steps_per_client: None, swarm: true },
         Some(pace) => {
             let of_registers = REGISTER_TIMEOUT_MS.max(REGISTER_TIMEOUT_LATENCIES * pace.latency.mean_ms());
-            let config = RunConfig {
+            let config = RunSettings {
                 nemesis: Selection::None.to_string(),
                 clients: nodes,
                 duration_ms: TIME_LIMIT_MS,
@@ -49,12 +49,12 @@ pub(super) fn experiment(test: MaelstromTest, system: impl FnOnce(u32) -> Maelst
                 latency_max_ms: 1,
                 ..usual
             };
-            PlanSettings { config, nemesis: Selection::None, steps_per_client: None, swarm: false }
+            SeedSettings { config, nemesis: Selection::None, steps_per_client: None, swarm: false }
         }
     };
     let subject = MaelstromSubject { system: Arc::new(system(nodes).for_tests()), test };
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
-    Experiment::own(Arc::new(subject), settings, options)
+    Experiment::of_runner(Arc::new(subject), settings, options)
 }
 
 /// A cluster of programs, with the test for which new plans are generated.
@@ -68,9 +68,10 @@ impl MaelstromSubject {
     /// Returns the cluster under the test that a plan names.
     fn of_plan(
         &self,
-        plan: &ClusterPlan,
+        plan: &RunSpec,
     ) -> Result<TrialSubject<MaelstromTestSystem, MaelstromTest>, InvalidPlan> {
-        let workload = plan.config.workload.parse().map_err(InvalidPlan::Contradiction)?;
+        let workload =
+            MaelstromTest::from_choice(&plan.config.workload_choice()).map_err(InvalidPlan::Contradiction)?;
         Ok(TrialSubject {
             system: Arc::clone(&self.system),
             workload,
@@ -80,16 +81,16 @@ impl MaelstromSubject {
     }
 }
 
-impl OwnSystem for MaelstromSubject {
-    fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan {
+impl Runner for MaelstromSubject {
+    fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
         let Some(pace) = self.test.pace() else {
-            return with_json_steps(&Plan::generate(settings, &self.test, seed));
+            return RunSpec::generate(settings, &self.test, seed).with_json_steps();
         };
         let (config, decide) = (&settings.config, Decide::new(seed));
         let has_partitions = config.nemesis == PARTITION;
         let nemesis = if has_partitions { Selection::None } else { settings.nemesis.clone() };
-        let without_steps = PlanSettings { nemesis, steps_per_client: Some(0), ..settings.clone() };
-        let mut plan = Plan::generate(&without_steps, &self.test, seed);
+        let without_steps = SeedSettings { nemesis, steps_per_client: Some(0), ..settings.clone() };
+        let mut plan = RunSpec::generate(&without_steps, &self.test, seed);
         let steps =
             settings.steps_per_client.map_or(u64::MAX, |steps| u64::from(steps) * u64::from(config.clients));
         let steps = u32::try_from(steps.min(limits::OPERATIONS_MAX)).expect("bounded");
@@ -98,10 +99,10 @@ impl OwnSystem for MaelstromSubject {
         if has_partitions {
             plan.faults = partitions(config, pace.nemesis_interval_s, &decide);
         }
-        with_json_steps(&plan)
+        plan.with_json_steps()
     }
 
-    fn check(&self, plan: &ClusterPlan) -> Result<(), ExperimentError> {
+    fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError> {
         self.of_plan(plan)?.check(plan)
     }
 
@@ -109,15 +110,15 @@ impl OwnSystem for MaelstromSubject {
         &[]
     }
 
-    fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
-        self.of_plan(plan).expect("plans are checked before they are run").run(plan, options)
+    fn run(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
+        self.of_plan(plan).expect("plans are checked before they are run").run(plan, context)
     }
 }
 
 /// Draws partitions as Maelstrom does: each begins or ends up to twice the interval after the last change, and spares the clients.
 /// The first begins in the first half of the run, so that every run has one.
 #[expect(clippy::cast_possible_truncation, reason = "the interval is at most an hour")]
-fn partitions(config: &RunConfig, interval_s: f64, decide: &Decide) -> Vec<PlannedFault> {
+fn partitions(config: &RunSettings, interval_s: f64, decide: &Decide) -> Vec<PlannedDisturbance> {
     let wait_ms_max = ((2_000.0 * interval_s) as u64).max(1);
     let mut draw = decide.at("maelstrom.partitions", &[]);
     let mut at_ms = draw.below(wait_ms_max.min(config.duration_ms.div_ceil(2)));
@@ -127,7 +128,7 @@ fn partitions(config: &RunConfig, interval_s: f64, decide: &Decide) -> Vec<Plann
             break;
         }
         let for_ms = draw.range(1..=wait_ms_max).min(config.duration_ms - at_ms);
-        faults.push(PlannedFault {
+        faults.push(PlannedDisturbance {
             id,
             at_ms,
             for_ms,

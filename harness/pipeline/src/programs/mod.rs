@@ -9,11 +9,14 @@ mod servers;
 
 use std::path::{Path, PathBuf};
 
+#[doc(hidden)]
+pub use crate::compat::programs::experiment_with;
+#[doc(hidden)]
+#[expect(deprecated, reason = "its released path")]
+pub use crate::compat::programs::test_programs;
 use squall_conductor::{
     Command, LaunchError, check_own_addresses, gain_network_rights, isolate_network, self_check,
 };
-#[doc(hidden)]
-pub use squall_programs::Figures;
 pub use squall_programs::{
     ClusterFile, ClusterFileError, MaelstromSystem, MaelstromTestSystem, ServerSystem,
 };
@@ -22,8 +25,9 @@ use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
 use crate::experiment::{Experiment, TestedSystem, UnknownName};
 use crate::invocation::Invocation;
 use crate::model_program::ModelCommand;
-use squall_engine::trial::run_summary::{self, shell_quote};
-use squall_engine::trial::{MAELSTROM_MODE, Outcome, RunConfig, SERVERS_MODE};
+use squall_engine::trial::run_summary::shell_quote;
+use squall_engine::trial::{RunSettings, SystemMode};
+use squall_workloads::choice::WorkloadChoice;
 
 /// The time in which programs must serve again after all faults have ended. Elections in real time take a while.
 const RECOVERY_MS: u64 = 10_000;
@@ -108,7 +112,7 @@ impl TestedPrograms {
     /// Creates a cluster of these programs. Without a workload, clients do what the file of a cluster describes.
     fn new(
         programs: Programs<'_>,
-        workload: Option<&str>,
+        workload: Option<&WorkloadChoice>,
         model: Option<&ModelCommand>,
         is_in_real_time: bool,
     ) -> Result<Self, ProgramError> {
@@ -119,7 +123,7 @@ impl TestedPrograms {
         }
         let mut tested = match programs {
             Programs::Maelstrom(program) => {
-                Self::maelstrom(program, workload.unwrap_or_default(), is_in_real_time)
+                Self::maelstrom(program, &workload.cloned().unwrap_or_default(), is_in_real_time)
             }
             Programs::Servers(path) => Self::servers(path, workload, model, is_in_real_time),
         }?;
@@ -130,11 +134,16 @@ impl TestedPrograms {
     }
 
     /// Creates a cluster of programs that speak Maelstrom's protocol.
-    fn maelstrom(program: &[String], workload: &str, is_in_real_time: bool) -> Result<Self, ProgramError> {
-        // A name with settings is that of a plan. If they are wrong, no workload has that name.
-        let test = match workload.parse() {
-            Ok(test) if workload.contains(':') => test,
-            _ => MaelstromTest::new(parse_workload(workload)?),
+    fn maelstrom(
+        program: &[String],
+        workload: &WorkloadChoice,
+        is_in_real_time: bool,
+    ) -> Result<Self, ProgramError> {
+        // Only a plan gives settings. If they are wrong, no workload has that name.
+        let of_plan = MaelstromTest::from_choice(workload).ok().filter(|_| !workload.settings.is_empty());
+        let test = match of_plan {
+            Some(test) => test,
+            None => MaelstromTest::new(parse_workload(&workload.to_string())?),
         };
         let (name, arguments) = program.split_first().expect("a program has a name");
         if file(name).is_none() {
@@ -167,7 +176,7 @@ impl TestedPrograms {
     /// Creates the cluster of servers that a file describes. A model program judges its runs, if one is given.
     fn servers(
         path: &Path,
-        workload: Option<&str>,
+        workload: Option<&WorkloadChoice>,
         model: Option<&ModelCommand>,
         is_in_real_time: bool,
     ) -> Result<Self, ProgramError> {
@@ -197,30 +206,11 @@ impl TestedPrograms {
 #[doc(hidden)]
 pub fn tested_system(
     programs: Programs<'_>,
-    workload: Option<&str>,
+    workload: Option<&WorkloadChoice>,
     model: Option<&ModelCommand>,
     is_in_real_time: bool,
 ) -> Result<TestedSystem, ProgramError> {
     TestedPrograms::new(programs, workload, model, is_in_real_time).map(TestedPrograms::into_system)
-}
-
-/// Lets the commands of this process test a cluster of programs, in simulated time or in that of the world.
-///
-/// # Errors
-///
-/// If a program or its file cannot be used, if the workload does not fit them, or if this machine cannot run programs in simulated
-/// time.
-#[doc(hidden)]
-#[deprecated(note = "name the programs in the arguments of `cli::main`, or test them with `trial`")]
-pub fn test_programs(
-    programs: Programs<'_>,
-    workload: Option<&str>,
-    is_in_real_time: bool,
-) -> Result<(), ProgramError> {
-    let system = tested_system(programs, workload, None, is_in_real_time)?;
-    #[expect(deprecated, reason = "both are deprecated for the same reason")]
-    system.invocation().own_system().cloned().into_iter().for_each(run_summary::offer_commands_by);
-    if system.imply() { Ok(()) } else { Err(ProgramError::Occupied) }
 }
 
 /// Returns the experiment of another build of the programs in a stored run, whose mode and workload are given. `build` is a command,
@@ -230,35 +220,34 @@ pub fn test_programs(
 ///
 /// If the run is not one of programs, if a program or its file cannot be used, or if this machine cannot run it.
 #[doc(hidden)]
-pub fn experiment_with(build: &str, mode: &str, workload: &str) -> Result<Experiment, ProgramError> {
+pub fn experiment_of_build(
+    build: &str,
+    mode: &SystemMode,
+    workload: &WorkloadChoice,
+) -> Result<Experiment, ProgramError> {
     let programs = match mode {
-        SERVERS_MODE => TestedPrograms::new(Programs::Servers(Path::new(build)), Some(workload), None, false),
-        MAELSTROM_MODE => {
+        SystemMode::Servers => {
+            TestedPrograms::new(Programs::Servers(Path::new(build)), Some(workload), None, false)
+        }
+        SystemMode::Maelstrom => {
             let program = shlex::split(build).filter(|program| !program.is_empty());
             let program = program.ok_or_else(|| ProgramError::Command(build.into()))?;
             TestedPrograms::new(Programs::Maelstrom(&program), Some(workload), None, false)
         }
-        _ => Err(ProgramError::NoPrograms(mode.into())),
+        _ => Err(ProgramError::NoPrograms(mode.to_string())),
     };
     Ok(programs?.experiment)
 }
 
 /// Returns the usual configuration of programs under a workload.
-fn config(mode: &str, nodes: u32, workload: &impl Workload) -> RunConfig {
-    RunConfig {
-        mode: mode.into(),
-        workload: workload.name().into(),
+fn config(mode: SystemMode, nodes: u32, workload: &impl Workload) -> RunSettings {
+    RunSettings {
+        mode,
         nodes,
         keys: workload.keys().max(1),
         recovery_ms: RECOVERY_MS,
-        ..RunConfig::default()
+        ..RunSettings::default().with_workload(workload.choice())
     }
-}
-
-/// Returns the figures by which Maelstrom's exercises are graded; `None` for a run of another kind, or without operations.
-#[doc(hidden)]
-pub fn figures(config: &RunConfig, outcome: &Outcome) -> Option<Figures> {
-    (config.mode == MAELSTROM_MODE).then(|| Figures::from_outcome(outcome))?
 }
 
 /// Returns the workload with this name.

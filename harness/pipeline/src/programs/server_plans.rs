@@ -8,11 +8,14 @@ use serde_json::json;
 use squall_workloads::Decide;
 use squall_workloads::decide::Draw;
 
-use crate::experiment::{ClusterPlan, ExperimentError, OwnSystem};
+use crate::experiment::{ExperimentError, Runner};
 use squall_engine::nemesis::{
-    self, Action, ClientSide, DiskLoss, Fault, PartitionFault, PlannedFault, ProcessFault, Selection, Target,
+    self, Action, ClientSide, DiskLoss, PartitionFault, ProcessFault, SYNC_AFTER_STALL, Selection, Target,
 };
-use squall_engine::trial::{Actor, Outcome, PlanSettings, RunConfig, RunOptions, RunPhase, Simulator};
+use squall_engine::nemesis::{Disturbance, PlannedDisturbance, ServerFault};
+use squall_engine::trial::InvalidPlan;
+use squall_engine::trial::{Actor, RunOptions, RunPhase, Simulator};
+use squall_engine::trial::{RunContext, RunResult, RunSettings, RunSpec, SeedSettings};
 
 /// The number of keys of a plan whose writes each get a key of their own. A slot has a new key every second.
 pub(super) const WRITE_ONCE_KEYS: u32 = 64;
@@ -35,11 +38,10 @@ const MEASURING_PAUSE_MS: u32 = 100;
 
 /// Servers under a workload.
 pub(super) struct ServerPlans {
-    pub(super) usual: Arc<dyn OwnSystem>,
+    pub(super) usual: Arc<dyn Runner>,
     /// The same servers with [`WRITE_ONCE_KEYS`] keys, if their workload overwrites values.
-    pub(super) write_once: Option<Arc<dyn OwnSystem>>,
-    /// The number of keys of the usual workload.
-    pub(super) keys: u32,
+    pub(super) write_once: Option<Arc<dyn Runner>>,
+
     /// The actions of the operator, and the number of nodes that are no monitors.
     pub(super) actions: (Vec<Action>, u32),
     /// The time that the servers need to replace their leader, in milliseconds, once it is known.
@@ -53,31 +55,41 @@ impl fmt::Debug for ServerPlans {
 }
 
 impl ServerPlans {
-    fn system_of(&self, plan: &ClusterPlan) -> &dyn OwnSystem {
-        &**self.write_once.as_ref().filter(|_| plan.config.keys > self.keys).unwrap_or(&self.usual)
+    fn system_of(&self, plan: &RunSpec) -> &dyn Runner {
+        &**self
+            .write_once
+            .as_ref()
+            .filter(|_| plan.config.workload_settings.write_once_from.is_some())
+            .unwrap_or(&self.usual)
     }
 
-    fn failover_ms(&self, settings: &PlanSettings) -> u64 {
+    fn failover_ms(&self, settings: &SeedSettings) -> u64 {
         *self.failover_ms.get_or_init(|| self.measure_failover_ms(&settings.config))
     }
 
     /// Cuts the leader off in one short run, and returns the longest time in which no operation succeeded. That run is the same
     /// for every seed, so a seed still gives one plan.
-    fn measure_failover_ms(&self, config: &RunConfig) -> u64 {
+    fn measure_failover_ms(&self, config: &RunSettings) -> u64 {
         let (clients, duration_ms) = (config.nodes, MEASURED_MS + USUAL_FAILOVER_MS);
-        let config = RunConfig { clients, duration_ms, timeout_ms: 200, ..config.clone() };
+        let config = RunSettings { clients, duration_ms, timeout_ms: 200, ..config.clone() };
         let settings =
-            PlanSettings { config, nemesis: Selection::None, steps_per_client: None, swarm: false };
+            SeedSettings { config, nemesis: Selection::None, steps_per_client: None, swarm: false };
         let mut plan = self.usual.plan(&settings, 0);
         plan.script
             .iter_mut()
             .flat_map(|script| &mut script.steps)
             .for_each(|step| step.pause_ms = MEASURING_PAUSE_MS);
         let fault = cut_leader();
-        plan.faults =
-            vec![PlannedFault { id: 1, at_ms: USUAL_FAILOVER_MS, for_ms: MEASURED_MS, on: None, fault }];
-        let outcome =
-            self.usual.run(&plan, RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() });
+        plan.faults = vec![PlannedDisturbance {
+            id: 1,
+            at_ms: USUAL_FAILOVER_MS,
+            for_ms: MEASURED_MS,
+            on: None,
+            fault,
+        }];
+        let outcome = self
+            .usual
+            .run(&plan, &RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() }.into());
         let chaos_ms = outcome
             .phases
             .iter()
@@ -94,7 +106,7 @@ impl ServerPlans {
     }
 
     /// Replaces the faults by fewer and longer ones, in the proportion of the servers' failover to the usual one.
-    fn stretch_faults(&self, plan: &mut ClusterPlan, settings: &PlanSettings, decide: &Decide) {
+    fn stretch_faults(&self, plan: &mut RunSpec, settings: &SeedSettings, decide: &Decide) {
         let (mut topology, factor_max) = (plan.config.topology(), plan.config.duration_ms / HORIZON_MS_MIN);
         if factor_max < 2 || self.actions.1 < 2 || plan.faults.is_empty() {
             return;
@@ -102,20 +114,20 @@ impl ServerPlans {
         let factor = (self.failover_ms(settings) / USUAL_FAILOVER_MS).clamp(1, factor_max);
         (topology.horizon_ms, topology.recovery_ms) =
             (topology.horizon_ms / factor, topology.recovery_ms / factor);
-        let mut faults = nemesis::generate(&settings.nemesis, decide, &topology);
+        let mut faults = nemesis::draw_plan(&settings.nemesis, decide, &topology);
         for planned in &mut faults {
             // A crash at an event needs no election to do its harm.
             let for_ms = if planned.on.is_some() { planned.for_ms } else { planned.for_ms * factor };
             (planned.at_ms, planned.for_ms) = (planned.at_ms * factor, for_ms);
         }
-        if nemesis::validate(&faults, &plan.config.topology()).is_ok() {
+        if nemesis::check_plan(&faults, &plan.config.topology()).is_ok() {
             plan.faults = faults;
         }
     }
 
     /// Begins the plan with an election and a restart of all servers. One of them returns only when the others have served for a
     /// while, and their leader is then cut off. If a restart has taken a term or an epoch, the old log now looks like the newer one.
-    fn return_late(&self, plan: &mut ClusterPlan, settings: &PlanSettings, draw: &mut Draw) {
+    fn return_late(&self, plan: &mut RunSpec, settings: &SeedSettings, draw: &mut Draw) {
         let (servers, step_ms_max) = (self.actions.1, plan.config.duration_ms / 8);
         if servers < 3 || step_ms_max < USUAL_FAILOVER_MS {
             return;
@@ -132,7 +144,7 @@ impl ServerPlans {
         ];
         let last_id = plan.faults.iter().map(|fault| fault.id).max().unwrap_or(0);
         plan.faults.retain(|planned| planned.at_ms >= 80 * tenth_ms);
-        let planned = |(id, (at, length, fault)): (u32, (u64, u64, Fault))| PlannedFault {
+        let planned = |(id, (at, length, fault)): (u32, (u64, u64, Disturbance))| PlannedDisturbance {
             id,
             at_ms: at * tenth_ms,
             for_ms: length * tenth_ms,
@@ -142,9 +154,9 @@ impl ServerPlans {
         plan.faults.splice(..0, (last_id + 1..).zip(parts).map(planned));
     }
 
-    /// Adds one action in the first half of the run. An upgrade goes from server to server.
-    fn add_action(&self, plan: &mut ClusterPlan, draw: &mut Draw) {
-        let ((actions, servers), half_ms) = (&self.actions, plan.config.duration_ms / 2);
+    /// Adds one of these actions in the first half of the run. An upgrade goes from server to server.
+    fn add_action(&self, plan: &mut RunSpec, actions: &[Action], draw: &mut Draw) {
+        let (servers, half_ms) = (&self.actions.1, plan.config.duration_ms / 2);
         if actions.is_empty() || half_ms < u64::from(*servers) {
             return;
         }
@@ -160,18 +172,24 @@ impl ServerPlans {
         let (first_ms, for_ms) = (draw.below(each_ms), draw.range(1..=each_ms.div_ceil(4)));
         for (nth, target) in (0..).zip(targets) {
             let (id, at_ms) = (last_id.unwrap_or(0) + 1 + nth, first_ms + u64::from(nth) * each_ms);
-            plan.faults.push(PlannedFault { id, at_ms, for_ms, on: None, fault: action.on(target) });
+            plan.faults.push(PlannedDisturbance {
+                id,
+                at_ms,
+                for_ms,
+                on: None,
+                fault: Disturbance::Server(action.aimed_at(target)),
+            });
         }
         plan.faults.sort_by_key(|planned| planned.at_ms);
     }
 }
 
-fn cut_leader() -> Fault {
+fn cut_leader() -> Disturbance {
     PartitionFault::Isolate { target: Target::Leader, clients: ClientSide::Follow }.into()
 }
 
 /// Lets every client issue its operations in bursts, which begin at about the same times for all.
-fn gather_in_bursts(plan: &mut ClusterPlan, length: usize) {
+fn gather_in_bursts(plan: &mut RunSpec, length: usize) {
     let steps = || plan.script.iter().flat_map(|script| &script.steps);
     let all_ms: usize = steps().map(|step| step.pause_ms as usize).sum();
     let pause_ms = u32::try_from(all_ms * length / steps().count().max(1)).expect("a few pauses");
@@ -181,7 +199,7 @@ fn gather_in_bursts(plan: &mut ClusterPlan, length: usize) {
 }
 
 /// Moves the writes to keys of their own. No later write then hides that one is lost. Compare-and-sets and reads stay on few keys.
-fn write_once(plan: &mut ClusterPlan) {
+fn write_once(plan: &mut RunSpec) {
     let (shared, clients) = (plan.config.keys, plan.config.clients);
     for (client, script) in (0..).zip(&mut plan.script) {
         let writes = script.steps.iter_mut().filter(|scripted| scripted.step["f"] == "write");
@@ -190,12 +208,13 @@ fn write_once(plan: &mut ClusterPlan) {
         }
     }
     plan.config.keys = WRITE_ONCE_KEYS;
+    plan.config.workload_settings.write_once_from = Some(shared);
     // Such a plan tests durability, and keeps its writes apart on purpose.
     plan.minima.iter_mut().for_each(|minima| minima.concurrent_percent = 0);
 }
 
-impl OwnSystem for ServerPlans {
-    fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan {
+impl Runner for ServerPlans {
+    fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
         let (mut plan, decide) = (self.usual.plan(settings, seed), Decide::new(seed));
         let has =
             |site, ppm| Some(decide.at(site, &[])).and_then(|mut draw| draw.chance(ppm).then_some(draw));
@@ -203,8 +222,11 @@ impl OwnSystem for ServerPlans {
             gather_in_bursts(&mut plan, *draw.pick(&BURST_LENGTHS));
         }
         // Crashes after stalls need no election, and would only become fewer.
-        let has_stalls =
-            plan.faults.iter().flat_map(|planned| &planned.on).any(|on| on.event == "sync-after-stall");
+        let has_stalls = plan
+            .faults
+            .iter()
+            .flat_map(|planned| &planned.on)
+            .any(|on| on.event.name() == Some(SYNC_AFTER_STALL));
         if has("servers.stretched", STRETCHED_PPM).is_some() && !has_stalls {
             self.stretch_faults(&mut plan, settings, &decide);
         }
@@ -221,12 +243,17 @@ impl OwnSystem for ServerPlans {
             write_once(&mut plan);
         }
         if let Some(mut draw) = under_all("servers.action", ACTION_PPM) {
-            self.add_action(&mut plan, &mut draw);
+            self.add_action(&mut plan, &self.actions.0, &mut draw);
+        }
+        let named = named_actions(&settings.nemesis);
+        if !named.is_empty() {
+            self.add_action(&mut plan, &named, &mut decide.at("servers.named-action", &[]));
+            plan.minima.iter_mut().for_each(|minima| minima.effective_faults = 1);
         }
         plan
     }
 
-    fn check(&self, plan: &ClusterPlan) -> Result<(), ExperimentError> {
+    fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError> {
         self.system_of(plan).check(plan)
     }
 
@@ -234,9 +261,26 @@ impl OwnSystem for ServerPlans {
         &[]
     }
 
-    fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
-        self.system_of(plan).run(plan, options)
+    fn run(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
+        self.system_of(plan).run(plan, context)
     }
+
+    fn check_selection(&self, selection: &Selection) -> Result<(), InvalidPlan> {
+        let Some(action) =
+            named_actions(selection).into_iter().find(|action| !self.actions.0.contains(action))
+        else {
+            return Ok(());
+        };
+        let name = action.name();
+        Err(InvalidPlan::Contradiction(format!(
+            "--nemesis {name} needs simulated time, and a command for {name} in the table [operator] of the cluster file"
+        )))
+    }
+}
+
+/// Returns the actions of the operator that a selection names.
+fn named_actions(selection: &Selection) -> Vec<Action> {
+    selection.named_server_faults().iter().filter_map(ServerFault::action).collect()
 }
 
 #[cfg(test)]
@@ -248,15 +292,15 @@ mod tests {
 
     /// The built-in cluster in the place of servers. It keeps the settings of the runs that measure it.
     #[derive(Debug)]
-    struct Measured(Experiment, Mutex<Vec<RunConfig>>);
+    struct Measured(Experiment, Mutex<Vec<RunSettings>>);
 
-    impl OwnSystem for Measured {
-        fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan {
+    impl Runner for Measured {
+        fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
             self.1.lock().unwrap().extend((!settings.swarm).then(|| settings.config.clone()));
             self.0.plan(seed)
         }
 
-        fn check(&self, _: &ClusterPlan) -> Result<(), ExperimentError> {
+        fn check(&self, _: &RunSpec) -> Result<(), ExperimentError> {
             Ok(())
         }
 
@@ -264,15 +308,15 @@ mod tests {
             &[]
         }
 
-        fn run(&self, plan: &ClusterPlan, _: RunOptions) -> Outcome {
+        fn run(&self, plan: &RunSpec, _: RunOptions) -> RunResult {
             self.0.run(plan)
         }
     }
 
-    fn measured() -> (Arc<Measured>, PlanSettings) {
+    fn measured() -> (Arc<Measured>, SeedSettings) {
         let experiment = ExperimentConfig::default().experiment().unwrap();
-        let config = experiment.config().clone();
-        let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client: None, swarm: true };
+        let config = experiment.settings().clone();
+        let settings = SeedSettings { config, nemesis: Selection::All, steps_per_client: None, swarm: true };
         (Arc::new(Measured(experiment, Mutex::default())), settings)
     }
 
@@ -288,7 +332,7 @@ mod tests {
         };
         let has_late_return = |seed: &u64| {
             let plan = plans.plan(&settings, *seed);
-            assert_eq!(nemesis::validate(&plan.faults, &plan.config.topology()), Ok(()));
+            assert_eq!(nemesis::check_plan(&plan.faults, &plan.config.topology()), Ok(()));
             let [first, one, all, second, ..] = &plan.faults[..] else { return false };
             [first, second].iter().all(|cut| cut.fault == cut_leader())
                 && all.fault.to_string().starts_with("crash-all")

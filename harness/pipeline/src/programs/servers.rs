@@ -7,10 +7,12 @@ use squall_workloads::{KeyValue, Workload, append, bank, counter, log, register,
 
 use super::server_plans::{ServerPlans, WRITE_ONCE_KEYS};
 use super::{ClusterFile, ProgramError, ServerSystem, config};
-use crate::experiment::{Experiment, OwnSystem, TrialSubject, UnknownName};
+use crate::experiment::{Experiment, Runner, TrialSubject, UnknownName};
 use crate::model_program::ModelCommand;
 use squall_engine::nemesis::Selection;
-use squall_engine::trial::{PlanSettings, RunConfig, RunOptions, SERVERS_MODE, Simulator, SystemUnderTest};
+use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest};
+use squall_engine::trial::{RunSettings, SeedSettings, SystemMode};
+use squall_workloads::choice::WorkloadChoice;
 
 /// The number of keys that clients use at a time.
 const KEYS: u32 = 3;
@@ -30,11 +32,12 @@ const COMMANDS_PER_CLIENT: u32 = 8;
 /// its clients can do. A model program judges the runs, if one is given.
 pub(super) fn experiment_of(
     cluster: ClusterFile,
-    workload: Option<&str>,
+    workload: Option<&WorkloadChoice>,
     model: Option<&ModelCommand>,
     is_in_real_time: bool,
 ) -> Result<Experiment, ProgramError> {
-    let in_file = cluster.workload().map(|name| choose(&cluster, Some(name))).transpose();
+    let in_file =
+        cluster.workload().map(|name| choose(&cluster, Some(&WorkloadChoice::parse(name)))).transpose();
     let in_file = in_file.map_err(|error| match error {
         ProgramError::Workload(error) => cluster.error(format!("workload: {error}")).into(),
         other => other,
@@ -68,34 +71,36 @@ pub(super) fn experiment_of(
                 usual(system, commands.expect("only the workload of test commands is left"));
             let recovery_ms = system.recovery_ms().unwrap_or(COMMAND_MS);
             steps_per_client = Some(COMMANDS_PER_CLIENT);
-            (RunConfig { clients: COMMAND_CLIENTS, timeout_ms: COMMAND_MS, recovery_ms, ..config }, runner)
+            (RunSettings { clients: COMMAND_CLIENTS, timeout_ms: COMMAND_MS, recovery_ms, ..config }, runner)
         }
     };
     let plans = ServerPlans {
         usual: runner,
         write_once: (name == "register").then(|| usual(system, judged(register(WRITE_ONCE_KEYS))).1),
-        keys: config.keys,
+
         actions: system.actions(),
         // Neither real time nor test commands give a measure.
         failover_ms: if is_in_real_time || steps_per_client.is_some() { 0.into() } else { OnceLock::new() },
     };
-    let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client, swarm: true };
+    let settings = SeedSettings { config, nemesis: Selection::All, steps_per_client, swarm: true };
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
-    Ok(Experiment::own(Arc::new(plans), settings, options))
+    Ok(Experiment::of_runner(Arc::new(plans), settings, options))
 }
 
-/// Returns the workload that a text such as `transactions:serializable` names, with its level.
+/// Returns the chosen workload with its level, or else the first one that the clients can do.
 fn choose(
     cluster: &ClusterFile,
-    text: Option<&str>,
+    choice: Option<&WorkloadChoice>,
 ) -> Result<(&'static str, Option<ConsistencyLevel>), ProgramError> {
     let mut all = cluster.client_workloads();
     all.extend(cluster.test_commands().map(|_| ("commands", Vec::new())));
     let possible: Vec<_> =
         all.iter().filter(|(_, lacking)| lacking.is_empty()).map(|(name, _)| *name).collect();
-    let text = text.unwrap_or(possible[0]);
-    let level = text.strip_prefix("transactions:");
-    let asked = if level.is_some() { "transactions" } else { text };
+    let asked = choice.map_or(possible[0], |choice| &choice.name);
+    if let Some(level) = choice.and_then(WorkloadChoice::unknown_level) {
+        let known: Vec<_> = ConsistencyLevel::all().map(ConsistencyLevel::name).collect();
+        return Err(UnknownName::new("level", level, &known).into());
+    }
     let Some((name, lacking)) = all.iter().find(|(name, _)| *name == asked) else {
         return Err(UnknownName::new("workload of these servers", asked, &possible).into());
     };
@@ -106,24 +111,17 @@ fn choose(
         );
         return Err(cluster.error(reason).into());
     }
-    let unknown = |level| {
-        UnknownName::new(
-            "level",
-            level,
-            &ConsistencyLevel::all().map(ConsistencyLevel::name).collect::<Vec<_>>(),
-        )
-    };
-    Ok((name, level.map(|level| level.parse().map_err(|_| unknown(level))).transpose()?))
+    Ok((name, choice.and_then(|choice| choice.settings.level)))
 }
 
 /// Returns the usual configuration of a workload, and the servers under it.
-fn usual<W: Workload + Send>(system: &ServerSystem, workload: W) -> (RunConfig, Arc<dyn OwnSystem>)
+fn usual<W: Workload + Send>(system: &ServerSystem, workload: W) -> (RunSettings, Arc<dyn Runner>)
 where
     ServerSystem: SystemUnderTest<W>,
 {
-    let config = config(SERVERS_MODE, ServerSystem::nodes(system), &workload);
+    let config = config(SystemMode::Servers, ServerSystem::nodes(system), &workload);
     let recovery_ms = system.recovery_ms().unwrap_or(config.recovery_ms);
     let (config, system) =
-        (RunConfig { recovery_ms, survives: system.survives(), ..config }, Arc::new(system.clone()));
+        (RunSettings { recovery_ms, survives: system.survives(), ..config }, Arc::new(system.clone()));
     (config, Arc::new(TrialSubject { system, workload, bugs: Vec::new(), rules: Default::default() }))
 }

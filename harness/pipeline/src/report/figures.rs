@@ -2,8 +2,9 @@
 
 use askama::Template;
 
-use crate::programs::Figures;
-use squall_engine::trial::{Actor, Outcome};
+use crate::figures::Figures;
+use squall_engine::trial::Actor;
+use squall_engine::trial::RunResult;
 
 /// The size of the area of a plot, in the units of its picture.
 const WIDTH: u64 = 900;
@@ -32,7 +33,7 @@ struct Plot {
 }
 
 /// Returns the section of a report that shows the figures of a run.
-pub(super) fn section(figures: &Figures, outcome: &Outcome) -> String {
+pub(super) fn section(figures: &Figures, outcome: &RunResult) -> String {
     let plots = [
         messages(figures, outcome),
         stable_latencies(figures, outcome),
@@ -48,14 +49,14 @@ fn scaled(part: u64, whole: u64, all: u64) -> u64 {
     part * all / whole.max(1)
 }
 
-fn time_labels(outcome: &Outcome) -> Vec<(u64, String)> {
+fn time_labels(outcome: &RunResult) -> Vec<(u64, String)> {
     let label = |quarter| {
         (WIDTH * quarter / 4, format!("{:.1} s", (outcome.simulated_us * quarter / 4) as f64 / 1e6))
     };
     (0..=4).map(label).collect()
 }
 
-fn messages(figures: &Figures, outcome: &Outcome) -> Option<Plot> {
+fn messages(figures: &Figures, outcome: &RunResult) -> Option<Plot> {
     let mut kinds: Vec<_> = Figures::messages_of_servers(outcome).collect();
     kinds.sort_by_key(|(_, sent)| std::cmp::Reverse(*sent));
     kinds.truncate(KINDS_MAX);
@@ -74,7 +75,7 @@ fn messages(figures: &Figures, outcome: &Outcome) -> Option<Plot> {
     Some(Plot { title, top: per_operation(most), marks, labels })
 }
 
-fn stable_latencies(figures: &Figures, outcome: &Outcome) -> Option<Plot> {
+fn stable_latencies(figures: &Figures, outcome: &RunResult) -> Option<Plot> {
     let latency = figures.stable_latency_ms?;
     let dot = |(known_us, latency_ms): &(u64, u64)| {
         let top = HEIGHT - DOT - scaled(*latency_ms, latency.max, HEIGHT - DOT);
@@ -88,7 +89,7 @@ fn stable_latencies(figures: &Figures, outcome: &Outcome) -> Option<Plot> {
     Some(Plot { title, top: format!("{} ms", latency.max), marks, labels: time_labels(outcome) })
 }
 
-fn availability(figures: &Figures, outcome: &Outcome) -> Plot {
+fn availability(figures: &Figures, outcome: &RunResult) -> Plot {
     let mut ended = vec![(0, 0); usize::try_from(TIMES_MAX).expect("few bars")];
     let completions = outcome
         .lines

@@ -17,10 +17,11 @@ mod recorded_faults;
 mod run_data;
 pub mod soak;
 
+pub use crate::compat::runs::{report_data, report_page};
 pub use bugs::bugs_page;
 pub use data::ReportData;
 pub use history_data::history_page;
 pub use html::{link_to_shrunk_run, render};
 pub use mutants::mutants_page;
 pub use perfetto::perfetto;
-pub use run_data::{Shrinking, report_data, report_page};
+pub use run_data::{Shrinking, page_data, run_page};

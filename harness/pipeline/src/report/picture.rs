@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::story::{EventType, LAST_WRITE, RunEvent, events, main_operations};
-use squall_engine::trial::{Outcome, RunConfig, Story};
+use crate::story::{EventType, LAST_WRITE, RunEvent, main_operations, run_events};
+use squall_engine::trial::Story;
+use squall_engine::trial::{RunResult, RunSettings};
 
 use super::data::{Picture, ReportOperation};
 
@@ -22,14 +23,14 @@ const TAKEOVERS: [&str; 4] =
 
 /// Returns the picture of a failing run.
 pub(super) fn picture(
-    config: &RunConfig,
-    outcome: &Outcome,
+    config: &RunSettings,
+    outcome: &RunResult,
     story: &Story,
     operations: &[ReportOperation],
 ) -> Picture {
     let main = main_operations(config, outcome);
     let key = main.last().and_then(|id| operations.get(*id)?.key.clone());
-    let mut all = events(config, outcome);
+    let mut all = run_events(config, outcome);
     let mut times: BTreeSet<u64> = story.steps.iter().map(|step| step.at_us).collect();
     for event in &mut all {
         let is_end = matches!(event.event_type, EventType::Invoke | EventType::Complete);
@@ -46,7 +47,7 @@ pub(super) fn picture(
     }
     Picture {
         omitted: count - all.len(),
-        limits: outcome.remarks.clone(),
+        limits: outcome.findings.remarks(),
         events: all,
         operations: main,
         key,

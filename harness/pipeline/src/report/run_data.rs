@@ -8,12 +8,14 @@ use serde_json::Value;
 use squall_checker::{OpId, ProcessId, Violation};
 use squall_model::breach::breach_name;
 
-use crate::programs::figures;
+use crate::figures::figures;
 use crate::shrink::PlanSize;
 use crate::story::{attempts, fault_in_words, shown_detail, with_clients};
-use squall_engine::nemesis::{Action, PlannedFault};
+use squall_engine::facts::ServerEvent;
+use squall_engine::nemesis::Disturbance;
 use squall_engine::trial::run_summary::pluralize;
-use squall_engine::trial::{Actor, HistoryLine, Outcome, Plan, Story};
+use squall_engine::trial::{Actor, HistoryLine, Story};
+use squall_engine::trial::{FaultEpisode, RunResult, RunSpec};
 
 use super::data::{
     CheckSummary, FaultSpan, MessageCount, Meta, NodeMark, OperationOutcome, PhaseSpan, ReportData,
@@ -35,14 +37,14 @@ pub enum Shrinking {
 }
 
 /// Returns the HTML report of a run. `replay` is the command that runs the plan again.
-pub fn report_page<T>(
-    plan: &Plan<T>,
-    outcome: &Outcome,
+pub fn run_page(
+    plan: &RunSpec,
+    outcome: &RunResult,
     story: Option<Story>,
     shrinking: Shrinking,
     replay: &str,
 ) -> String {
-    let mut data = report_data(plan, outcome, replay);
+    let mut data = page_data(plan, outcome, replay);
     data.picture = story.as_ref().map(|story| picture(&plan.config, outcome, story, &data.operations));
     data.story = story;
     match shrinking {
@@ -55,7 +57,7 @@ pub fn report_page<T>(
 }
 
 /// Converts a run to the data of its report. `replay` is the command that runs the plan again.
-pub fn report_data<T>(plan: &Plan<T>, outcome: &Outcome, replay: &str) -> ReportData {
+pub fn page_data(plan: &RunSpec, outcome: &RunResult, replay: &str) -> ReportData {
     let config = &plan.config;
     let clients = u64::from(config.clients);
     let mut operations = operations(&outcome.lines, clients);
@@ -67,16 +69,16 @@ pub fn report_data<T>(plan: &Plan<T>, outcome: &Outcome, replay: &str) -> Report
         meta: Meta {
             schema: SCHEMA,
             version: env!("CARGO_PKG_VERSION").into(),
-            verdict: outcome.verdict,
+            verdict: outcome.verdict(),
             seed: Some(format!("{:#x}", plan.seed)),
             plan_digest: None,
             trace_digest: Some(outcome.digest.clone()),
             replay: Some(replay.into()),
             mode: Some(format!("{}, {}", config.mode, pluralize(u64::from(config.nodes), "node"))),
-            workload: config.workload_name().into(),
+            workload: config.workload.clone(),
             nemesis: Some(config.nemesis.clone()),
-            bugs: config.bugs.clone(),
-            checks: outcome.checks.iter().map(CheckSummary::from).collect(),
+            bugs: config.bugs.iter().map(ToString::to_string).collect(),
+            checks: outcome.all_checks().iter().map(CheckSummary::from).collect(),
             simulated_us: outcome.simulated_us,
             counts: outcome.operations,
             messages: Some(outcome.messages.iter().map(|(_, counts)| counts.sent).sum()),
@@ -85,12 +87,12 @@ pub fn report_data<T>(plan: &Plan<T>, outcome: &Outcome, replay: &str) -> Report
             phases: phases(outcome),
         },
         operations,
-        faults: faults(&plan.faults, outcome),
+        faults: faults(outcome),
         node_events: node_events(outcome),
         nodes: outcome.nodes.clone(),
         story: None,
         picture: None,
-        violations: outcome.violations.iter().map(|violation| in_words(violation, clients)).collect(),
+        violations: outcome.findings.violations().map(|violation| in_words(violation, clients)).collect(),
         statistics: Statistics { messages: messages(outcome) },
     }
 }
@@ -106,7 +108,7 @@ fn in_words(violation: &Violation, clients: u64) -> Violation {
     named
 }
 
-fn phases(outcome: &Outcome) -> Vec<PhaseSpan> {
+fn phases(outcome: &RunResult) -> Vec<PhaseSpan> {
     let ends = outcome.phases.iter().skip(1).map(|(_, began)| *began).chain([outcome.simulated_us]);
     let phase = |((phase, start_us), end_us): (&(squall_engine::trial::RunPhase, u64), u64)| PhaseSpan {
         name: format!("{phase:?}").to_lowercase(),
@@ -116,16 +118,16 @@ fn phases(outcome: &Outcome) -> Vec<PhaseSpan> {
     outcome.phases.iter().zip(ends).map(phase).filter(|phase| phase.name != "done").collect()
 }
 
-fn faults(planned: &[PlannedFault], outcome: &Outcome) -> Vec<FaultSpan> {
-    let name = |fault: &PlannedFault| {
-        Action::of(&fault.fault).map_or(fault.fault.name(), |(action, _)| action.name())
-    };
-    let kind = |id| planned.iter().find(|fault| fault.id == id).map_or("fault", name);
-    let span = |fault: &squall_engine::trial::FaultRecord| FaultSpan {
+fn faults(outcome: &RunResult) -> Vec<FaultSpan> {
+    let span = |fault: &FaultEpisode| FaultSpan {
         id: fault.id,
         family: fault.family.name().into(),
-        kind: kind(fault.id).into(),
-        description: if fault.withheld.is_some() { fault.description.clone() } else { fault_in_words(fault) },
+        kind: fault.fault.as_ref().map_or("fault", Disturbance::name).into(),
+        description: if fault.withheld.is_some() {
+            fault.description.clone()
+        } else {
+            fault_in_words(fault, &outcome.nodes)
+        },
         start_us: fault.start_us,
         end_us: fault.end_us,
         targets: fault.targets.clone(),
@@ -135,19 +137,19 @@ fn faults(planned: &[PlannedFault], outcome: &Outcome) -> Vec<FaultSpan> {
     outcome.faults.iter().map(span).collect()
 }
 
-fn node_events(outcome: &Outcome) -> Vec<NodeMark> {
+fn node_events(outcome: &RunResult) -> Vec<NodeMark> {
     // Node events and history lines are numbered separately. At the same time, node events come first.
-    let event = |(sequence, event): (usize, &squall_engine::sim::NodeEvent)| NodeMark {
-        at: ReportTime { time_us: event.time.0, sequence: sequence as u64 },
+    let event = |(sequence, event): (usize, &ServerEvent)| NodeMark {
+        at: ReportTime { time_us: event.time_us, sequence: sequence as u64 },
         node: outcome.nodes.get(event.server).cloned().unwrap_or_default(),
-        kind: event.kind.into(),
+        kind: event.what.kind().into(),
         ballot: None,
         detail: shown_detail(event),
     };
     outcome.node_events.iter().enumerate().map(event).collect()
 }
 
-fn messages(outcome: &Outcome) -> Vec<MessageCount> {
+fn messages(outcome: &RunResult) -> Vec<MessageCount> {
     let count = |(kind, counts): &(String, squall_engine::sim::MessageCounts)| MessageCount {
         kind: kind.clone(),
         sent: counts.sent,

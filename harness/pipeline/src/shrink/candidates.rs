@@ -6,10 +6,10 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::experiment::{ClusterPlan, Experiment};
-use squall_engine::trial::Outcome;
+use crate::experiment::Experiment;
 
 use super::{Cause, ShrinkOptions};
+use squall_engine::trial::{RunResult, RunSpec};
 
 /// Runs candidate plans, and counts the runs until a limit is reached.
 pub(super) struct CandidateRunner<'a> {
@@ -38,17 +38,14 @@ impl<'a> CandidateRunner<'a> {
     }
 
     /// Returns the first of the plans that fails with the cause, with its position and its run.
-    pub(super) fn first_failing(
-        &mut self,
-        mut plans: Vec<ClusterPlan>,
-    ) -> Option<(usize, ClusterPlan, Outcome)> {
+    pub(super) fn first_failing(&mut self, mut plans: Vec<RunSpec>) -> Option<(usize, RunSpec, RunResult)> {
         if self.is_exhausted() {
             return None;
         }
         let left = usize::try_from(self.limits.runs_max - self.runs).unwrap_or(usize::MAX);
         plans.truncate(left);
         let next = AtomicUsize::new(0);
-        let found: Mutex<Option<(usize, Outcome)>> = Mutex::new(None);
+        let found: Mutex<Option<(usize, RunResult)>> = Mutex::new(None);
         let first = || found.lock().expect("no panic while it is held").as_ref().map(|(at, _)| *at);
         let (experiment, cause, should_stop) = (&self.experiment, &self.cause, self.limits.should_stop);
         let work = || {
@@ -79,7 +76,7 @@ impl<'a> CandidateRunner<'a> {
 }
 
 /// Runs a plan. Returns the outcome if the plan can run and fails with this cause.
-fn failing_run(plan: &ClusterPlan, experiment: &Experiment, cause: &Cause) -> Option<Outcome> {
-    let outcome = experiment.for_plan(plan).ok()?.run(plan);
-    cause.occurs_in(&outcome).then_some(outcome)
+fn failing_run(plan: &RunSpec, experiment: &Experiment, cause: &Cause) -> Option<RunResult> {
+    let outcome = experiment.for_spec(plan).ok()?.execute(plan);
+    cause.is_in(&outcome).then_some(outcome)
 }

@@ -7,8 +7,9 @@
 use squall_workloads::decide::Draw;
 use squall_workloads::{ClientScript, Decide, ScriptedStep};
 
-use crate::experiment::ClusterPlan;
-use squall_engine::nemesis::{ClientSide, Family, Fault, PartitionFault, PlannedFault, ProcessFault, Target};
+use squall_engine::nemesis::{ClientSide, Family, Fault, PartitionFault, ProcessFault, Target};
+use squall_engine::nemesis::{Disturbance, PlannedDisturbance};
+use squall_engine::trial::RunSpec;
 
 use super::PlanSize;
 use super::edits::steps;
@@ -23,11 +24,7 @@ const LONGER_MS_MAX: u64 = 300;
 const MOVES_MS: [u64; 5] = [0, 4, 12, 40, 120];
 
 /// Returns up to `count` smaller plans with other times and random decisions; none if the plan is small already.
-pub(super) fn with_other_coincidences(
-    plan: &ClusterPlan,
-    timetable: &Timetable,
-    count: u64,
-) -> Vec<ClusterPlan> {
+pub(super) fn with_other_coincidences(plan: &RunSpec, timetable: &Timetable, count: u64) -> Vec<RunSpec> {
     let excess = PlanSize::from(plan).excess();
     if excess == 0 {
         return Vec::new();
@@ -35,7 +32,7 @@ pub(super) fn with_other_coincidences(
     let decide = Decide::new(plan.key).derive("shrink.coincidence", &[excess]);
     let candidates = (0..count).map(|nth| candidate(plan, timetable, &mut decide.at("plan", &[nth])));
     let mut simulated_ms = 0;
-    let is_affordable = |candidate: &ClusterPlan| {
+    let is_affordable = |candidate: &RunSpec| {
         simulated_ms += candidate.config.duration_ms;
         simulated_ms <= count * MEAN_DURATION_MS_MAX
     };
@@ -58,7 +55,7 @@ fn moved(at_ms: u64, last_ms: u64, draw: &mut Draw) -> u64 {
     (at_ms + draw.below(2 * by_ms + 1)).saturating_sub(by_ms).min(last_ms)
 }
 
-fn candidate(plan: &ClusterPlan, timetable: &Timetable, draw: &mut Draw) -> ClusterPlan {
+fn candidate(plan: &RunSpec, timetable: &Timetable, draw: &mut Draw) -> RunSpec {
     // Elections in the smaller cluster may take longer. Later rounds shorten the plan again.
     let longer_ms = if draw.chance(700_000) { draw.below(LONGER_MS_MAX) } else { 0 };
     let last_ms = plan.config.duration_ms + longer_ms;
@@ -108,13 +105,16 @@ fn candidate(plan: &ClusterPlan, timetable: &Timetable, draw: &mut Draw) -> Clus
 }
 
 /// Lets one fault do the work of all faults of a plan: it lasts as long as they do, and a cut or a crash is repeated.
-fn stand_in_for_all(kept: &mut PlannedFault, plan: &ClusterPlan, draw: &mut Draw) {
+fn stand_in_for_all(kept: &mut PlannedDisturbance, plan: &RunSpec, draw: &mut Draw) {
     let at_ms = plan.faults.iter().map(|fault| fault.at_ms).min().unwrap_or(0);
     (kept.at_ms, kept.for_ms, kept.on) = (at_ms, plan.config.duration_ms - at_ms, None);
     let target = *draw.pick(&[Target::Leader, Target::Follower(0), Target::Server(0)]);
     let clients = *draw.pick(&[ClientSide::ReachAll, ClientSide::Follow]);
     let (cut_ms, connected_ms) = (draw.range(20..=LONGER_MS_MAX), draw.range(1..=100));
-    if let Fault::Process(ProcessFault::Crash { loss, .. } | ProcessFault::CrashAll { loss }) = kept.fault {
+    if let Disturbance::Common(Fault::Process(
+        ProcessFault::Crash { loss, .. } | ProcessFault::CrashAll { loss },
+    )) = kept.fault
+    {
         kept.fault =
             ProcessFault::RollingRestart { down_ms: cut_ms.min(kept.for_ms / 3).max(1), loss }.into();
     } else if kept.fault.family() == Family::Partition {
@@ -124,8 +124,8 @@ fn stand_in_for_all(kept: &mut PlannedFault, plan: &ClusterPlan, draw: &mut Draw
 }
 
 /// Lets all faults of single servers strike the leader.
-fn at_the_leader(plan: ClusterPlan) -> ClusterPlan {
-    let strike = |fault: &PlannedFault| {
+fn at_the_leader(plan: RunSpec) -> RunSpec {
+    let strike = |fault: &PlannedDisturbance| {
         let mut value = serde_json::to_value(fault).expect("plain data");
         if let Some(target) = value["fault"].as_object_mut().and_then(|fault| fault.values_mut().next())
             && target.get("target").is_some()
@@ -134,5 +134,5 @@ fn at_the_leader(plan: ClusterPlan) -> ClusterPlan {
         }
         serde_json::from_value(value).unwrap_or_else(|_| fault.clone())
     };
-    ClusterPlan { faults: plan.faults.iter().map(strike).collect(), ..plan }
+    RunSpec { faults: plan.faults.iter().map(strike).collect(), ..plan }
 }

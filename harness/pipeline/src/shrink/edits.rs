@@ -6,9 +6,8 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use squall_engine::trial::RunSpec;
 use squall_workloads::Decide;
-
-use crate::experiment::ClusterPlan;
 
 use super::timetable::{StepTimes, Timetable};
 
@@ -22,14 +21,14 @@ const MARGINS_MS: [u64; 4] = [0, 10, 50, 250];
 const SELECTIONS: u64 = 200;
 
 /// Returns a copy of a plan to which `edit` was applied.
-pub(super) fn edited(plan: &ClusterPlan, edit: impl FnOnce(&mut ClusterPlan)) -> ClusterPlan {
+pub(super) fn edited(plan: &RunSpec, edit: impl FnOnce(&mut RunSpec)) -> RunSpec {
     let mut plan = plan.clone();
     edit(&mut plan);
     plan
 }
 
 /// Ends the chaos phase at `end_ms`. Active faults end then, and later ones are removed.
-pub(super) fn ended_at(plan: &ClusterPlan, end_ms: u64) -> ClusterPlan {
+pub(super) fn ended_at(plan: &RunSpec, end_ms: u64) -> RunSpec {
     edited(plan, |plan| {
         plan.config.duration_ms = end_ms;
         plan.faults.retain(|fault| fault.at_ms < end_ms);
@@ -40,7 +39,7 @@ pub(super) fn ended_at(plan: &ClusterPlan, end_ms: u64) -> ClusterPlan {
 }
 
 /// Removes the steps that are far from those which prove the violation. Returns plans that keep more and more around these.
-pub(super) fn around_the_proof(plan: &ClusterPlan, timetable: &Timetable) -> Vec<ClusterPlan> {
+pub(super) fn around_the_proof(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> {
     let times =
         |(client, at): &(usize, usize)| timetable.operations.get(*client).and_then(|steps| steps.get(*at));
     let span = |times: &StepTimes| (times.invoked_ms, times.completed_ms.unwrap_or(times.invoked_ms));
@@ -57,7 +56,7 @@ pub(super) fn around_the_proof(plan: &ClusterPlan, timetable: &Timetable) -> Vec
 }
 
 /// Removes the steps that were never invoked in the run.
-pub(super) fn without_idle_steps(plan: &ClusterPlan, timetable: &Timetable) -> ClusterPlan {
+pub(super) fn without_idle_steps(plan: &RunSpec, timetable: &Timetable) -> RunSpec {
     edited(plan, |plan| {
         for (client, script) in plan.script.iter_mut().enumerate() {
             script.steps.truncate(timetable.invoked(client));
@@ -66,17 +65,17 @@ pub(super) fn without_idle_steps(plan: &ClusterPlan, timetable: &Timetable) -> C
 }
 
 /// Removes the faults at these positions of the plan's list.
-pub(super) fn without_faults(plan: &ClusterPlan, range: Range<usize>) -> ClusterPlan {
+pub(super) fn without_faults(plan: &RunSpec, range: Range<usize>) -> RunSpec {
     edited(plan, |plan| drop(plan.faults.drain(range)))
 }
 
 /// Removes all operations of these clients. The clients keep their numbers, so the decisions of the others do not change.
-pub(super) fn with_idle_clients(plan: &ClusterPlan, range: Range<usize>) -> ClusterPlan {
+pub(super) fn with_idle_clients(plan: &RunSpec, range: Range<usize>) -> RunSpec {
     edited(plan, |plan| plan.script[range].iter_mut().for_each(|script| script.steps.clear()))
 }
 
 /// Lists all steps as (client, position), in the order of their ids, which is roughly the order of time.
-pub(super) fn steps(plan: &ClusterPlan) -> Vec<(usize, usize)> {
+pub(super) fn steps(plan: &RunSpec) -> Vec<(usize, usize)> {
     let mut steps: Vec<(u32, usize, usize)> = Vec::new();
     for (client, script) in plan.script.iter().enumerate() {
         steps.extend(script.steps.iter().enumerate().map(|(at, step)| (step.id, client, at)));
@@ -87,11 +86,7 @@ pub(super) fn steps(plan: &ClusterPlan) -> Vec<(usize, usize)> {
 
 /// Removes the steps in a range of [`steps`]. Returns a plan in which the other operations keep their times, and for a
 /// single step also one in which they keep their waits.
-pub(super) fn without_steps(
-    plan: &ClusterPlan,
-    timetable: &Timetable,
-    range: Range<usize>,
-) -> Vec<ClusterPlan> {
+pub(super) fn without_steps(plan: &RunSpec, timetable: &Timetable, range: Range<usize>) -> Vec<RunSpec> {
     let is_single = range.len() == 1;
     let removed: BTreeSet<(usize, usize)> = steps(plan)[range].iter().copied().collect();
     let same_times = without_steps_at_same_times(plan, timetable, &removed);
@@ -107,10 +102,10 @@ pub(super) fn without_steps(
 
 /// Removes steps and adjusts the waits, so that the other operations are invoked at the same times as before.
 pub(super) fn without_steps_at_same_times(
-    plan: &ClusterPlan,
+    plan: &RunSpec,
     timetable: &Timetable,
     removed: &BTreeSet<(usize, usize)>,
-) -> ClusterPlan {
+) -> RunSpec {
     let mut plan = plan.clone();
     for (client, script) in plan.script.iter_mut().enumerate() {
         let old = std::mem::take(&mut script.steps);
@@ -134,7 +129,7 @@ pub(super) fn without_steps_at_same_times(
 ///
 /// A coincidence that needs many operations may survive the removal of none of them. A few of them under other decisions
 /// may produce it again.
-pub(super) fn with_random_steps(plan: &ClusterPlan, timetable: &Timetable) -> Vec<ClusterPlan> {
+pub(super) fn with_random_steps(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> {
     let steps = steps(plan);
     if steps.len() <= OPERATIONS_FEW {
         return Vec::new();
@@ -145,7 +140,7 @@ pub(super) fn with_random_steps(plan: &ClusterPlan, timetable: &Timetable) -> Ve
         let removed_ppm = *draw.pick(&[250_000, 500_000, 750_000, 900_000]);
         let removed = steps.iter().copied().filter(|_| draw.chance(removed_ppm)).collect();
         let key = draw.u64();
-        ClusterPlan { key, ..without_steps_at_same_times(plan, timetable, &removed) }
+        RunSpec { key, ..without_steps_at_same_times(plan, timetable, &removed) }
     };
     (0..SELECTIONS).map(selected).filter(|plan| self::steps(plan).len() < steps.len()).collect()
 }

@@ -26,21 +26,25 @@ use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
 
 use crate::determinism::has_simulated_time;
-use crate::experiment::{ClusterPlan, Experiment};
-use crate::story::{name_of_violation, tell};
+use crate::experiment::Experiment;
+use crate::story::{find_story, name_of_violation};
 use squall_engine::trial::record::RunLine;
 use squall_engine::trial::run_summary::pluralize;
-use squall_engine::trial::{Outcome, RunConfig, RunOptions, Simulator, Story};
+use squall_engine::trial::{RunOptions, Simulator, Story};
 
 use candidates::CandidateRunner;
+use squall_engine::trial::{RunResult, RunSettings, RunSpec};
 use timetable::Timetable;
 use variations::Variator;
 
 pub use limit::{Effort, ShrinkLimit};
-pub use variations::ChangedPlan;
+pub use variations::PlanVariant;
 
 #[doc(hidden)]
-pub use crate::compat::names::in_shrink::*;
+pub use crate::compat::{
+    names::in_shrink::*,
+    shrinking::{ChangedPlan, Shrunk, shrink},
+};
 
 /// The default limit on the number of runs that shrinking one plan may take.
 pub const RUNS_MAX: u64 = 20_000;
@@ -69,8 +73,8 @@ pub struct Cause {
 
 impl Cause {
     /// Returns the cause of the first violation of a run, or `None` if the run did not fail.
-    pub fn from_outcome(outcome: &Outcome) -> Option<Self> {
-        let first = outcome.violations.first()?;
+    pub fn from_result(outcome: &RunResult) -> Option<Self> {
+        let first = outcome.first_violation()?;
         Some(Self { check: first.check.clone(), kind: first.kind.clone() })
     }
 
@@ -86,13 +90,13 @@ impl Cause {
     }
 
     /// Returns true if any violation of the run has this cause.
-    pub fn occurs_in(&self, outcome: &Outcome) -> bool {
+    pub fn is_in(&self, outcome: &RunResult) -> bool {
         // A register that missed a write has lost it or is stale, depending on whether a later read happens to return the write.
         let misses = |kind: &str| self.check == "linearizable" && ["stale", "lost"].contains(&kind);
         let same = |one: &squall_checker::Violation| {
             one.check == self.check && (one.kind == self.kind || misses(&one.kind) && misses(&self.kind))
         };
-        outcome.verdict == Verdict::Invalid && outcome.violations.iter().any(same)
+        outcome.verdict() == Verdict::Invalid && outcome.findings.violations().any(same)
     }
 }
 
@@ -114,7 +118,7 @@ impl PlanSize {
     pub const SMALL: Self = Self { nodes: 3, clients: 2, operations: 2, faults: 1 };
 
     /// Returns the size of a run as its summary and its report count it: the operations of its history, and the faults that fired.
-    pub(crate) fn from_run(config: &RunConfig, run: &RunLine) -> Self {
+    pub(crate) fn from_run(config: &RunSettings, run: &RunLine) -> Self {
         let (counts, faults) = (run.operations, run.faults.injected);
         let operations = counts.ok + counts.fail + counts.info;
         Self { nodes: config.nodes, clients: config.clients, operations, faults }
@@ -148,8 +152,8 @@ impl std::fmt::Display for PlanSize {
     }
 }
 
-impl From<&ClusterPlan> for PlanSize {
-    fn from(plan: &ClusterPlan) -> Self {
+impl From<&RunSpec> for PlanSize {
+    fn from(plan: &RunSpec) -> Self {
         Self {
             nodes: plan.config.nodes,
             clients: plan.config.clients,
@@ -180,11 +184,11 @@ impl std::fmt::Debug for ShrinkOptions<'_> {
 
 /// A shrunk plan, its run, and the effort that shrinking took.
 #[derive(Clone, Debug)]
-pub struct Shrunk {
+pub struct ShrunkPlan {
     /// The shrunk plan. It sets no minimum of operations or faults for its run.
-    pub plan: ClusterPlan,
+    pub plan: RunSpec,
     /// The outcome of the shrunk plan, fully recorded; for the built-in cluster, under turmoil.
-    pub outcome: Outcome,
+    pub outcome: RunResult,
     /// The check and the anomaly with which both the original and the shrunk plan fail.
     pub cause: Cause,
     /// The number of runs that shrinking took.
@@ -197,15 +201,15 @@ pub struct Shrunk {
     pub is_own: bool,
 }
 
-impl Shrunk {
+impl ShrunkPlan {
     /// Returns the story of the failure with what it needs, which real runs of changed plans show, and these plans. The runs end
     /// early once `should_stop` returns true. Returns `None` if the run has no trace.
     pub fn explain(
         &self,
         experiment: &Experiment,
         should_stop: &dyn Fn() -> bool,
-    ) -> Option<(Story, Vec<ChangedPlan>)> {
-        let mut story = tell(&self.plan.config, &self.outcome)?;
+    ) -> Option<(Story, Vec<PlanVariant>)> {
+        let mut story = find_story(&self.plan.config, &self.outcome)?;
         let experiment = experiment
             .clone()
             .with_options(RunOptions { simulator: self.simulator, ..RunOptions::default() });
@@ -218,9 +222,13 @@ impl Shrunk {
 ///
 /// `experiment` is the one that has run the plan. If the system has a second one, as the
 /// built-in cluster has turmoil, the result is confirmed there, and a plan that fails only there is shrunk there.
-pub fn shrink(experiment: &Experiment, plan: &ClusterPlan, options: &ShrinkOptions<'_>) -> Option<Shrunk> {
+pub fn shrink_plan(
+    experiment: &Experiment,
+    plan: &RunSpec,
+    options: &ShrinkOptions<'_>,
+) -> Option<ShrunkPlan> {
     let (system, traits) = (experiment.system(), experiment.system().traits());
-    let simulators = match traits.second_simulator {
+    let simulators = match traits.reference_simulator {
         Some(second) => vec![system.simulator(), second],
         None => vec![experiment.options().simulator],
     };
@@ -233,11 +241,11 @@ pub fn shrink(experiment: &Experiment, plan: &ClusterPlan, options: &ShrinkOptio
         };
         let (plan, cause, runs, is_minimal) = shrinker.run();
         let confirming =
-            experiment.for_plan(&plan).expect("candidates are checked").with_simulator(confirming);
-        let confirmed = confirming.run_traced(&plan);
-        if cause.occurs_in(&confirmed) {
+            experiment.for_spec(&plan).expect("candidates are checked").with_simulator(confirming);
+        let confirmed = confirming.execute_traced(&plan);
+        if cause.is_in(&confirmed) {
             let is_own = !traits.is_in_squall;
-            return Some(Shrunk { plan, outcome: confirmed, cause, runs, is_minimal, simulator, is_own });
+            return Some(ShrunkPlan { plan, outcome: confirmed, cause, runs, is_minimal, simulator, is_own });
         }
     }
     None
@@ -247,7 +255,7 @@ pub fn shrink(experiment: &Experiment, plan: &ClusterPlan, options: &ShrinkOptio
 struct Shrinker<'a> {
     options: &'a ShrinkOptions<'a>,
     cause: Cause,
-    plan: ClusterPlan,
+    plan: RunSpec,
     /// The times of operations and faults in the run of the current plan.
     timetable: Timetable,
     candidates: CandidateRunner<'a>,
@@ -257,10 +265,10 @@ struct Shrinker<'a> {
 
 impl<'a> Shrinker<'a> {
     /// Runs the plan once to find its cause. Returns `None` if it does not fail.
-    fn new(plan: &ClusterPlan, experiment: Experiment, options: &'a ShrinkOptions<'a>) -> Option<Self> {
-        let plan = ClusterPlan { minima: None, ..plan.clone() };
-        let outcome = experiment.run(&plan);
-        let cause = Cause::from_outcome(&outcome).filter(|_| has_simulated_time(&outcome))?;
+    fn new(plan: &RunSpec, experiment: Experiment, options: &'a ShrinkOptions<'a>) -> Option<Self> {
+        let plan = RunSpec { minima: None, ..plan.clone() };
+        let outcome = experiment.execute(&plan);
+        let cause = Cause::from_result(&outcome).filter(|_| has_simulated_time(&outcome))?;
         // If an invariant inside the cluster breaks, the rest of the run does not matter.
         let run_options = RunOptions { until_breach: cause.check == "monitor", ..experiment.options() };
         let is_slow = experiment.system().traits().is_slow;
@@ -272,10 +280,10 @@ impl<'a> Shrinker<'a> {
     ///
     /// A sharded cluster is tried without replication first, because its picture then shows each group as one server. That must
     /// happen while the plan is large: such groups are faster, and the few coincidences of a small plan do not survive that.
-    fn run(mut self) -> (ClusterPlan, Cause, u64, bool) {
+    fn run(mut self) -> (RunSpec, Cause, u64, bool) {
         let original = (self.plan.clone(), self.timetable.clone());
         let (mut starts, mut results) = (sizes::without_replication(&self.plan), Vec::new());
-        let has_small = |results: &[ClusterPlan]| results.iter().any(|plan| PlanSize::from(plan).is_small());
+        let has_small = |results: &[RunSpec]| results.iter().any(|plan| PlanSize::from(plan).is_small());
         while results.len() < UNREPLICATED_STARTS
             && !has_small(&results)
             && let Some(position) = self.take_first(starts.clone())
@@ -292,7 +300,7 @@ impl<'a> Shrinker<'a> {
     }
 
     /// Shrinks the current plan in rounds, until one changes nothing.
-    fn minimized(&mut self) -> ClusterPlan {
+    fn minimized(&mut self) -> RunSpec {
         if self.is_slow {
             // The largest steps come first, and those that make runs shorter.
             let end_ms = self.plan.config.duration_ms.min(self.timetable.failed_ms + 1);
@@ -357,7 +365,7 @@ impl<'a> Shrinker<'a> {
     }
 
     /// Replaces the plan by the first candidate that still fails in the same way. Returns the candidate's position.
-    fn take_first(&mut self, candidates: Vec<ClusterPlan>) -> Option<usize> {
+    fn take_first(&mut self, candidates: Vec<RunSpec>) -> Option<usize> {
         let (position, plan, outcome) = self.candidates.first_failing(candidates)?;
         self.timetable = Timetable::new(&plan, &outcome);
         self.plan = plan;
@@ -366,7 +374,7 @@ impl<'a> Shrinker<'a> {
     }
 
     /// Repeats an edit as long as one of its variants still fails.
-    fn try_each(&mut self, edits: impl Fn(&ClusterPlan, &Timetable) -> Vec<ClusterPlan>) {
+    fn try_each(&mut self, edits: impl Fn(&RunSpec, &Timetable) -> Vec<RunSpec>) {
         while !self.candidates.is_exhausted() {
             let mut candidates = edits(&self.plan, &self.timetable);
             candidates.retain(|candidate| *candidate != self.plan);
@@ -380,8 +388,8 @@ impl<'a> Shrinker<'a> {
     /// variants of removing a piece.
     fn thin_out(
         &mut self,
-        count: impl Fn(&ClusterPlan) -> usize,
-        edit: impl Fn(&ClusterPlan, &Timetable, std::ops::Range<usize>) -> Vec<ClusterPlan>,
+        count: impl Fn(&RunSpec) -> usize,
+        edit: impl Fn(&RunSpec, &Timetable, std::ops::Range<usize>) -> Vec<RunSpec>,
         sizes: usize,
     ) {
         let mut piece = count(&self.plan).max(1);

@@ -1,16 +1,18 @@
 //! Writes a shrunk plan as a Rust test that replays it, to be copied into a test suite.
 
-use crate::experiment::ClusterPlan;
-use crate::store::plan_text;
+use crate::store::spec_text;
 
 use super::Cause;
+use squall_engine::trial::RunSpec;
+
+pub use crate::compat::shrinking::rust_test;
 
 /// Returns the source of a Rust test that replays the plan. The test passes once the plan no longer fails.
-pub fn rust_test(plan: &ClusterPlan, cause: &Cause) -> String {
+pub fn replay_test(plan: &RunSpec, cause: &Cause) -> String {
     let config = &plan.config;
     let name =
         format!("{}_{}_{}_{:#x}", config.workload, cause.check, config.mode, plan.seed).replace('-', "_");
-    let text = plan_text(plan);
+    let text = spec_text(plan);
     let marks = "#".repeat(3);
     assert!(!text.contains(&format!("\"{marks}")), "a plan cannot close the raw string that holds it");
     format!(

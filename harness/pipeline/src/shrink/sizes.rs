@@ -8,10 +8,9 @@ use std::collections::BTreeSet;
 use squall_model::protocols::Mode;
 use squall_workloads::Decide;
 
-use crate::experiment::ClusterPlan;
-use squall_engine::nemesis::{
-    Fault, PRIMARY_BACKUP_NODES_MIN, PartitionFault, PlannedFault, SHARDED_NODES_MIN,
-};
+use squall_engine::nemesis::{Disturbance, PlannedDisturbance};
+use squall_engine::nemesis::{Fault, PRIMARY_BACKUP_NODES_MIN, PartitionFault, SHARDED_NODES_MIN};
+use squall_engine::trial::RunSpec;
 
 use super::edits::{OPERATIONS_FEW, edited, steps, without_steps_at_same_times};
 use super::timetable::Timetable;
@@ -27,9 +26,9 @@ const PHASES: u64 = 6;
 
 /// Returns the plans, followed by copies with other random keys. Renumbered servers or clients change the random decisions
 /// in any case.
-fn and_with_other_keys(plans: Vec<ClusterPlan>) -> Vec<ClusterPlan> {
+fn and_with_other_keys(plans: Vec<RunSpec>) -> Vec<RunSpec> {
     let other = |nth: u64| {
-        let anew = move |plan: &ClusterPlan| ClusterPlan {
+        let anew = move |plan: &RunSpec| RunSpec {
             key: Decide::new(plan.key).derive("shrink.key", &[nth]).key,
             ..plan.clone()
         };
@@ -39,10 +38,11 @@ fn and_with_other_keys(plans: Vec<ClusterPlan>) -> Vec<ClusterPlan> {
 }
 
 /// Sets the number of clients to that of the scripts. A fault that cut off a removed client cuts off all clients instead.
-pub(super) fn fit_to_scripts(plan: &mut ClusterPlan) {
+pub(super) fn fit_to_scripts(plan: &mut RunSpec) {
     plan.config.clients = u32::try_from(plan.script.len()).expect("few clients");
     for fault in &mut plan.faults {
-        if let Fault::Partition(PartitionFault::ClientCut { clients, .. }) = &mut fault.fault
+        if let Disturbance::Common(Fault::Partition(PartitionFault::ClientCut { clients, .. })) =
+            &mut fault.fault
             && clients.iter().any(|client| *client >= plan.config.clients)
         {
             clients.clear();
@@ -51,7 +51,7 @@ pub(super) fn fit_to_scripts(plan: &mut ClusterPlan) {
 }
 
 /// Keeps only the first clients with all their operations, the smallest number first.
-pub(super) fn with_the_first_clients(plan: &ClusterPlan) -> Vec<ClusterPlan> {
+pub(super) fn with_the_first_clients(plan: &RunSpec) -> Vec<RunSpec> {
     let first = |clients: usize| {
         edited(plan, |plan| {
             plan.script.truncate(clients);
@@ -63,7 +63,7 @@ pub(super) fn with_the_first_clients(plan: &ClusterPlan) -> Vec<ClusterPlan> {
 }
 
 /// Removes one idle client. The last ones come first, because removing them renumbers no other client.
-pub(super) fn with_fewer_clients(plan: &ClusterPlan) -> Vec<ClusterPlan> {
+pub(super) fn with_fewer_clients(plan: &RunSpec) -> Vec<RunSpec> {
     if plan.script.len() <= CLIENTS_MIN {
         return Vec::new();
     }
@@ -78,20 +78,20 @@ pub(super) fn with_fewer_clients(plan: &ClusterPlan) -> Vec<ClusterPlan> {
 }
 
 /// Reduces the number of servers, the smallest number first. Faults of removed servers move to others.
-pub(super) fn with_fewer_nodes(plan: &ClusterPlan) -> Vec<ClusterPlan> {
-    if plan.config.mode == Mode::Single.name() {
+pub(super) fn with_fewer_nodes(plan: &RunSpec) -> Vec<RunSpec> {
+    if plan.config.mode.protocol() == Some(Mode::Single) {
         return Vec::new();
     }
     let smaller = |nodes: u32| with_nodes(plan, nodes);
-    if plan.config.mode == Mode::PrimaryBackup.name() {
+    if plan.config.mode.protocol() == Some(Mode::PrimaryBackup) {
         return and_with_other_keys((PRIMARY_BACKUP_NODES_MIN..plan.config.nodes).map(smaller).collect());
     }
     and_with_other_keys((1..plan.config.nodes).step_by(2).map(smaller).collect())
 }
 
 /// Returns copies of a plan with different keys, in which each group of a sharded cluster has a single replica.
-pub(super) fn without_replication(plan: &ClusterPlan) -> Vec<ClusterPlan> {
-    if plan.config.mode != Mode::Sharded.name() || plan.config.unreplicated {
+pub(super) fn without_replication(plan: &RunSpec) -> Vec<RunSpec> {
+    if plan.config.mode.protocol() != Some(Mode::Sharded) || plan.config.unreplicated {
         return Vec::new();
     }
     let plan = edited(plan, |plan| {
@@ -105,15 +105,17 @@ pub(super) fn without_replication(plan: &ClusterPlan) -> Vec<ClusterPlan> {
 }
 
 /// Sets the number of servers. Faults of removed servers move to others.
-pub(super) fn with_nodes(plan: &ClusterPlan, nodes: u32) -> ClusterPlan {
-    let struck = |fault: &PlannedFault| {
+pub(super) fn with_nodes(plan: &RunSpec, nodes: u32) -> RunSpec {
+    let struck = |fault: &PlannedDisturbance| {
         let mut value = serde_json::to_value(fault).expect("plain data");
         wrap(&mut value, &["server"], nodes);
         wrap(&mut value, &["follower"], (nodes - 1).max(1));
-        let mut moved: PlannedFault =
+        let mut moved: PlannedDisturbance =
             serde_json::from_value(value).expect("the same fault of another server");
         // Two servers may have become one, which can be on one side only.
-        if let Fault::Partition(PartitionFault::Split { left, right, .. }) = &mut moved.fault {
+        if let Disturbance::Common(Fault::Partition(PartitionFault::Split { left, right, .. })) =
+            &mut moved.fault
+        {
             let mut seen = BTreeSet::new();
             left.retain(|target| seen.insert(*target));
             right.retain(|target| seen.insert(*target));
@@ -145,7 +147,7 @@ fn wrap(value: &mut serde_json::Value, names: &[&str], count: u32) {
 }
 
 /// Removes one part of a step that consists of several operations.
-pub(super) fn with_shorter_steps(plan: &ClusterPlan) -> Vec<ClusterPlan> {
+pub(super) fn with_shorter_steps(plan: &RunSpec) -> Vec<RunSpec> {
     let mut plans = Vec::new();
     for (client, script) in plan.script.iter().enumerate() {
         for (at, step) in script.steps.iter().enumerate() {
@@ -162,10 +164,12 @@ pub(super) fn with_shorter_steps(plan: &ClusterPlan) -> Vec<ClusterPlan> {
 }
 
 /// Reduces the number of keys, the smallest number first. Steps on removed keys use others.
-pub(super) fn with_fewer_keys(plan: &ClusterPlan) -> Vec<ClusterPlan> {
+pub(super) fn with_fewer_keys(plan: &RunSpec) -> Vec<RunSpec> {
     let smaller = |keys: u32| {
         edited(plan, |plan| {
             plan.config.keys = keys;
+            let settings = &mut plan.config.workload_settings;
+            settings.write_once_from = settings.write_once_from.filter(|first| *first < keys);
             let steps = plan.script.iter_mut().flat_map(|script| &mut script.steps);
             steps.for_each(|step| wrap(&mut step.step, &["slot", "other"], keys));
         })
@@ -177,15 +181,15 @@ pub(super) fn with_fewer_keys(plan: &ClusterPlan) -> Vec<ClusterPlan> {
 ///
 /// The first variants keep all operations. The others remove operations in proportion, so that each snapshot is taken at
 /// the same time as before.
-pub(super) fn with_more_snapshots(plan: &ClusterPlan, timetable: &Timetable) -> Vec<ClusterPlan> {
+pub(super) fn with_more_snapshots(plan: &RunSpec, timetable: &Timetable) -> Vec<RunSpec> {
     let steps = steps(plan);
     if steps.len() <= OPERATIONS_FEW {
         return Vec::new();
     }
     let now = plan.config.compaction_slots;
-    let after = |slots, plan: &ClusterPlan| edited(plan, |plan| plan.config.compaction_slots = slots);
+    let after = |slots, plan: &RunSpec| edited(plan, |plan| plan.config.compaction_slots = slots);
     let powers = std::iter::successors(Some(1), |slots| Some(slots * 2));
-    let mut plans: Vec<ClusterPlan> =
+    let mut plans: Vec<RunSpec> =
         powers.take_while(|slots| *slots < now).map(|slots| after(slots, plan)).collect();
     let shares = [(1, 8), (1, 4), (1, 2), (3, 4), (7, 8)].map(|(part, of)| now * part / of);
     let fewer: BTreeSet<u64> =
@@ -203,7 +207,7 @@ pub(super) fn with_more_snapshots(plan: &ClusterPlan, timetable: &Timetable) -> 
 }
 
 /// Reduces the number of entries per message, the smallest number first, so that few operations need several messages.
-pub(super) fn with_smaller_batches(plan: &ClusterPlan) -> Vec<ClusterPlan> {
+pub(super) fn with_smaller_batches(plan: &RunSpec) -> Vec<RunSpec> {
     if steps(plan).len() <= OPERATIONS_FEW {
         return Vec::new();
     }
@@ -213,14 +217,14 @@ pub(super) fn with_smaller_batches(plan: &ClusterPlan) -> Vec<ClusterPlan> {
 }
 
 /// Sets the latency of all messages, or of all syncs, to one millisecond.
-pub(super) fn with_a_simpler_network(plan: &ClusterPlan) -> Vec<ClusterPlan> {
-    let network = |plan: &mut ClusterPlan| (plan.config.latency_min_ms, plan.config.latency_max_ms) = (1, 1);
-    let disk = |plan: &mut ClusterPlan| (plan.config.sync_min_ms, plan.config.sync_max_ms) = (1, 1);
+pub(super) fn with_a_simpler_network(plan: &RunSpec) -> Vec<RunSpec> {
+    let network = |plan: &mut RunSpec| (plan.config.latency_min_ms, plan.config.latency_max_ms) = (1, 1);
+    let disk = |plan: &mut RunSpec| (plan.config.sync_min_ms, plan.config.sync_max_ms) = (1, 1);
     vec![edited(plan, network), edited(plan, disk)]
 }
 
 /// Removes the idle time at the beginning, or half of it.
-pub(super) fn begun_earlier(plan: &ClusterPlan) -> Vec<ClusterPlan> {
+pub(super) fn begun_earlier(plan: &RunSpec) -> Vec<RunSpec> {
     let first_steps = plan.script.iter().filter_map(|script| script.steps.first());
     let waits = first_steps.map(|step| u64::from(step.pause_ms));
     let timed = plan.faults.iter().filter(|fault| fault.on.is_none());

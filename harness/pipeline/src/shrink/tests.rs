@@ -4,21 +4,21 @@ use super::*;
 use crate::experiment::tests::experiment;
 use squall_engine::nemesis::{in_words, read};
 
-fn failing(bug: &str, workload: &str, cause: Option<&str>) -> ClusterPlan {
+fn failing(bug: &str, workload: &str, cause: Option<&str>) -> RunSpec {
     let flags = format!("--workload {workload} --bug {bug} --duration 3s --simulator event-loop");
     let experiment = experiment(&flags);
-    let fails = |plan: &ClusterPlan| {
-        let found = Cause::from_outcome(&experiment.run(plan));
+    let fails = |plan: &RunSpec| {
+        let found = Cause::from_result(&experiment.execute(plan));
         found.is_some_and(|found| cause.is_none_or(|check| check == found.check))
     };
-    (0..100).map(|seed| experiment.plan(seed)).find(fails).expect("a bug that is soon found")
+    (0..100).map(|seed| experiment.spec(seed)).find(fails).expect("a bug that is soon found")
 }
 
 fn limits(jobs: usize, runs_max: u64) -> ShrinkOptions<'static> {
     ShrinkOptions { jobs, runs_max, should_stop: &|| false, on_progress: &|_, _| () }
 }
 
-fn shrink_it(plan: &ClusterPlan, limits: &ShrinkOptions<'_>) -> Option<Shrunk> {
+fn shrink_it(plan: &RunSpec, limits: &ShrinkOptions<'_>) -> Option<ShrunkPlan> {
     shrink(&Experiment::from_plan(plan).expect("it can be run"), plan, limits)
 }
 
@@ -27,7 +27,7 @@ fn a_shrunk_plan_fails_in_the_same_way_and_nothing_more_can_be_removed() {
     let plan = failing("no-deduplication", "append", Some("exactly-once"));
     let shrunk = shrink_it(&plan, &limits(2, RUNS_MAX)).expect("it fails");
     let (before, after) = (PlanSize::from(&plan), PlanSize::from(&shrunk.plan));
-    assert!(shrunk.is_minimal && shrunk.cause.occurs_in(&shrunk.outcome));
+    assert!(shrunk.is_minimal && shrunk.cause.is_in(&shrunk.outcome));
     assert_eq!(shrunk.cause.check, "exactly-once");
     assert!(before.operations > 100 && after.operations <= 6 && after.faults <= 3, "{before:?}, {after:?}");
     assert!(after.clients < before.clients && after.nodes < before.nodes, "{before:?}, {after:?}");
@@ -35,12 +35,12 @@ fn a_shrunk_plan_fails_in_the_same_way_and_nothing_more_can_be_removed() {
     let experiment = Experiment::from_plan(&shrunk.plan).expect("it can be run");
     for at in 0..shrunk.plan.faults.len() {
         let less = edits::without_faults(&shrunk.plan, at..at + 1);
-        assert!(!shrunk.cause.occurs_in(&experiment.run(&less)), "fault {at} is not needed");
+        assert!(!shrunk.cause.is_in(&experiment.execute(&less)), "fault {at} is not needed");
     }
     for at in 0..edits::steps(&shrunk.plan).len() {
         let timetable = Timetable::new(&shrunk.plan, &shrunk.outcome);
         for less in edits::without_steps(&shrunk.plan, &timetable, at..at + 1) {
-            assert!(!shrunk.cause.occurs_in(&experiment.run(&less)), "step {at} is not needed");
+            assert!(!shrunk.cause.is_in(&experiment.execute(&less)), "step {at} is not needed");
         }
     }
 }
@@ -72,10 +72,10 @@ fn a_plan_that_does_not_fail_is_not_shrunk() {
 #[test]
 fn removing_a_step_leaves_the_others_at_their_times() {
     let experiment = experiment("--nodes 3 --duration 600ms --nemesis none");
-    let plan = experiment.plan(1);
-    let table = Timetable::new(&plan, &experiment.run(&plan));
+    let plan = experiment.spec(1);
+    let table = Timetable::new(&plan, &experiment.execute(&plan));
     let less = edits::without_steps(&plan, &table, 0..1).remove(0);
-    let after = Timetable::new(&less, &experiment.run(&less));
+    let after = Timetable::new(&less, &experiment.execute(&less));
     assert_eq!(edits::steps(&plan)[0], (0, 0));
     assert_eq!(table.operations[0][1].invoked_ms, after.operations[0][0].invoked_ms);
 }
@@ -90,18 +90,18 @@ fn faults_of_removed_servers_and_clients_stay_possible() {
     for cut in cuts {
         let fault = format!(r#"{{"id":1,"at_ms":0,"for_ms":9,"fault":{cut}}}"#);
         let faults = vec![serde_json::from_str(&fault).expect("a fault")];
-        let plan = ClusterPlan { faults, ..experiment("--duration 100ms").plan(1) };
+        let plan = RunSpec { faults, ..experiment("--duration 100ms").plan(1) };
         let smaller = sizes::with_nodes(&sizes::with_the_first_clients(&plan)[0], 3);
         assert_eq!(smaller.check(), Ok(()), "{cut}");
     }
 }
 
 /// Returns a valid plan of many operations, with the times of its run.
-fn long_plan() -> (ClusterPlan, Timetable) {
+fn long_plan() -> (RunSpec, Timetable) {
     let experiment = experiment("--nodes 3 --duration 1500ms --nemesis none --simulator event-loop");
-    let mut plan = experiment.plan(1);
+    let mut plan = experiment.spec(1);
     (plan.config.compaction_slots, plan.config.batch_entries) = (30, 256);
-    let table = Timetable::new(&plan, &experiment.run(&plan));
+    let table = Timetable::new(&plan, &experiment.execute(&plan));
     (edits::without_idle_steps(&plan, &table), table)
 }
 
@@ -111,7 +111,7 @@ fn snapshots_become_more_frequent_as_operations_are_removed() {
     let all = edits::steps(&plan).len();
     let plans = sizes::with_more_snapshots(&plan, &table);
     assert!(plans.iter().all(|less| less.config.compaction_slots < 30));
-    let halves: Vec<&ClusterPlan> = plans.iter().filter(|less| less.config.compaction_slots == 15).collect();
+    let halves: Vec<&RunSpec> = plans.iter().filter(|less| less.config.compaction_slots == 15).collect();
     assert!(!halves.is_empty());
     for half in halves {
         let left = edits::steps(half).len();
@@ -120,7 +120,7 @@ fn snapshots_become_more_frequent_as_operations_are_removed() {
     // The remaining operations keep their times.
     let fewest = plans.last().expect("there are some");
     let after = Timetable::new(fewest, &Experiment::from_plan(fewest).expect("possible").run(fewest));
-    let invoked = |table: &Timetable, plan: &ClusterPlan, (client, at): (usize, usize)| {
+    let invoked = |table: &Timetable, plan: &RunSpec, (client, at): (usize, usize)| {
         (plan.script[client].steps[at].id, table.operations[client][at].invoked_ms)
     };
     let before: Vec<_> = edits::steps(&plan).into_iter().map(|step| invoked(&table, &plan, step)).collect();
@@ -149,9 +149,8 @@ fn edits_for_long_plans_leave_short_ones_unchanged() {
 fn shrunk_faults(mode: &str, bug: &str, faults: &str) -> String {
     let flags = format!("--mode {mode} --workload append --bug {bug} --duration 2s --simulator event-loop");
     let experiment = experiment(&flags);
-    let written =
-        |seed| ClusterPlan { faults: read(faults).expect("faults").faults, ..experiment.plan(seed) };
-    let fails = |plan: &ClusterPlan| Cause::from_outcome(&experiment.run(plan)).is_some();
+    let written = |seed| RunSpec { faults: read(faults).expect("faults").faults, ..experiment.spec(seed) };
+    let fails = |plan: &RunSpec| Cause::from_result(&experiment.execute(plan)).is_some();
     let plan = (0..40).map(written).find(fails).expect("a bug that is soon found");
     let shrunk = shrink_it(&plan, &limits(2, RUNS_MAX)).expect("it fails");
     assert!(

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::experiment::ClusterPlan;
 use squall_engine::nemesis::FaultId;
-use squall_engine::trial::{Actor, Outcome, RunPhase};
+use squall_engine::trial::{Actor, RunPhase};
+use squall_engine::trial::{RunResult, RunSpec};
 
 /// The times of an operation, in milliseconds from the start of the chaos phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(super) struct Timetable {
 
 impl Timetable {
     /// Reads the times of operations and faults from a run of the plan.
-    pub(super) fn new(plan: &ClusterPlan, outcome: &Outcome) -> Self {
+    pub(super) fn new(plan: &RunSpec, outcome: &RunResult) -> Self {
         let start_ns = |phase: RunPhase| {
             let found = outcome.phases.iter().find(|(known, _)| *known == phase);
             found.map(|(_, at_us)| at_us * 1_000)
@@ -47,7 +47,7 @@ impl Timetable {
         let fired = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
         let fired_ms = |start_us: u64| (start_us * 1_000).saturating_sub(chaos_ns) / 1_000_000;
         let fired_ms = fired.map(|fault| (fault.id, fired_ms(fault.start_us))).collect();
-        let proving = outcome.violations.first().map_or(&[][..], |first| &first.operations);
+        let proving = outcome.first_violation().map_or(&[][..], |first| &first.operations);
         let (mut proof, mut invoked) = (Vec::new(), 0);
         for line in &outcome.lines {
             let Actor::Process(process) = line.process else { continue };

@@ -7,16 +7,16 @@ use std::collections::BTreeMap;
 
 use squall_checker::Verdict;
 
-use crate::experiment::{ClusterPlan, Experiment};
+use crate::experiment::Experiment;
 use crate::story::{
-    add_telling_lines, calls_of_clients, difference, events, fault_in_words, with_clients_named,
+    calls_of_clients, difference, fault_in_words, find_story_against, run_events, with_clients_named,
 };
+use squall_engine::facts::TraceStep;
 use squall_engine::sim::LostMessage;
-use squall_engine::trial::{
-    MAELSTROM_MODE, NearestRun, Need, Outcome, RunPhase, SERVERS_MODE, Story, Variations, Window,
-};
+use squall_engine::trial::{NearestRun, Need, RunPhase, Story, Variations, Window};
+use squall_engine::trial::{RunResult, RunSpec};
 
-use super::Shrunk;
+use super::ShrunkPlan;
 use super::edits::{edited, steps, without_faults, without_steps};
 use super::timetable::Timetable;
 
@@ -34,7 +34,7 @@ const MESSAGES_MAX: usize = 12;
 const DIFFERENT_EVENTS_MAX: usize = 60;
 
 /// The name of a file, and the plan with one thing changed that it holds.
-pub type ChangedPlan = (String, ClusterPlan);
+pub type PlanVariant = (String, RunSpec);
 
 /// A time in a plan that can be moved.
 #[derive(Clone, Copy)]
@@ -49,7 +49,7 @@ enum Time {
 
 impl Time {
     /// Returns the plan with this time moved, or `None` if it cannot move that far.
-    fn moved(self, plan: &ClusterPlan, by_ms: i32) -> Option<ClusterPlan> {
+    fn moved(self, plan: &RunSpec, by_ms: i32) -> Option<RunSpec> {
         let (mut plan, wide_ms) = (plan.clone(), i64::from(by_ms));
         match self {
             Self::Beginning(index) => {
@@ -74,7 +74,7 @@ impl Time {
 
 /// Runs changed copies of a shrunk plan, and keeps those that show something.
 pub(super) struct Variator<'a> {
-    shrunk: &'a Shrunk,
+    shrunk: &'a ShrunkPlan,
     experiment: Experiment,
     should_stop: &'a dyn Fn() -> bool,
     timetable: Timetable,
@@ -82,21 +82,27 @@ pub(super) struct Variator<'a> {
     chaos_ms: u64,
     runs_max: usize,
     runs: u64,
-    kept: Vec<ChangedPlan>,
+    kept: Vec<PlanVariant>,
     /// The passing plans that have all operations: the change in words, and the position among those that are kept.
     passing: Vec<(String, usize)>,
 }
 
 impl<'a> Variator<'a> {
-    pub(super) fn new(shrunk: &'a Shrunk, experiment: Experiment, should_stop: &'a dyn Fn() -> bool) -> Self {
+    pub(super) fn new(
+        shrunk: &'a ShrunkPlan,
+        experiment: Experiment,
+        should_stop: &'a dyn Fn() -> bool,
+    ) -> Self {
         let chaos = shrunk.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Chaos);
         Self {
             timetable: Timetable::new(&shrunk.plan, &shrunk.outcome),
             chaos_ms: chaos.map_or(0, |(_, at_us)| at_us / 1_000),
-            runs_max: match shrunk.plan.config.mode.as_str() {
-                MAELSTROM_MODE | SERVERS_MODE => PROGRAM_RUNS_MAX,
-                _ if experiment.system().traits().is_slow => SLOW_RUNS_MAX,
-                _ => RUNS_MAX,
+            runs_max: if shrunk.plan.config.mode.nodes().has_programs {
+                PROGRAM_RUNS_MAX
+            } else if experiment.system().traits().is_slow {
+                SLOW_RUNS_MAX
+            } else {
+                RUNS_MAX
             },
             shrunk,
             experiment,
@@ -108,7 +114,7 @@ impl<'a> Variator<'a> {
     }
 
     /// Adds to a story what its failure needs. Returns the plans that show it.
-    pub(super) fn complete(mut self, story: &mut Story) -> Vec<ChangedPlan> {
+    pub(super) fn complete(mut self, story: &mut Story) -> Vec<PlanVariant> {
         story.needs = self.needed_faults();
         story.needs.extend(self.needed_operations());
         let times = self.times();
@@ -117,21 +123,26 @@ impl<'a> Variator<'a> {
         let failed_us = story.steps.last().map_or(u64::MAX, |step| step.at_us);
         let of_messages = self.needed_messages(failed_us);
         let (nearest, passing) = self.nearest().unzip();
-        passing.iter().for_each(|passing| add_telling_lines(story, &self.shrunk.outcome, Some(passing)));
+        let ShrunkPlan { plan, outcome, .. } = self.shrunk;
+        if let Some(compared) =
+            passing.and_then(|passing| find_story_against(&plan.config, outcome, Some(&passing)))
+        {
+            story.steps = compared.steps;
+        }
         let variations = Variations { runs: self.runs, windows, nearest, ..of_messages };
         story.variations = Some(variations).filter(|variations| variations.runs > 0);
         self.kept
     }
 
     /// Runs a plan. Returns `None` if it cannot run, or the time limit is reached.
-    fn run(&mut self, plan: &ClusterPlan) -> Option<Outcome> {
-        let experiment = self.experiment.for_plan(plan).ok().filter(|_| !(self.should_stop)())?;
+    fn run(&mut self, plan: &RunSpec) -> Option<RunResult> {
+        let experiment = self.experiment.for_spec(plan).ok().filter(|_| !(self.should_stop)())?;
         self.runs += 1;
-        Some(experiment.run(plan))
+        Some(experiment.execute(plan))
     }
 
     /// Keeps a plan, and returns the name of its file. `change` describes it if it may be the nearest passing one.
-    fn keep(&mut self, prefix: &str, plan: ClusterPlan, change: Option<String>) -> String {
+    fn keep(&mut self, prefix: &str, plan: RunSpec, change: Option<String>) -> String {
         let number = self.kept.iter().filter(|(name, _)| name.starts_with(prefix)).count() + 1;
         let name = format!("{prefix}-{number}.json");
         self.passing.extend(change.map(|change| (change, self.kept.len())));
@@ -140,15 +151,17 @@ impl<'a> Variator<'a> {
     }
 
     /// Returns a need with this text if the plan without it passes.
-    fn need(&mut self, text: String, without: ClusterPlan, change: Option<String>) -> Option<Need> {
+    fn need(&mut self, text: String, without: RunSpec, change: Option<String>) -> Option<Need> {
         self.run(&without).filter(passes).map(|_| Need { text, plan: self.keep("without", without, change) })
     }
 
     fn needed_faults(&mut self) -> Vec<Need> {
-        let Shrunk { plan, outcome, .. } = self.shrunk;
+        let ShrunkPlan { plan, outcome, .. } = self.shrunk;
         let need = |index: usize| {
-            let text =
-                fault_in_words(outcome.faults.iter().find(|record| record.id == plan.faults[index].id)?);
+            let text = fault_in_words(
+                outcome.faults.iter().find(|record| record.id == plan.faults[index].id)?,
+                &outcome.nodes,
+            );
             let change = format!("this fault is left out: {text}");
             self.need(text, without_faults(plan, index..index + 1), Some(change))
         };
@@ -156,7 +169,7 @@ impl<'a> Variator<'a> {
     }
 
     fn needed_operations(&mut self) -> Vec<Need> {
-        let Shrunk { plan, outcome, .. } = self.shrunk;
+        let ShrunkPlan { plan, outcome, .. } = self.shrunk;
         let (calls, should_stop) = (calls_of_clients(&plan.config, outcome), self.should_stop);
         let need = |(index, (client, position)): (usize, (usize, usize))| {
             let text = format!("{} of client {client}", calls.get(client)?.get(position)?);
@@ -168,16 +181,17 @@ impl<'a> Variator<'a> {
 
     /// Loses each message that was sent before the failure, the last one first.
     fn needed_messages(&mut self, failed_us: u64) -> Variations {
-        let Shrunk { plan, outcome, .. } = self.shrunk;
+        let ShrunkPlan { plan, outcome, .. } = self.shrunk;
         let (mut counts, mut sent) = (BTreeMap::new(), Vec::new());
         let times = self.chaos_ms * 1_000..=failed_us;
-        for entry in outcome.trace.iter().filter(|entry| entry.what == "send" && times.contains(&entry.time))
+        for entry in
+            outcome.trace.iter().filter(|entry| entry.what == TraceStep::Send && times.contains(&entry.time))
         {
             let (at_ms, from, to) =
                 (entry.time / 1_000, entry.node.clone(), entry.peer.clone().unwrap_or_default());
-            let count = counts.entry((at_ms, entry.kind, &entry.node, &entry.peer)).or_insert(0);
+            let count = counts.entry((at_ms, &entry.kind, &entry.node, &entry.peer)).or_insert(0);
             if !entry.arrivals.is_empty() {
-                sent.push(LostMessage { at_ms, kind: entry.kind.into(), from, to, earlier: *count });
+                sent.push(LostMessage { at_ms, kind: entry.kind.to_string(), from, to, earlier: *count });
             }
             *count += 1;
         }
@@ -207,7 +221,7 @@ impl<'a> Variator<'a> {
 
     /// Lists the times of the plan, each with its event in words and its value from the start of the chaos phase.
     fn times(&self) -> Vec<(Time, String, u64)> {
-        let Shrunk { plan, outcome, .. } = self.shrunk;
+        let ShrunkPlan { plan, outcome, .. } = self.shrunk;
         let mut times = Vec::new();
         for (index, fault) in plan.faults.iter().enumerate().filter(|(_, fault)| fault.on.is_none()) {
             let Some(record) = outcome.faults.iter().find(|record| record.id == fault.id) else { continue };
@@ -244,7 +258,7 @@ impl<'a> Variator<'a> {
             for by_ms in (1..).take(count) {
                 let Some(moved) = time.moved(plan, sign * by_ms) else { break };
                 let Some(outcome) = self.run(&moved) else { break };
-                if !self.shrunk.cause.occurs_in(&outcome) {
+                if !self.shrunk.cause.is_in(&outcome) {
                     let change = passes(&outcome).then(|| format!("{event} {by_ms} ms {side}"));
                     return (failing_ms, Some(self.keep(side, moved, change)));
                 }
@@ -259,17 +273,17 @@ impl<'a> Variator<'a> {
     }
 
     /// Returns the passing run with the fewest different events, and its record. The first one is run even after the limit.
-    fn nearest(&self) -> Option<(NearestRun, Outcome)> {
-        let failing = events(&self.shrunk.plan.config, &self.shrunk.outcome);
+    fn nearest(&self) -> Option<(NearestRun, RunResult)> {
+        let failing = run_events(&self.shrunk.plan.config, &self.shrunk.outcome);
         let compared = |(nth, (change, position)): (usize, &(String, usize))| {
             let (name, plan) = &self.kept[*position];
             let outcome = self
                 .experiment
-                .for_plan(plan)
+                .for_spec(plan)
                 .ok()
                 .filter(|_| nth == 0 || !(self.should_stop)())?
-                .run_traced(plan);
-            let difference = difference(&failing, &events(&plan.config, &outcome), DIFFERENT_EVENTS_MAX);
+                .execute_traced(plan);
+            let difference = difference(&failing, &run_events(&plan.config, &outcome), DIFFERENT_EVENTS_MAX);
             Some((NearestRun { change: change.clone(), plan: name.clone(), difference }, outcome))
         };
         self.passing
@@ -282,6 +296,6 @@ impl<'a> Variator<'a> {
 }
 
 /// Returns true if a run has no violation, and every check came to an end.
-fn passes(outcome: &Outcome) -> bool {
-    outcome.verdict <= Verdict::Vacuous
+fn passes(outcome: &RunResult) -> bool {
+    outcome.verdict() <= Verdict::Vacuous
 }

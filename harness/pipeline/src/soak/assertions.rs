@@ -1,57 +1,15 @@
 //! The assertions that programs must meet at least once in a soak, in any seed.
-//!
-//! The line of a seed has a remark for each assertion that it has not met, and one with short digests of those that it has. So a
-//! resumed or merged soak finds the same ones.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::Hasher;
 
-use siphasher::sip::SipHasher13;
 use squall_checker::Verdict;
-use squall_programs::ASSERTION_CHECK;
-
-use squall_engine::trial::Outcome;
-use squall_engine::trial::run_summary::pluralize;
 
 use super::statistics::SoakSummary;
-
-/// The beginning of the remark that lists the met assertions.
-const MET: &str = "assertions that were met:";
-/// The beginning of the remark of a soak that fails for its assertions.
-const REQUIRED: &str = "--require-assertions fails this soak: ";
-/// The largest number of unmet assertions in a line, and of characters of each.
-const UNMET_MAX: usize = 1_000;
-const NAME_MAX: usize = 300;
+use crate::compat::assertion_remarks::{Remark, required};
 
 /// Returns true for a remark about the assertions of a seed.
 pub(super) fn is_about_assertions(remark: &str) -> bool {
-    remark.starts_with(ASSERTION_CHECK) || remark.starts_with(MET)
-}
-
-/// Splits the remark about an unmet assertion into its name, which ends with a quote, and what is missing.
-fn split(remark: &str) -> Option<(&str, &str)> {
-    let end = remark.rfind('"').filter(|_| remark.starts_with(ASSERTION_CHECK))?;
-    Some((&remark[..=end], remark[end + 1..].trim_start()))
-}
-
-fn digest(name: &str) -> String {
-    let mut hasher = SipHasher13::new();
-    hasher.write(name.as_bytes());
-    format!("{:012x}", hasher.finish() >> 16)
-}
-
-/// Returns the remarks about the assertions of a run, for the line of its seed.
-pub(super) fn remarks(outcome: &Outcome) -> Vec<String> {
-    let (mut unmet, mut met) = (Vec::new(), String::new());
-    for check in outcome.checks.iter().filter(|check| check.check.starts_with(ASSERTION_CHECK)) {
-        let end = check.check.char_indices().nth(NAME_MAX);
-        let name = end.map_or_else(|| check.check.clone(), |(end, _)| format!("{}…\"", &check.check[..end]));
-        match &check.reason {
-            Some(missing) => unmet.push(format!("{name} {missing}")),
-            None => met += &format!(" {}", digest(&name)),
-        }
-    }
-    unmet.into_iter().take(UNMET_MAX).chain((!met.is_empty()).then(|| format!("{MET}{met}"))).collect()
+    Remark::read(remark) != Remark::Other
 }
 
 /// The assertions of all seeds so far.
@@ -65,9 +23,11 @@ pub(super) struct AssertionTally {
 impl AssertionTally {
     pub(super) fn add(&mut self, remarks: &[String]) {
         for remark in remarks {
-            self.unmet.extend(split(remark).map(|(name, _)| (digest(name), remark.clone())));
-            self.met
-                .extend(remark.strip_prefix(MET).unwrap_or_default().split_whitespace().map(str::to_owned));
+            match Remark::read(remark) {
+                Remark::Unmet { digest, .. } => drop(self.unmet.insert(digest, remark.clone())),
+                Remark::Met { digests } => self.met.extend(digests.into_iter().map(str::to_owned)),
+                Remark::Required | Remark::Other => {}
+            }
         }
     }
 
@@ -84,35 +44,43 @@ impl AssertionTally {
 impl SoakSummary {
     /// Returns the assertions that no seed has met: the name of each, and what is missing.
     pub(crate) fn unmet_assertions(&self) -> Vec<(&str, &str)> {
-        self.common_remarks.iter().filter_map(|remark| split(remark)).collect()
+        let unmet = |remark| {
+            if let Remark::Unmet { name, missing, .. } = remark { Some((name, missing)) } else { None }
+        };
+        self.common_remarks.iter().map(|remark| Remark::read(remark)).filter_map(unmet).collect()
     }
 
     /// Makes the soak invalid if no seed has met one of the assertions.
     pub fn require_assertions(&mut self) {
         let count = self.unmet_assertions().len() as u64;
         if count > 0 {
-            self.common_remarks.push(format!("{REQUIRED}no seed met {}", pluralize(count, "assertion")));
+            self.common_remarks.push(required(count));
             (self.verdict, self.failure_probability_max) = (Verdict::Invalid, None);
         }
     }
 
     /// Returns true if the soak fails for assertions that no seed has met.
     pub fn fails_for_assertions(&self) -> bool {
-        self.common_remarks.iter().any(|remark| remark.starts_with(REQUIRED))
+        self.common_remarks.iter().any(|remark| Remark::read(remark) == Remark::Required)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use squall_engine::facts::{Assertion, Unmet};
+
     use super::*;
+    use crate::compat::assertion_remarks::of_seed;
 
     #[test]
     fn an_assertion_is_met_if_any_seed_meets_it() {
-        let [a, b] = ["a", "b"].map(|name| format!("{ASSERTION_CHECK}{name:?}"));
+        let assertion = |message: &str, unmet| Assertion { message: message.into(), unmet };
         let mut tally = AssertionTally::default();
-        tally.add(&[format!("{a} never held"), format!("{b} was never reached")]);
+        tally.add(&of_seed(
+            [assertion("a", Some(Unmet::NeverHeld)), assertion("b", Some(Unmet::NeverReached))].iter(),
+        ));
         tally.add(&[]);
-        tally.add(&[format!("{MET} {}", digest(&a))]);
-        assert_eq!(tally.unmet(), [&format!("{b} was never reached")].into());
+        tally.add(&of_seed([assertion("a", None)].iter()));
+        assert_eq!(tally.unmet(), [&"the assertion \"b\" was never reached".to_owned()].into());
     }
 }

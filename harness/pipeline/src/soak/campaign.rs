@@ -2,11 +2,10 @@
 //!
 //! The seed alone picks the experiment, so that shares, resumed soaks and `squall run --seed` agree.
 
+use squall_engine::built_in::built_in_workloads;
 use squall_workloads::Decide;
 
-use crate::experiment::{
-    Experiment, ExperimentConfig, ExperimentError, MODES, TestedSystem, cluster_workloads,
-};
+use crate::experiment::{Experiment, ExperimentConfig, ExperimentError, MODES, TestedSystem};
 
 /// The name that stands for every mode or every workload.
 pub const ALL: &str = "all";
@@ -52,7 +51,7 @@ impl Campaign {
         };
         let modes = names(&requested.mode, MODES.iter().map(|(_, name, _)| *name).collect());
         let workloads =
-            names(&requested.workload, cluster_workloads().iter().map(|(_, name, _)| *name).collect());
+            names(&requested.workload, built_in_workloads().iter().map(|(_, name, _)| *name).collect());
         let is_single = modes.len() * workloads.len() == 1;
         let mut experiments = Vec::new();
         let mut first_error = None;
@@ -97,13 +96,13 @@ mod tests {
         let campaign = campaign("--mode all").expect("possible");
         let mut seen = std::collections::BTreeSet::new();
         for seed in 0..1_000 {
-            let config = campaign.experiment_for(seed).experiment.config();
+            let config = campaign.experiment_for(seed).experiment.settings();
             seen.insert((config.mode.clone(), config.workload.clone()));
         }
         for (_, mode, _) in MODES {
             assert!(seen.iter().any(|(known, _)| known == mode), "{mode} is never drawn");
         }
-        for (_, workload, _) in cluster_workloads() {
+        for (_, workload, _) in built_in_workloads() {
             assert!(seen.iter().any(|(_, known)| known == workload), "{workload} is never drawn");
         }
         assert_eq!(seen.len(), campaign.experiments.len());
@@ -112,7 +111,7 @@ mod tests {
     #[test]
     fn impossible_combinations_are_left_out_and_impossible_requests_are_refused() {
         let paxos_only = campaign("--mode all --bug quorum-of-half").expect("possible");
-        assert!(paxos_only.experiments.iter().all(|one| one.experiment.config().mode == "paxos"));
+        assert!(paxos_only.experiments.iter().all(|one| one.experiment.settings().mode == "paxos"));
         let error = campaign("--mode all --clients 0").expect_err("no clients").to_string();
         assert!(error.contains("clients is 0"), "{error}");
         assert!(campaign("--mode nowhere").is_err());

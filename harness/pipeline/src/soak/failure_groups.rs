@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::experiment::ClusterPlan;
 use crate::shrink::PlanSize;
+use squall_engine::trial::RunSpec;
 use squall_engine::trial::Story;
 
 use super::seed_line::SeedLine;
@@ -148,7 +149,7 @@ impl FailureTally {
                 is_known: false,
                 check: seeds.first[0].check.clone(),
                 kind: seeds.first[0].kind.clone(),
-                faults: easiest.and_then(|failure| failure.shrunk.as_ref()).map(kinds),
+                faults: easiest.and_then(|failure| failure.shrunk.clone()).map(|plan| kinds(&plan.into())),
                 seeds: seeds.count,
                 first_seeds: seeds.first.iter().map(|failure| failure.seed).collect(),
                 example: easiest.map(example),
@@ -160,7 +161,7 @@ impl FailureTally {
 }
 
 /// Returns the kinds of fault in a plan, sorted and without repetition.
-fn kinds(plan: &ClusterPlan) -> Vec<String> {
+fn kinds(plan: &RunSpec) -> Vec<String> {
     let mut kinds: Vec<String> = plan.faults.iter().map(|fault| fault.fault.name().to_owned()).collect();
     kinds.sort();
     kinds.dedup();
@@ -194,8 +195,8 @@ mod tests {
 
     fn line(seed: u64, kind: &str) -> SeedLine {
         let experiment = experiment("--clients 2 --ops 2");
-        let outcome = experiment.run(&experiment.plan(1));
-        let mut run = RunLine::new(experiment.config(), seed, &outcome, 1, String::new());
+        let outcome = experiment.execute(&experiment.spec(1));
+        let mut run = RunLine::from_result(experiment.settings(), seed, &outcome, 1, String::new());
         run.verdict = Verdict::Invalid;
         run.violations = vec![ViolationLine {
             check: "linearizable".into(),

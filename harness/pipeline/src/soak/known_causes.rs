@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use crate::story::name_of_violation;
-use squall_engine::trial::{MAELSTROM_MODE, SERVERS_MODE};
 
 use super::failure_groups::FailureGroup;
+use squall_engine::trial::SystemMode;
 
 /// The largest number of wrong letters in a line for which the cause of a failure is suggested.
 const TYPOS_MAX: usize = 3;
@@ -64,7 +64,7 @@ impl KnownCauses {
 
 /// Returns the folded titles of a group. A cause in programs is also known by its violation, such as `missed-write`.
 fn titles(group: &FailureGroup) -> Vec<String> {
-    let has_programs = [SERVERS_MODE, MAELSTROM_MODE].contains(&group.mode.as_str());
+    let has_programs = SystemMode::from_name(&group.mode).nodes().has_programs;
     let of_violation = format!("{} {}", group.mode, name_of_violation(&group.check, &group.kind));
     [group.title()]
         .into_iter()

@@ -26,9 +26,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::clocks::{Stopwatch, thread_cpu_time, thread_cpu_us_since};
-use crate::story::tell;
-use squall_engine::trial::Outcome;
+use crate::story::find_story;
 use squall_engine::trial::record::RunLine;
+use squall_engine::trial::{RunResult, RunSpec};
 
 pub use campaign::{ALL, Campaign, CampaignExperiment};
 pub use config::SoakConfig;
@@ -50,6 +50,8 @@ pub use workers::{in_parallel, in_parallel_until, map_in_parallel, panic_message
 
 #[doc(hidden)]
 pub use crate::compat::names::in_soak::*;
+#[doc(hidden)]
+pub use crate::compat::soaks::{SeedReport, run_seeds};
 #[doc(hidden)]
 pub use crate::experiment::ClusterPlan;
 
@@ -80,11 +82,11 @@ pub struct SoakSettings {
 
 /// The result of running one seed.
 #[derive(Clone, Debug)]
-pub struct SeedReport {
+pub struct SeedResult {
     /// The line that `seeds.jsonl` gets for the seed.
     pub line: SeedLine,
     /// The plan and the full recording, if the run failed and the quota admits it.
-    pub failure: Option<Box<(ClusterPlan, Outcome)>>,
+    pub failure: Option<Box<(RunSpec, RunResult)>>,
 }
 
 /// A panic of Squall itself on a worker thread, which ends a soak or a measurement early.
@@ -103,11 +105,11 @@ pub struct Panicked {
 /// # Errors
 ///
 /// Returns the first error of `take`, or a panic of Squall itself.
-pub fn run_seeds<E: From<Panicked>>(
+pub fn soak_seeds<E: From<Panicked>>(
     settings: SoakSettings,
     should_stop: impl Fn() -> bool + Send + Sync + 'static,
     is_interrupted: &dyn Fn() -> bool,
-    take: &mut dyn FnMut(SeedReport) -> Result<(), E>,
+    take: &mut dyn FnMut(SeedResult) -> Result<(), E>,
 ) -> Result<(), E> {
     let jobs = settings.jobs;
     assert!(jobs <= JOBS_MAX, "a soak has at most {JOBS_MAX} threads");
@@ -131,21 +133,21 @@ fn next_seed(settings: &SoakSettings, next: &AtomicU64) -> Option<u64> {
     }
 }
 
-fn run_seed(settings: &SoakSettings, seed: u64) -> SeedReport {
+fn run_seed(settings: &SoakSettings, seed: u64) -> SeedResult {
     let CampaignExperiment { experiment, flags } = settings.campaign.experiment_for(seed);
     let (stopwatch, cpu_began) = (Stopwatch::start(), thread_cpu_time());
-    let plan = experiment.plan(seed);
-    let outcome = experiment.run(&plan);
+    let plan = experiment.spec(seed);
+    let outcome = experiment.execute(&plan);
     let cpu_us = thread_cpu_us_since(cpu_began);
     let replay = experiment.system().invocation().command(&format!("run{flags} --seed {seed}"));
-    let run = RunLine::new(experiment.config(), seed, &outcome, stopwatch.wall_ms(), replay);
-    let mut report = SeedReport { line: SeedLine::new(run, &outcome, cpu_us), failure: None };
+    let run = RunLine::from_result(experiment.settings(), seed, &outcome, stopwatch.wall_ms(), replay);
+    let mut report = SeedResult { line: SeedLine::from_result(run, &outcome, cpu_us), failure: None };
     let (recorded, difference) = experiment.confirm(&plan, outcome, settings.check_determinism);
     if let Some(difference) = difference {
         report.line.note_difference(&difference.to_string());
     }
     if report.line.cause().is_some() {
-        report.line.story_name = tell(&plan.config, &recorded).map(|story| story.name);
+        report.line.story_name = find_story(&plan.config, &recorded).map(|story| story.name);
         let is_stored = report.line.cause().is_some_and(|cause| settings.quota.grant(&cause));
         report.failure = is_stored.then(|| Box::new((plan, recorded)));
     }
@@ -161,7 +163,7 @@ mod tests {
         jobs: usize,
         seeds: &Seeds,
         finished: &FinishedSeeds,
-        take: &mut dyn FnMut(SeedReport) -> Result<(), E>,
+        take: &mut dyn FnMut(SeedResult) -> Result<(), E>,
     ) -> Result<(), E> {
         let requested = requested("--nodes 3 --clients 3 --duration 300ms --bug no-deduplication");
         let settings = SoakSettings {
@@ -172,13 +174,13 @@ mod tests {
             check_determinism: true,
             quota: FailureQuota::default(),
         };
-        run_seeds(settings, || false, &|| false, take)
+        soak_seeds(settings, || false, &|| false, take)
     }
 
     /// Runs a small soak and returns its lines, without measured times, in the order of their seeds.
     fn lines(jobs: usize, seeds: &Seeds, finished: &FinishedSeeds) -> Vec<SeedLine> {
         let mut lines = Vec::new();
-        let mut take = |SeedReport { mut line, .. }| {
+        let mut take = |SeedResult { mut line, .. }| {
             assert_eq!(line.differs, None);
             (line.run.elapsed_ms, line.cpu_us) = (0, 0);
             lines.push(line);

@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use squall_checker::Verdict;
 
+use crate::compat::assertion_remarks;
 use crate::shrink::Cause;
+use squall_engine::trial::Recovery;
+use squall_engine::trial::RunResult;
 use squall_engine::trial::record::{FaultCounts, RunLine};
-use squall_engine::trial::{Outcome, Recovery, recoveries};
 
-use super::assertions;
 use super::reached_events::ReachedEvents;
 
 /// The largest number of violations that a line keeps.
@@ -55,25 +56,21 @@ pub struct SeedLine {
 
 impl SeedLine {
     /// Creates the line of a run. Long lists and texts are cut off.
-    pub fn new(mut run: RunLine, outcome: &Outcome, cpu_us: u64) -> Self {
+    pub fn from_result(mut run: RunLine, outcome: &RunResult, cpu_us: u64) -> Self {
         run.violations.truncate(VIOLATIONS_MAX);
         for violation in &mut run.violations {
             violation.cycle = None;
             violation.operations.truncate(OPERATIONS_MAX);
             violation.message = sentence(&violation.message);
         }
-        let remarks = outcome.remarks.iter().filter(|remark| !assertions::is_about_assertions(remark));
-        let remarks = remarks
-            .take(REMARKS_MAX)
-            .map(|remark| sentence(remark))
-            .chain(assertions::remarks(outcome))
-            .collect();
+        let notes = outcome.findings.notes().into_iter().take(REMARKS_MAX).map(|note| sentence(&note));
+        let remarks = notes.chain(assertion_remarks::of_seed(outcome.findings.assertions())).collect();
         Self {
             run,
             cpu_us,
             families: families(outcome),
             recovery_us: outcome.recovery_us,
-            healings: recoveries(outcome),
+            healings: outcome.recoveries(),
             reached: ReachedEvents::from(&outcome.coverage),
             outside_model: outcome.outside_model,
             remarks,
@@ -108,7 +105,7 @@ fn sentence(text: &str) -> String {
     }
 }
 
-fn families(outcome: &Outcome) -> BTreeMap<String, FaultCounts> {
+fn families(outcome: &RunResult) -> BTreeMap<String, FaultCounts> {
     let mut families: BTreeMap<String, FaultCounts> = BTreeMap::new();
     for fault in outcome.faults.iter().filter(|fault| fault.withheld.is_none()) {
         let counts = families.entry(fault.family.name().into()).or_default();
@@ -127,9 +124,9 @@ mod tests {
     fn a_line_is_bounded_and_is_read_back_as_it_was_written() {
         let experiment = experiment("--nodes 3 --clients 3 --duration 300ms --bug hash-order-apply");
         for seed in 0..6 {
-            let mut outcome = experiment.run(&experiment.plan(seed));
+            let mut outcome = experiment.execute(&experiment.spec(seed));
             outcome.remarks = vec!["é".repeat(10_000); 20];
-            let run = RunLine::new(experiment.config(), seed, &outcome, 1, "squall run".into());
+            let run = RunLine::from_result(experiment.settings(), seed, &outcome, 1, "squall run".into());
             let mut line = SeedLine::new(run, &outcome, 7);
             line.note_difference(&"x".repeat(10_000));
             let text = serde_json::to_string(&line).expect("plain data");

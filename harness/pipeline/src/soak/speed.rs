@@ -70,7 +70,7 @@ pub fn measure_simulators(
         for speed in &mut speeds {
             let experiment = experiment.clone().with_simulator(speed.simulator);
             let began = thread_cpu_time();
-            let outcome = experiment.run(&experiment.plan(seed));
+            let outcome = experiment.execute(&experiment.spec(seed));
             speed.cpu += thread_cpu_time().saturating_sub(began);
             speed.seeds += 1;
             speed.messages += outcome.messages.iter().map(|(_, counts)| counts.sent).sum::<u64>();

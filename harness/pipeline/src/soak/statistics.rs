@@ -12,8 +12,9 @@ use squall_model::protocols::Mode;
 
 use crate::clocks::saturated;
 use crate::experiment::{ExperimentConfig, parse_mode};
+use squall_engine::trial::OperationCounts;
+use squall_engine::trial::RunSettings;
 use squall_engine::trial::record::{FaultCounts, SCHEMA};
-use squall_engine::trial::{OperationCounts, RunConfig};
 
 use super::assertions::{AssertionTally, is_about_assertions};
 use super::campaign::ALL;
@@ -386,7 +387,7 @@ fn configuration_line(((mode, workload), counts): (&(String, String), &SeedTotal
 /// Returns the name of the requested scenario, or else the selection of random faults.
 fn requested_faults(requested: &ExperimentConfig) -> String {
     let scenario = requested.scenario.as_ref().map(|name| format!("scenario {name}"));
-    scenario.or_else(|| requested.nemesis.clone()).unwrap_or_else(|| RunConfig::default().nemesis)
+    scenario.or_else(|| requested.nemesis.clone()).unwrap_or_else(|| RunSettings::default().nemesis)
 }
 
 /// Inserts an item into a list sorted by seed, and keeps only the first `max` items.
@@ -409,7 +410,7 @@ fn tenths(number: f64) -> f64 {
 mod tests {
     use super::*;
     use crate::experiment::tests::experiment;
-    use squall_engine::trial::Outcome;
+    use squall_engine::trial::RunResult;
     use squall_engine::trial::record::RunLine;
 
     #[test]
@@ -429,11 +430,11 @@ mod tests {
     #[test]
     fn only_remarks_of_every_seed_are_common() {
         let experiment = experiment("--nodes 3 --clients 3 --duration 300ms");
-        let outcome = experiment.run(&experiment.plan(0));
+        let outcome = experiment.execute(&experiment.spec(0));
         let mut tally = SoakTally::default();
         for remarks in [["one", "both"], ["both", "other"]] {
-            let outcome = Outcome { remarks: remarks.map(String::from).into(), ..outcome.clone() };
-            let run = RunLine::new(experiment.config(), 0, &outcome, 1, String::new());
+            let outcome = RunResult { remarks: remarks.map(String::from).into(), ..outcome.clone() };
+            let run = RunLine::from_result(experiment.settings(), 0, &outcome, 1, String::new());
             tally.add(&SeedLine::new(run, &outcome, 1));
         }
         assert_eq!(tally.common_remarks, Some(BTreeSet::from(["both".into()])));

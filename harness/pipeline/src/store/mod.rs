@@ -13,6 +13,7 @@ mod merged_folder;
 #[cfg(feature = "object-store")]
 mod object_store_client;
 mod plan_file;
+mod recording;
 mod remote_store;
 mod run_folder;
 mod soak_folder;
@@ -31,10 +32,12 @@ pub use error::{RemoteError, StoreError};
 pub use files::{append_file, ensure_different, write_file};
 use files::{create_folder, sync_folder};
 pub use merged_folder::{MergedFolder, SoakSource};
-pub use plan_file::plan_text;
+pub use plan_file::spec_text;
+pub(crate) use plan_file::text_of_schema;
+pub use recording::{Recording, read_recording};
 pub use remote_store::{RemoteStore, SoakUpload};
+pub use run_folder::RunFiles;
 pub use run_folder::RunPlace;
-pub use run_folder::StoredRun;
 use soak_folder::folders;
 pub use soak_folder::{SoakFolder, SoakPages, read_failures};
 pub use sources::{SourceFiles, read_sources, write_sources};
@@ -43,7 +46,10 @@ use unfinished::replace_link;
 use unfinished::{Unfinished, remove_leftovers};
 
 #[doc(hidden)]
-pub use crate::compat::names::in_store::*;
+pub use crate::compat::{
+    names::in_store::*,
+    stored::{StoredRun, plan_text},
+};
 #[doc(hidden)]
 pub use squall_engine::trial::record::RunRecord;
 
@@ -69,24 +75,6 @@ impl Store {
         // There is a folder for each soak, and one for the runs of each workload.
         folders(root)?.iter().for_each(|path| remove_leftovers(path));
         Ok(Self { root: root.to_owned() })
-    }
-
-    /// Stores a run under `<workload>/<stamp>-<mode>-<seed>` and updates the link `latest`.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error, and leaves nothing behind, if the run cannot be written completely.
-    pub fn write_run(&self, stamp: &str, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
-        RunPlace::Results(self).write(stamp, run, &run.invocation())
-    }
-
-    /// Stores a shrunk run in the folder of the original run.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error, and leaves nothing behind, if the run cannot be written completely.
-    pub fn write_shrunk(folder: &Path, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
-        RunPlace::Shrunk(folder).write("", run, &run.invocation())
     }
 
     /// Replaces the report of a stored run by a changed copy. Does nothing if the run has no report.

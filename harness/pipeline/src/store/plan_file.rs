@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use squall_engine::trial::Plan;
+use squall_engine::trial::RunSpec;
 
 /// Formats a part of a plan as JSON on one line.
 fn compact(value: &impl Serialize) -> String {
@@ -30,12 +30,17 @@ fn lines(items: &[String], depth: usize) -> String {
 }
 
 /// Formats a plan as the text of `plan.json`, with one line per fault and per step.
-pub fn plan_text<T: Serialize>(plan: &Plan<T>) -> String {
+pub fn spec_text(plan: &RunSpec) -> String {
+    text_of_schema(plan.schema(), plan)
+}
+
+/// Formats the fields of a plan as they are, under this number of a format.
+pub(crate) fn text_of_schema<T: Serialize>(schema: u32, plan: &RunSpec<T>) -> String {
     // Every field is named, so that a new one cannot be forgotten here.
-    let Plan { schema, seed, key, config, minima, limits, faults, schedule, lost_messages, script } = plan;
+    let RunSpec { seed, key, config, minima, limits, faults, schedule, lost_messages, script } = plan;
     let script: Vec<String> = script.iter().map(|script| list(&script.steps, 2)).collect();
     let fields = [
-        ("schema", Some(compact(schema))),
+        ("schema", Some(compact(&schema))),
         ("seed", Some(compact(seed))),
         ("key", Some(compact(key))),
         ("config", Some(indented(config))),

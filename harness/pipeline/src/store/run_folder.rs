@@ -3,26 +3,28 @@
 use std::path::{Path, PathBuf};
 
 use crate::invocation::Invocation;
-use squall_engine::sim::packed_trace;
-use squall_engine::trial::Outcome;
+use squall_checker::Verdict;
+use squall_engine::facts::packed_events;
+use squall_engine::facts::{Happening, ServerEvent};
+use squall_engine::trial::RunResult;
 use squall_engine::trial::record::RunRecord;
 
 use super::below::below;
 use super::error::StoreError;
 use super::files::{sync_folder, write_new};
+use super::recording::{HISTORY, RESULT, TRACE, packed_result};
 use super::soak_folder::{FAILURES, SoakFolder, read_record};
 use super::{Store, create_named_folder};
 
 /// The contents of the files that are written for one run.
 #[derive(Clone, Copy)]
-pub struct StoredRun<'a> {
-    /// The contents of `run.json`, without its folder. Instead of the command that repeats the run, it has the command of the
-    /// test that does so, or nothing for the built-in cluster.
+pub struct RunFiles<'a> {
+    /// The contents of `run.json`, without its folder and the command that repeats the run.
     pub record: &'a RunRecord,
     /// The text of `plan.json`.
     pub plan: &'a str,
     /// The outcome of the run, from which its history and its trace are written.
-    pub outcome: &'a Outcome,
+    pub outcome: &'a RunResult,
     /// Returns the text of `report.html`. The argument is the command that replays the run.
     pub report: &'a dyn Fn(&str) -> String,
     /// The text of `replay.rs`, a test that replays the plan; only for shrunk plans.
@@ -31,19 +33,9 @@ pub struct StoredRun<'a> {
     pub changed_plans: &'a [(String, String)],
 }
 
-impl std::fmt::Debug for StoredRun<'_> {
+impl std::fmt::Debug for RunFiles<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StoredRun").field("record", self.record).finish_non_exhaustive()
-    }
-}
-
-impl StoredRun<'_> {
-    /// Returns the invocation that the record names.
-    pub(super) fn invocation(&self) -> Invocation {
-        match self.record.run.replay.as_str() {
-            "" => Invocation::default(),
-            test => Invocation::by_test(test.into()),
-        }
+        f.debug_struct("RunFiles").field("record", self.record).finish_non_exhaustive()
     }
 }
 
@@ -64,7 +56,7 @@ impl RunPlace<'_> {
     pub fn write(
         self,
         stamp: &str,
-        run: &StoredRun<'_>,
+        run: &RunFiles<'_>,
         invocation: &Invocation,
     ) -> Result<(PathBuf, RunRecord), StoreError> {
         let create = |parent: &Path, name: &str| {
@@ -92,17 +84,20 @@ impl RunPlace<'_> {
 fn fill_run_folder(
     unfinished: &Path,
     folder: &Path,
-    run: &StoredRun<'_>,
+    run: &RunFiles<'_>,
     invocation: &Invocation,
 ) -> Result<RunRecord, StoreError> {
     let mut record = stored_record(run.record, folder, invocation);
     if !run.outcome.trace.is_empty() {
-        let (bytes, omitted) = packed_trace(&run.outcome.trace);
+        let (bytes, omitted) = packed_events(&run.outcome.trace);
         record.trace_omitted = omitted;
-        write_new(&unfinished.join("trace.jsonl.zst"), &bytes)?;
+        write_new(&unfinished.join(TRACE), &bytes)?;
+    }
+    if run.outcome.verdict() == Verdict::Invalid || !run.outcome.trace.is_empty() {
+        write_new(&unfinished.join(RESULT), &packed_result(run.outcome))?;
     }
     write_new(&unfinished.join("plan.json"), run.plan.as_bytes())?;
-    write_new(&unfinished.join("history.jsonl"), run.outcome.history_jsonl().as_bytes())?;
+    write_new(&unfinished.join(HISTORY), run.outcome.history_jsonl().as_bytes())?;
     write_new(&unfinished.join("history.txt"), run.outcome.history_text().as_bytes())?;
     write_new(&unfinished.join("report.html"), (run.report)(&record.run.replay).as_bytes())?;
     let log = log_text(run.outcome);
@@ -121,14 +116,21 @@ fn fill_run_folder(
 }
 
 /// Returns what the nodes of a run have logged, each line with its simulated time and its node.
-fn log_text(outcome: &Outcome) -> String {
-    let lines = outcome.node_events.iter().filter(|event| ["log", "stall", "sync"].contains(&event.kind));
-    lines
-        .map(|event| {
-            let kind = if event.kind == "log" { String::new() } else { format!("INFO {}: ", event.kind) };
-            format!("{:>7} ms {} {kind}{}\n", event.time.0 / 1_000, outcome.nodes[event.server], event.detail)
-        })
-        .collect()
+fn log_text(outcome: &RunResult) -> String {
+    let line = |event: &ServerEvent| {
+        let label = match &event.what {
+            Happening::Wait(_) => format!("INFO {}: ", event.what.kind()),
+            other if other.is_log() => String::new(),
+            _ => return None,
+        };
+        Some(format!(
+            "{:>7} ms {} {label}{}\n",
+            event.time_us / 1_000,
+            outcome.nodes[event.server],
+            event.what.detail()
+        ))
+    };
+    outcome.node_events.iter().filter_map(line).collect()
 }
 
 /// Returns a copy of a run's record that names its folder and the command that replays it.

@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use squall_engine::trial::record::RunRecord;
 
 use super::below::{below, read_below};
+use super::create_named_folder;
 use super::error::StoreError;
 use super::files::{file_name, sync_folder, write_file, write_new};
 use super::lines::{LinesEnd, read_lines};
-use super::{RunPlace, StoredRun, create_named_folder};
 
 /// The name of the file with the configuration.
 pub(super) const CONFIG: &str = "soak.json";
@@ -124,16 +124,6 @@ impl SoakFolder {
     pub fn failure(&self, name: &str) -> Result<Option<PathBuf>, StoreError> {
         let folder = below(&below(&self.path, FAILURES)?, name)?;
         Ok(Some(folder).filter(|folder| folder.exists()))
-    }
-
-    /// Stores a failing run in full, in a folder with this name. If the folder exists, it is kept: it belongs to the same
-    /// run, and the soak was killed before it could write the line of the seed.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if it cannot be written completely.
-    pub fn add_failure(&self, name: &str, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
-        RunPlace::Soak(self, name).write("", run, &run.invocation())
     }
 
     /// Ends the soak: writes the pages, then the summary.

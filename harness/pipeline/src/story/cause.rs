@@ -6,11 +6,12 @@ use squall_checker::Violation;
 use squall_model::breach::breach_name;
 use squall_model::ids::TransactionId;
 
-use squall_engine::sim::TraceEntry;
+use squall_engine::facts::{Content, TraceEvent, TraceStep};
 use squall_engine::trial::{RunPhase, StoryStep};
 
 use super::record::{Answer, Ending, RecordedOperation, RecordedRun};
 use super::{MissedWrite, named_operations};
+use std::borrow::Cow;
 
 /// The number of elections after which a cluster that does not recover is described by them.
 const ELECTIONS_MIN: usize = 3;
@@ -21,7 +22,7 @@ const SHOWN_ELECTION_STEPS: usize = 5;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cause {
     /// The name of the rule that found the act, by which failures are grouped; empty if no rule explains it.
-    pub(super) name: &'static str,
+    pub(super) name: Cow<'static, str>,
     /// The server or client that acted: `n2`, `client 5`.
     pub(super) party: String,
     /// The act in words; empty if no rule explains it.
@@ -29,11 +30,13 @@ pub(super) struct Cause {
     pub(super) at_us: u64,
     /// The events that show the act.
     pub(super) evidence: Vec<StoryStep>,
+    /// The losses of bytes that held the write which is missing.
+    pub(super) losses: Vec<StoryStep>,
 }
 
 impl Cause {
     pub(super) fn new(party: String, text: String, at_us: u64) -> Self {
-        Self { name: "", party, text, at_us, evidence: Vec::new() }
+        Self { name: "".into(), party, text, at_us, evidence: Vec::new(), losses: Vec::new() }
     }
 
     /// Adds an event that shows the act.
@@ -50,14 +53,14 @@ pub(super) fn find_cause(
     missed: Option<MissedWrite>,
 ) -> Option<Cause> {
     if violation.check == "panic" {
-        return panicking_server(run, violation);
+        return panicking_server(run);
     }
     let names_no_operation = violation.operations.is_empty() && violation.check != "monitor";
     let named = named_operations(run, violation).into_iter().map(|id| &run.operations[id]);
     let concerned: Vec<&RecordedOperation> =
         if names_no_operation { run.operations.iter().collect() } else { named.collect() };
     let of_client = CLIENT_RULES.iter().find_map(|(name, rule)| {
-        Some(Cause { name, ..concerned.iter().find_map(|operation| rule(run, operation))? })
+        Some(Cause { name: (*name).into(), ..concerned.iter().find_map(|operation| rule(run, operation))? })
     });
     let answered = || concerned.iter().rev().find_map(|operation| answerer(operation));
     of_client
@@ -76,11 +79,11 @@ pub(super) fn find_cause(
         })
 }
 
-/// The server that a panic names, with its last restart and its last message. The run ends in the millisecond of the panic.
-fn panicking_server(run: &RecordedRun<'_>, violation: &Violation) -> Option<Cause> {
+/// The server that has panicked, with its last restart and its last message. The run ends in the millisecond of the panic.
+fn panicking_server(run: &RecordedRun<'_>) -> Option<Cause> {
     let outcome = run.outcome;
-    let (server, _) = violation.message.split_once(" panicked")?;
-    let index = outcome.nodes.iter().position(|node| node == server)?;
+    let index = outcome.findings.panicking_server()?;
+    let server = outcome.nodes.get(index)?.as_str();
     let at_us = outcome.simulated_us.saturating_sub(1_000);
     let received = run.received_before(server, outcome.trace.len()).filter(|message| message.time == at_us);
     let text = match received.and_then(|message| message.peer.as_deref()) {
@@ -88,11 +91,11 @@ fn panicking_server(run: &RecordedRun<'_>, violation: &Violation) -> Option<Caus
         None => format!("{server} panics"),
     };
     let cause = Cause::new(server.into(), String::new(), at_us).shown_by(at_us, text);
-    let crash = outcome.node_events.iter().rfind(|event| event.server == index && event.kind == "crash");
+    let crash = outcome.node_events.iter().rfind(|event| event.server == index && event.what.is_crash());
     Some(
         crash
             .into_iter()
-            .fold(cause, |cause, crash| cause.shown_by(crash.time.0, format!("{server} crashes"))),
+            .fold(cause, |cause, crash| cause.shown_by(crash.time_us, format!("{server} crashes"))),
     )
 }
 
@@ -178,27 +181,39 @@ fn broken_invariant(run: &RecordedRun<'_>, concerned: &[&RecordedOperation]) -> 
     }
     let cause = [foreign_data, sent_twice, misled].into_iter().find_map(|rule| rule(run, position, breach));
     let cause = cause.unwrap_or_else(|| Cause::new(breach.node.clone(), breach.detail.clone(), breach.time));
-    Some(Cause { name: breach_name(breach.kind).unwrap_or(breach.kind), ..cause })
+    Some(Cause { name: breach_name(&breach.kind).map_or_else(|| breach.kind.clone(), Cow::from), ..cause })
 }
 
 /// The data of a server differs from that of the others, and came from another server.
-fn foreign_data(run: &RecordedRun<'_>, position: usize, breach: &TraceEntry) -> Option<Cause> {
-    let is_takeover = |entry: &TraceEntry| {
-        entry.node == breach.node && ["snapshot-installed", "state-installed"].contains(&entry.kind)
+fn foreign_data(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Option<Cause> {
+    let is_takeover = |entry: &TraceEvent| {
+        entry.node == breach.node && entry.is_one_of(&["snapshot-installed", "state-installed"])
     };
     let takeover = run.outcome.trace[..position].iter().rposition(is_takeover)?;
     let sender = run.received_before(&breach.node, takeover)?.peer.as_ref()?;
-    if !breach.detail.contains("has other data") || !run.outcome.nodes.contains(sender) {
+    if !has_other_state(&run.outcome.trace[..position], &breach.node) || !run.outcome.nodes.contains(sender) {
         return None;
     }
     let text = format!("{sender} sent data to {} that differs: {}", breach.node, breach.detail);
     Some(Cause::new(sender.clone(), text, breach.time))
 }
 
+/// Returns true if the last event of a trace gave this server another state than a server had at the same place before.
+fn has_other_state(trace: &[TraceEvent], server: &str) -> bool {
+    let Some((last, earlier)) = trace.split_last().filter(|(last, _)| last.node == server) else {
+        return false;
+    };
+    let Some((place, digest)) = &last.state else { return false };
+    earlier
+        .iter()
+        .filter_map(|entry| entry.state.as_ref())
+        .any(|(other_place, other)| other_place == place && other != digest)
+}
+
 /// A server broke an invariant by following a message. The sender had the wrong data, decision or acknowledgement.
-fn misled(run: &RecordedRun<'_>, position: usize, breach: &TraceEntry) -> Option<Cause> {
+fn misled(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Option<Cause> {
     let (earlier, node) = (&run.outcome.trace[..position], &breach.node);
-    let last = |what: &str, kind: &str, end: usize| {
+    let last = |what: TraceStep, kind: &str, end: usize| {
         earlier[..end].iter().rposition(|entry| {
             entry.node == *node
                 && entry.what == what
@@ -206,21 +221,25 @@ fn misled(run: &RecordedRun<'_>, position: usize, breach: &TraceEntry) -> Option
                 && entry.requests == breach.requests
         })
     };
-    let (at, content) = match breach_name(breach.kind)? {
+    let (at, content) = match breach_name(&breach.kind)? {
         "shard-changed-in-transfer" => {
-            (last("receive", "shard-transfer", position)?, "the copy of the shard")
+            (last(TraceStep::Receive, "shard-transfer", position)?, "the copy of the shard")
         }
         // After an acknowledgement, a coordinator rightly forgets a commit.
-        "decision-not-followed" if last("send", "transaction-finished", position).is_none() => {
-            let at = last("receive", "transaction-decision", position)?;
-            (earlier[at].detail.contains("commit: None").then_some(at)?, "the order to abort")
+        "decision-not-followed" if last(TraceStep::Send, "transaction-finished", position).is_none() => {
+            let at = last(TraceStep::Receive, "transaction-decision", position)?;
+            (
+                (earlier[at].content == Some(Content::Decision { commits: false })).then_some(at)?,
+                "the order to abort",
+            )
         }
         "view-changed-too-early" => {
             // The last announcement is the one that breaks the invariant.
-            let announced = last("event", "view-chosen", last("event", "view-chosen", position)?)?;
-            let acknowledged = last("event", "view-acked", position).filter(|at| *at > announced)?;
+            let announced =
+                last(TraceStep::Event, "view-chosen", last(TraceStep::Event, "view-chosen", position)?)?;
+            let acknowledged = last(TraceStep::Event, "view-acked", position).filter(|at| *at > announced)?;
             (
-                last("receive", "ping", acknowledged)?,
+                last(TraceStep::Receive, "ping", acknowledged)?,
                 "an acknowledgement of a view in which it did not serve yet",
             )
         }
@@ -239,13 +258,13 @@ fn commit_without_effect(run: &RecordedRun<'_>, operation: &RecordedOperation) -
     let commit = run.outcome.trace.iter().find(|entry| {
         entry.kind == "transaction-finished"
             && entry.requests == [request]
-            && entry.words.starts_with("commits")
+            && entry.content == Some(Content::Decision { commits: true })
             && run.executions(request).iter().all(|(server, _)| *server != entry.node)
     })?;
     let text = format!("{} committed its part of {}, but never executed it", commit.node, operation.call);
     let cause =
         Cause::new(commit.node.clone(), text, commit.time).shown_by(commit.time, run.in_words(commit));
-    Some(Cause { name: "missed-write", ..cause })
+    Some(Cause { name: "missed-write".into(), ..cause })
 }
 
 /// A member of the last view restarted. The view was acknowledged, so another one could have followed, but none did.
@@ -253,8 +272,9 @@ fn outdated_view(run: &RecordedRun<'_>) -> Option<Cause> {
     let trace = &run.outcome.trace;
     let since = &trace[trace.iter().rposition(|entry| entry.kind == "view-chosen")?..];
     let view = since.first().filter(|_| since.iter().any(|entry| entry.kind == "view-acked"))?;
-    let is_member = |server: &str| view.words.contains(&format!(" {server}."));
-    let restart = since.iter().find(|entry| entry.kind == "server-started" && is_member(&entry.node))?;
+    let Some(Content::View { members }) = &view.content else { return None };
+    let restart =
+        since.iter().find(|entry| entry.kind == "server-started" && members.contains(&entry.node))?;
     let text =
         format!("{} announced no new view after {} had restarted without its data", view.node, restart.node);
     let cause = Cause::new(view.node.clone(), text, restart.time).shown_by(view.time, run.in_words(view));
@@ -262,7 +282,7 @@ fn outdated_view(run: &RecordedRun<'_>) -> Option<Cause> {
 }
 
 /// A server executed a request again because another server had sent it again.
-fn sent_twice(run: &RecordedRun<'_>, position: usize, breach: &TraceEntry) -> Option<Cause> {
+fn sent_twice(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Option<Cause> {
     let message = run.received_before(&breach.node, position)?;
     let sender = message.peer.as_ref().filter(|peer| run.outcome.nodes.contains(peer))?;
     let request = *breach.requests.first()?;
@@ -307,7 +327,7 @@ fn answer_without_write(run: &RecordedRun<'_>, missed: MissedWrite) -> Option<Ca
     } else {
         format!("{server} answered {reader_call} without {call}, which it never executed")
     };
-    Some(Cause { name: "missed-write", ..Cause::new(server.clone(), text, *at_us) })
+    Some(Cause { name: "missed-write".into(), ..Cause::new(server.clone(), text, *at_us) })
 }
 
 /// The server that gave the last answer. No rule explains it, so the cause has no text.
@@ -320,15 +340,15 @@ fn answerer(operation: &RecordedOperation) -> Option<Cause> {
 fn silent_server(run: &RecordedRun<'_>) -> Option<Cause> {
     let waiting = run.unanswered()?;
     let trace = &run.outcome.trace;
-    let is_asked = |entry: &&TraceEntry| {
+    let is_asked = |entry: &&TraceEvent| {
         let is_own = entry.requests.iter().any(|request| waiting.requests.contains(request));
-        entry.what == "send" && entry.kind == "request" && is_own
+        entry.what == TraceStep::Send && entry.kind == "request" && is_own
     };
     let asked = trace.iter().rev().find(is_asked)?;
     let server = asked.peer.clone()?;
     let (call, client) = (&waiting.call, waiting.client);
-    let leads = |entry: &&TraceEntry| {
-        ["leader-elected", "view-acknowledged"].contains(&entry.kind) && entry.time <= asked.time
+    let leads = |entry: &&TraceEvent| {
+        entry.is_one_of(&["leader-elected", "view-acknowledged"]) && entry.time <= asked.time
     };
     if let Some(leader) = trace.iter().rev().find(leads).filter(|leader| leader.node != server)
         && !trace.iter().any(|entry| is_asked(&entry) && entry.peer.as_ref() == Some(&leader.node))
@@ -360,7 +380,7 @@ fn elections(run: &RecordedRun<'_>) -> Option<Cause> {
         "{party} stood for election {} times after all faults had ended, and became leader {elected} times",
         count(party)
     );
-    let changes = later.filter(|entry| ["candidate", "leader-elected"].contains(&entry.kind));
+    let changes = later.filter(|entry| entry.is_one_of(&["candidate", "leader-elected"]));
     let cause = Cause::new(party.clone(), text, healed_us);
     Some(
         changes

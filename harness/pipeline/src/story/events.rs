@@ -6,12 +6,11 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
+use squall_engine::facts::{Happening, ServerEvent, TraceEvent, TraceStep};
+use squall_engine::trial::{RunResult, RunSettings};
 
-use squall_engine::sim::{NodeEvent, TraceEntry};
-use squall_engine::trial::{Outcome, RunConfig};
-
+use super::fault_in_words;
 use super::record::{Ending, RecordedRun, is_execution};
-use super::words;
 
 /// The type of an event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,20 +67,6 @@ pub struct RunEvent {
     pub shows: Option<(String, String)>,
 }
 
-/// The kinds of node events that the trace does not have, with their words.
-const OUTSIDE_THE_TRACE: [(&str, &str); 10] = [
-    ("crash", "crashes"),
-    ("boot", "is started"),
-    ("pause", "stands still"),
-    ("resume", "continues"),
-    ("disk-failed", "stops, because its disk failed"),
-    ("lost", "loses"),
-    ("stall", "waits"),
-    ("sync", "waits"),
-    ("log", "logs"),
-    ("show", "shows"),
-];
-
 /// The most characters that are shown of a loss.
 const LOSS_CHARS_MAX: usize = 180;
 
@@ -89,7 +74,7 @@ const LOSS_CHARS_MAX: usize = 180;
 pub(crate) const LAST_WRITE: &str = "last write";
 
 /// Returns all events of a run in the order of time. A run without a trace has no messages.
-pub fn events(config: &RunConfig, outcome: &Outcome) -> Vec<RunEvent> {
+pub fn run_events(config: &RunSettings, outcome: &RunResult) -> Vec<RunEvent> {
     let run = RecordedRun::new(outcome, u64::from(config.clients));
     // Within a millisecond, the parts keep this order: the sort is stable.
     let begun = outcome.faults.iter().filter(|fault| fault.withheld.is_none());
@@ -97,7 +82,7 @@ pub fn events(config: &RunConfig, outcome: &Outcome) -> Vec<RunEvent> {
         .map(|fault| RunEvent {
             at_us: fault.start_us,
             event_type: EventType::Fault,
-            text: words::fault(fault),
+            text: fault_in_words(fault, &outcome.nodes),
             content: fault.description.clone(),
             faults: vec![fault.id],
             ..RunEvent::default()
@@ -118,9 +103,9 @@ pub fn events(config: &RunConfig, outcome: &Outcome) -> Vec<RunEvent> {
 }
 
 /// Returns the log of a run: one line with the simulated time for each event that is not a message.
-pub fn log_text(config: &RunConfig, outcome: &Outcome) -> String {
+pub fn run_log(config: &RunSettings, outcome: &RunResult) -> String {
     let line = |RunEvent { at_us, text, .. }| format!("{:>7} ms  {text}\n", at_us / 1_000);
-    events(config, outcome).into_iter().filter(|event| event.peer.is_none()).map(line).collect()
+    run_events(config, outcome).into_iter().filter(|event| event.peer.is_none()).map(line).collect()
 }
 
 /// Gives every event its id, and every arrival the id of its sending.
@@ -147,58 +132,73 @@ fn number_and_link(events: &mut [RunEvent]) {
 }
 
 /// Returns the words of an event. Those of a loss end with all text in the lost bytes, of which this leaves the beginning.
-pub(crate) fn shown_detail(event: &NodeEvent) -> String {
-    match event.detail.char_indices().nth(LOSS_CHARS_MAX).filter(|_| event.kind == "lost") {
-        Some((end, _)) => format!("{} ...", &event.detail[..end]),
-        None => event.detail.clone(),
+pub(crate) fn shown_detail(event: &ServerEvent) -> String {
+    let detail = event.what.detail();
+    match detail.char_indices().nth(LOSS_CHARS_MAX).filter(|_| event.what.is_loss()) {
+        Some((end, _)) => format!("{} ...", &detail[..end]),
+        None => detail,
     }
 }
 
-fn of_node(outcome: &Outcome, event: &NodeEvent) -> Option<RunEvent> {
-    let (kind, verb) = OUTSIDE_THE_TRACE.into_iter().find(|(kind, _)| *kind == event.kind)?;
-    let node = outcome.nodes.get(event.server)?.clone();
-    let object = match kind {
-        "log" | "show" | "stall" | "sync" => format!(": {}", event.detail),
-        "lost" => format!(" {}", shown_detail(event)),
-        _ => String::new(),
+/// Describes an event of a server. Returns `None` for one that the trace has, too.
+fn of_node(outcome: &RunResult, event: &ServerEvent) -> Option<RunEvent> {
+    let (node, detail) = (outcome.nodes.get(event.server)?.clone(), shown_detail(event));
+    let text = match &event.what {
+        Happening::Boot { .. } => format!("{node} is started"),
+        Happening::Crash { .. } => format!("{node} crashes"),
+        Happening::Pause => format!("{node} stands still"),
+        Happening::Resume => format!("{node} continues"),
+        Happening::StoppedByDisk { .. } => format!("{node} stops, because its disk failed"),
+        Happening::Lost(_) | Happening::LostChange { .. } => format!("{node} loses {detail}"),
+        Happening::Wait(_) => format!("{node} waits: {detail}"),
+        Happening::DiskError(_)
+        | Happening::DiskDamage { .. }
+        | Happening::Output { .. }
+        | Happening::Log { .. } => format!("{node} logs: {detail}"),
+        Happening::Show { .. } => format!("{node} shows: {detail}"),
+        Happening::Reported { .. } => return None,
     };
-    let shown = event.detail.split_once(" = ").filter(|_| kind == "show");
+    let shows = if let Happening::Show { name, value } = &event.what {
+        Some((name.clone(), value.clone()))
+    } else {
+        None
+    };
     Some(RunEvent {
-        at_us: event.time.0,
-        text: format!("{node} {verb}{object}"),
+        at_us: event.time_us,
+        text,
         node,
-        kind: kind.into(),
-        shows: shown.map(|(name, value)| (name.into(), value.into())),
+        kind: event.what.kind().into(),
+        shows,
         ..RunEvent::default()
     })
 }
 
-fn of_trace(run: &RecordedRun<'_>, entry: &TraceEntry) -> Option<RunEvent> {
+fn of_trace(run: &RecordedRun<'_>, entry: &TraceEvent) -> Option<RunEvent> {
     let (node, peer) = (run.name(&entry.node), entry.peer.as_deref().map(|peer| run.name(peer)));
     let operations: Vec<usize> = entry.requests.iter().filter_map(|request| run.owner_id(*request)).collect();
     let message = match operations.as_slice() {
-        [] => entry.kind.to_owned(),
+        [] => entry.kind.to_string(),
         [one] => format!("{} ({})", entry.kind, run.operations[*one].call.trim_matches(['(', ')'])),
         many => format!("{} ({} operations)", entry.kind, many.len()),
     };
     let other = peer.as_deref().unwrap_or_default();
     let (event_type, text) = match entry.what {
-        "send" if entry.arrivals.is_empty() => {
+        TraceStep::Send if entry.arrivals.is_empty() => {
             (EventType::Send, format!("{node} sends {message} to {other}, which is lost"))
         }
-        "send" => (EventType::Send, format!("{node} sends {message} to {other}")),
-        "receive" => (EventType::Receive, format!("{node} receives {message} from {other}")),
-        "drop" => (EventType::Drop, format!("{node} does not get {message} from {other}")),
-        "event" => (EventType::Step, run.in_words(entry)),
-        "breach" => (EventType::Breach, entry.detail.clone()),
-        _ => return None,
+        TraceStep::Send => (EventType::Send, format!("{node} sends {message} to {other}")),
+        TraceStep::Receive => (EventType::Receive, format!("{node} receives {message} from {other}")),
+        TraceStep::Drop => (EventType::Drop, format!("{node} does not get {message} from {other}")),
+        TraceStep::Event => (EventType::Step, run.in_words(entry)),
+        TraceStep::Breach => (EventType::Breach, entry.detail.clone()),
+        TraceStep::Answer => return None,
     };
     let executed = operations.first().filter(|_| is_execution(entry)).map(|id| &run.operations[*id]);
     let written = executed.map(|operation| (LAST_WRITE.to_owned(), operation.call.clone()));
     Some(RunEvent {
         at_us: entry.time,
         event_type,
-        kind: entry.kind.into(),
+        kind: entry.kind.to_string(),
         content: if peer.is_some() { entry.detail.clone() } else { String::new() },
         arrivals: entry.arrivals.clone(),
         faults: entry.faults.clone(),

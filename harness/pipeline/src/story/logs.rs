@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use squall_programs::line_shape;
+use squall_engine::facts::line_shape;
 
-use squall_engine::sim::NodeEvent;
-use squall_engine::trial::{Outcome, Story, StoryStep};
+use squall_engine::facts::Happening;
+use squall_engine::facts::ServerEvent;
+use squall_engine::trial::RunResult;
+use squall_engine::trial::{Story, StoryStep};
 
 use super::machines::LOCAL_CAUSES;
 
@@ -30,21 +32,18 @@ const TELLING: [&str; 14] = [
     "snapshot",
     "error",
 ];
-/// The words by which a step of the story is a line of a log.
-const LOGS: &str = " logs: ";
 
 /// Returns the text of an event, if it is a line that a server has written. Of a line of JSON, that is its message and its error.
-fn line(event: &NodeEvent) -> Option<String> {
-    let rest = event.detail.strip_prefix("INFO output: server ").filter(|_| event.kind == "log")?;
-    let text = rest.split_once(": ")?.1;
+fn line(event: &ServerEvent) -> Option<String> {
+    let Happening::Output { is_of_server: true, line: text, .. } = &event.what else { return None };
     let fields: Value = serde_json::from_str(text).unwrap_or_default();
     let parts: Vec<&str> =
         ["msg", "message", "error"].iter().filter_map(|key| fields[key].as_str()).collect();
-    Some(if parts.is_empty() { text.into() } else { parts.join(": ") })
+    Some(if parts.is_empty() { text.clone() } else { parts.join(": ") })
 }
 
 /// Returns the lines among these events. A traceback of Python becomes one line, with its exception and its innermost place.
-fn lines<'a>(events: impl Iterator<Item = &'a NodeEvent>) -> Vec<(&'a NodeEvent, String)> {
+fn lines<'a>(events: impl Iterator<Item = &'a ServerEvent>) -> Vec<(&'a ServerEvent, String)> {
     let (mut lines, mut places) = (Vec::new(), BTreeMap::new());
     for (event, text) in events.filter_map(|event| Some((event, line(event)?))) {
         if text == "Traceback (most recent call last):" {
@@ -64,24 +63,21 @@ fn lines<'a>(events: impl Iterator<Item = &'a NodeEvent>) -> Vec<(&'a NodeEvent,
     lines
 }
 
-/// Puts lines of the failing run into its story, in place of earlier ones. They are of kinds that a passing run lacks or, without
+/// Puts lines of the failing run into its story. They are of kinds that a passing run lacks or, without
 /// one, the time before the first fault.
-pub(crate) fn add_telling_lines(story: &mut Story, failing: &Outcome, passing: Option<&Outcome>) {
-    story.steps.retain(|step| {
-        !step.text.split_once(LOGS).is_some_and(|(node, _)| failing.nodes.iter().any(|own| own == node))
-    });
+pub(super) fn add_telling_lines(story: &mut Story, failing: &RunResult, passing: Option<&RunResult>) {
     let (Some(first), Some(last)) = (story.steps.first(), story.steps.last()) else { return };
     if LOCAL_CAUSES.contains(&story.name.as_str()) {
         return;
     }
     let calm_us = failing.faults.iter().map(|fault| fault.start_us).min().unwrap_or(first.at_us);
-    let calm = failing.node_events.iter().filter(|event| event.time.0 < calm_us);
+    let calm = failing.node_events.iter().filter(|event| event.time_us < calm_us);
     let usual = calm.chain(passing.iter().flat_map(|run| &run.node_events));
     let mut known: BTreeSet<String> = lines(usual).iter().map(|(_, text)| line_shape(text)).collect();
     // The last step is the wrong answer, unless there is none: that has its reason at any later time.
     let is_hang = story.name == "no-answer";
     let times = first.at_us..=if is_hang { u64::MAX } else { last.at_us };
-    let during = failing.node_events.iter().filter(|event| times.contains(&event.time.0));
+    let during = failing.node_events.iter().filter(|event| times.contains(&event.time_us));
     let rank = |text: &str| TELLING.iter().position(|word| text.to_lowercase().contains(word));
     let new = lines(during).into_iter().filter(|(_, text)| known.insert(line_shape(text)));
     // Without a passing run, most new lines only follow from the faults.
@@ -92,12 +88,12 @@ pub(crate) fn add_telling_lines(story: &mut Story, failing: &Outcome, passing: O
     ranked.sort_by_key(|(rank, ..)| rank.unwrap_or(usize::MAX));
     for (_, event, text) in ranked.into_iter().take(LINES_MAX) {
         let text = format!(
-            "{}{LOGS}{}",
+            "{} logs: {}",
             failing.nodes[event.server],
             text.chars().take(LINE_CHARS_MAX).collect::<String>()
         );
-        let at = story.steps.partition_point(|step| step.at_us <= event.time.0);
+        let at = story.steps.partition_point(|step| step.at_us <= event.time_us);
         let at = if is_hang { at } else { at.min(story.steps.len() - 1) };
-        story.steps.insert(at, StoryStep { at_us: event.time.0, text });
+        story.steps.insert(at, StoryStep { at_us: event.time_us, text });
     }
 }

@@ -8,8 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_checker::Violation;
 
-use squall_engine::sim::{NodeEvent, TraceEntry};
+use squall_engine::facts::Loss;
+use squall_engine::facts::{Content, Excerpt, TraceEvent, TraceStep};
+use squall_engine::facts::{Happening, ServerEvent, Wait, WaitReason};
 use squall_engine::trial::RunPhase;
+use squall_engine::trial::StoryStep;
 
 use super::cause::Cause;
 use super::record::{Ending, RecordedOperation, RecordedRun};
@@ -22,8 +25,6 @@ const BEFORE_SYNC: &str = "acknowledged-before-sync";
 const WITHOUT_SYNC: &str = "acknowledged-without-sync";
 const AFTER_STALL: &str = "crash-after-stall";
 const RACE: &str = "race";
-/// The words between lost bytes and the write in them.
-pub(super) const HELD: &str = ", which held ";
 /// The longest time from the end of a stall to a crash that counts as following it, in microseconds.
 const AFTER_STALL_US: u64 = 200_000;
 /// The most losses and syncs that are shown.
@@ -75,8 +76,7 @@ fn is_acknowledged(operation: &RecordedOperation) -> bool {
 fn holds(text: &str, write: &RecordedOperation) -> bool {
     /// The most bytes between the two.
     const DISTANCE_MAX: usize = 60;
-    let words: Vec<&str> = write.call.split(' ').collect();
-    let [_, key, .., value] = words[..] else { return false };
+    let Some((key, value)) = &write.written else { return false };
     let places = |word: &'_ str| -> Vec<usize> {
         let is_digit = |at: usize| text.as_bytes().get(at).is_some_and(u8::is_ascii_digit);
         let begins = |at: usize| !word.starts_with(char::is_numeric) || !is_digit(at.wrapping_sub(1));
@@ -91,58 +91,83 @@ fn holds(text: &str, write: &RecordedOperation) -> bool {
         .any(|at| values.iter().any(|own| (at + key.len()..=at + DISTANCE_MAX).contains(own)))
 }
 
-/// Returns the events of one kind between two times.
+/// Returns the events of servers between two times.
 fn events<'a>(
     run: &RecordedRun<'a>,
-    kind: &'static str,
     (from_us, to_us): (u64, u64),
-) -> impl DoubleEndedIterator<Item = &'a NodeEvent> + use<'a> {
-    run.outcome
-        .node_events
-        .iter()
-        .filter(move |event| event.kind == kind && (from_us..=to_us).contains(&event.time.0))
+) -> impl DoubleEndedIterator<Item = &'a ServerEvent> + use<'a> {
+    run.outcome.node_events.iter().filter(move |event| (from_us..=to_us).contains(&event.time_us))
 }
 
-/// Returns the end of a stall or a sync, whose words have its length.
-fn end_us(span: &NodeEvent) -> u64 {
-    let length = span.detail.split_once(" ms").and_then(|(before, _)| before.rsplit(' ').next());
-    let tenths: Option<u64> = length.and_then(|length| length.replace('.', "").parse().ok());
-    span.time.0 + tenths.unwrap_or(0) * 100
+/// A time for which a thread of a server waits.
+#[derive(Clone, Copy)]
+struct Span<'a> {
+    server: &'a str,
+    start_us: u64,
+    wait: &'a Wait,
 }
 
-/// Returns the file that a sync names.
-fn synced_file(sync: &NodeEvent) -> &str {
-    sync.detail
-        .split_once(" syncs ")
-        .and_then(|(_, rest)| rest.split_once(" for "))
-        .map_or("", |(file, _)| file)
+impl<'a> Span<'a> {
+    fn end_us(self) -> u64 {
+        self.start_us + self.wait.length_ns / 1_000
+    }
+
+    fn is_stall(self) -> bool {
+        matches!(self.wait.reason, WaitReason::Stall { .. })
+    }
+
+    /// Returns the words for what the thread syncs; `None` for a stall.
+    fn synced(self) -> Option<&'a str> {
+        match &self.wait.reason {
+            WaitReason::Sync { file: Some(file), .. } => Some(file),
+            WaitReason::Sync { file: None, is_data_directory } => {
+                Some(if *is_data_directory { "its directory" } else { "its files" })
+            }
+            WaitReason::Stall { .. } => None,
+        }
+    }
+
+    fn syncs_file(self, name: &str) -> bool {
+        matches!(&self.wait.reason, WaitReason::Sync { file: Some(file), .. } if file == name)
+    }
+
+    /// Adds this wait to the evidence of a cause.
+    fn shown_in(self, cause: Cause) -> Cause {
+        cause.shown_by(self.start_us, format!("{}: {}", self.server, self.wait))
+    }
 }
 
-fn name<'a>(run: &RecordedRun<'a>, event: &NodeEvent) -> &'a str {
+/// Returns the waits of a server's threads that begin between two times.
+fn spans<'a>(run: &RecordedRun<'a>, server: &str, times: (u64, u64)) -> Vec<Span<'a>> {
+    let span = |event: &'a ServerEvent| {
+        let Happening::Wait(wait) = &event.what else { return None };
+        Some(Span { server: name(run, event), start_us: event.time_us, wait })
+    };
+    events(run, times).filter_map(span).filter(|span| span.server == server).collect()
+}
+
+fn name<'a>(run: &RecordedRun<'a>, event: &ServerEvent) -> &'a str {
     &run.outcome.nodes[event.server]
-}
-
-fn shown_span(run: &RecordedRun<'_>, cause: Cause, span: &NodeEvent) -> Cause {
-    cause.shown_by(span.time.0, format!("{}: {}", name(run, span), span.detail))
 }
 
 /// A power loss has taken the bytes of a write from a server that had acknowledged it, or that answered without it.
 fn lost_write(run: &RecordedRun<'_>, write: &RecordedOperation, reader: &RecordedOperation) -> Option<Cause> {
     let answer = write.answer.as_ref()?;
     let until_us = reader.ended_us?;
-    let held = events(run, "lost", (answer.at_us, until_us)).filter_map(|event| {
-        event.detail.split_once(": ").filter(|(_, text)| holds(text, write)).map(|(bytes, _)| (event, bytes))
+    let held = events(run, (answer.at_us, until_us)).filter_map(|event| match &event.what {
+        Happening::Lost(loss) if holds(loss.text(), write) => Some((event, loss)),
+        _ => None,
     });
     let held: Vec<_> = held.collect();
     let is_witness =
         |server: &str| server == answer.server || reader.answer.iter().any(|own| own.server == server);
-    let (first, bytes) = *held.iter().find(|(event, _)| is_witness(name(run, event))).or(held.get(1))?;
-    let (server, lost_us, call) = (name(run, first), first.time.0, &write.call);
-    let names_file = |sync: &&NodeEvent| bytes.split(' ').any(|word| word == synced_file(sync));
-    let last = events(run, "sync", (0, lost_us)).filter(|sync| sync.server == first.server).rfind(names_file);
+    let (first, loss) = *held.iter().find(|(event, _)| is_witness(name(run, event))).or(held.get(1))?;
+    let (server, lost_us, call) = (name(run, first), first.time_us, &write.call);
+    let file = loss.name()?;
+    let last = spans(run, server, (0, lost_us)).into_iter().rfind(|span| span.syncs_file(file));
     let later = duration((lost_us - answer.at_us).max(1_000));
     let (kind, text) = match last {
-        Some(sync) if end_us(sync) >= lost_us => (
+        Some(sync) if sync.end_us() >= lost_us => (
             BEFORE_SYNC,
             format!(
                 "{call} was acknowledged before {server} had finished the fsync that covers it, and a power loss took it {later} later"
@@ -155,11 +180,13 @@ fn lost_write(run: &RecordedRun<'_>, write: &RecordedOperation, reader: &Recorde
             ),
         ),
     };
-    let cause = Cause { name: kind, ..Cause::new(server.into(), text, lost_us) };
-    let cause = last.into_iter().fold(cause, |cause, sync| shown_span(run, cause, sync));
-    Some(held.iter().take(SHOWN_MAX).fold(cause, |cause, (event, bytes)| {
-        cause.shown_by(event.time.0, format!("{} loses {bytes}{HELD}{call}", name(run, event)))
-    }))
+    let cause = Cause { name: kind.into(), ..Cause::new(server.into(), text, lost_us) };
+    let shown = |(event, loss): &(&ServerEvent, &Loss)| StoryStep {
+        at_us: event.time_us,
+        text: format!("{} loses {loss}, which held {call}", name(run, event)),
+    };
+    let cause = Cause { losses: held.iter().take(SHOWN_MAX).map(shown).collect(), ..cause };
+    Some(last.into_iter().fold(cause, |cause, sync| sync.shown_in(cause)))
 }
 
 /// The server that lacks a write has synced a file while one of its threads was stalled, and has crashed right after that.
@@ -169,34 +196,38 @@ fn crash_after_stall(
     reader: &RecordedOperation,
 ) -> Option<Cause> {
     let answer = reader.answer.as_ref()?;
-    let own = |kind, times| events(run, kind, times).filter(|event| name(run, event) == answer.server);
-    let (crash, stall) = own("crash", (write.invoked_us, answer.at_us)).take(2).find_map(|crash| {
-        let is_recent = |stall: &&NodeEvent| end_us(stall) + AFTER_STALL_US >= crash.time.0;
-        let stalls = own("stall", (write.invoked_us, crash.time.0)).filter(is_recent);
-        Some((crash, stalls.max_by_key(|stall| end_us(stall) - stall.time.0)?))
+    let (server, call) = (&answer.server, &write.call);
+    let crashes = events(run, (write.invoked_us, answer.at_us))
+        .filter(|event| event.what.is_crash() && name(run, event) == server);
+    let (crash, stall) = crashes.take(2).find_map(|crash| {
+        let is_recent_stall =
+            |span: &Span<'_>| span.is_stall() && span.end_us() + AFTER_STALL_US >= crash.time_us;
+        let stalls =
+            spans(run, server, (write.invoked_us, crash.time_us)).into_iter().filter(is_recent_stall);
+        Some((crash, stalls.max_by_key(|stall| stall.wait.length_ns)?))
     })?;
     let mut files = BTreeSet::new();
-    let syncs: Vec<_> = own("sync", (stall.time.0 + 1, crash.time.0))
-        .filter(|sync| files.insert(synced_file(sync)))
-        .collect();
-    let (server, call) = (&answer.server, &write.call);
-    let place =
-        stall.detail.split_once(", in ").map_or("", |(_, stack)| stack.split(" < ").next().unwrap_or(stack));
-    let place = if place.is_empty() { String::new() } else { format!(" in {place}") };
-    let files = syncs.iter().map(|sync| synced_file(sync)).collect::<Vec<_>>().join(" and ");
+    let mut syncs = spans(run, server, (stall.start_us + 1, crash.time_us));
+    syncs.retain(|span| span.synced().is_some_and(|file| files.insert(file)));
+    let place = stall.wait.stack.first().map_or(String::new(), |function| format!(" in {function}"));
+    let files = syncs.iter().filter_map(|sync| sync.synced()).collect::<Vec<_>>().join(" and ");
     let text = format!(
         "after {call} had begun, a thread of {server} stalled{place}; {server} then synced {files}, crashed, and \
          started again without that write"
     );
-    let cause = Cause { name: AFTER_STALL, ..Cause::new(server.clone(), text, crash.time.0) };
-    let spans = [stall].into_iter().chain(syncs.iter().copied().take(SHOWN_MAX));
-    let cause = spans.fold(cause, |cause, span| shown_span(run, cause, span));
-    (!syncs.is_empty()).then(|| cause.shown_by(crash.time.0, format!("{server} crashes")))
+    let cause = Cause { name: AFTER_STALL.into(), ..Cause::new(server.clone(), text, crash.time_us) };
+    let shown = [stall].into_iter().chain(syncs.iter().copied().take(SHOWN_MAX));
+    let cause = shown.fold(cause, |cause, span| span.shown_in(cause));
+    (!syncs.is_empty()).then(|| cause.shown_by(crash.time_us, format!("{server} crashes")))
 }
 
 /// Returns the connection and the text of a message with bytes.
-fn payload(entry: &TraceEntry) -> Option<(&str, &str)> {
-    entry.detail.split_once(" bytes on ")?.1.split_once(": ")
+fn payload(entry: &TraceEvent) -> Option<(&[u64; 3], &Excerpt)> {
+    if let Some(Content::Bytes { connection, excerpt }) = &entry.content {
+        Some((connection, excerpt))
+    } else {
+        None
+    }
 }
 
 /// A write was acknowledged when no server had received it from another: most writes show in such messages and this one does not,
@@ -207,36 +238,46 @@ fn unreplicated_write(
     reader: &RecordedOperation,
 ) -> Option<Cause> {
     let trace = &run.outcome.trace;
-    let of_clients: BTreeSet<&str> = trace
-        .iter()
-        .filter_map(|entry| entry.detail.split_once("open ")?.1.split_once(" of a client"))
-        .map(|(id, _)| id)
-        .collect();
-    let arrivals = |write: &RecordedOperation, is_of_client: bool| -> Vec<&TraceEntry> {
-        let carries = |(id, text)| of_clients.contains(id) == is_of_client && holds(text, write);
+    let opened = |entry: &TraceEvent| {
+        if let Some(Content::ClientConnection { connection }) = entry.content {
+            Some(connection)
+        } else {
+            None
+        }
+    };
+    let of_clients: BTreeSet<[u64; 3]> = trace.iter().filter_map(opened).collect();
+    let arrivals = |write: &RecordedOperation, is_of_client: bool| -> Vec<&TraceEvent> {
+        let carries = |(id, excerpt): (&[u64; 3], &Excerpt)| {
+            of_clients.contains(id) == is_of_client && holds(&excerpt.text, write)
+        };
         let later = &trace[trace.partition_point(|entry| entry.time < write.invoked_us)..];
-        later.iter().filter(|entry| entry.what == "receive" && payload(entry).is_some_and(carries)).collect()
+        later
+            .iter()
+            .filter(|entry| entry.what == TraceStep::Receive && payload(entry).is_some_and(carries))
+            .collect()
     };
     let (answer, call) = (write.answer.as_ref()?, &write.call);
     let others: Vec<_> = run.operations.iter().filter(|one| is_acknowledged(one)).take(SAMPLES_MAX).collect();
     let shown = others.iter().filter(|other| !arrivals(other, false).is_empty()).count();
     // The write may be anywhere in a message that names its key, and in the part of a message that is not recorded.
-    let (key, value) = (call.split(' ').nth(1)?, call.rsplit(' ').next()?);
-    let may_hold = |(id, text): (&str, &str)| {
-        !of_clients.contains(id) && (text.ends_with('…') || text.contains(key) && text.contains(value))
+    let names_write = |text: &str| {
+        write.written.as_ref().is_none_or(|(key, value)| text.contains(key) && text.contains(value))
     };
-    let is_request = |entry: &&TraceEntry| {
-        entry.what == "receive" && entry.requests.iter().any(|id| write.requests.contains(id))
+    let may_hold = |(id, excerpt): (&[u64; 3], &Excerpt)| {
+        !of_clients.contains(id) && (excerpt.is_cut || names_write(&excerpt.text))
+    };
+    let is_request = |entry: &&TraceEvent| {
+        entry.what == TraceStep::Receive && entry.requests.iter().any(|id| write.requests.contains(id))
     };
     let arrived_us = trace.iter().find(is_request).map_or(write.invoked_us, |entry| entry.time);
     let during = trace.iter().filter(|entry| (arrived_us..=answer.at_us).contains(&entry.time));
     let (sent, during): (Vec<_>, Vec<_>) = during
-        .filter(|entry| ["send", "receive"].contains(&entry.what))
-        .partition(|entry| entry.what == "send");
+        .filter(|entry| matches!(entry.what, TraceStep::Send | TraceStep::Receive))
+        .partition(|entry| entry.what == TraceStep::Send);
     let is_missing =
         shown * 2 > others.len() && !during.iter().any(|entry| payload(entry).is_some_and(may_hold));
-    let is_between_servers = |entry: &&TraceEntry| {
-        entry.detail.contains(" bytes of UDP ")
+    let is_between_servers = |entry: &&TraceEvent| {
+        matches!(entry.content, Some(Content::Datagram { .. }))
             || payload(entry).is_some_and(|(id, _)| !of_clients.contains(id))
     };
     let is_silent = trace.iter().any(|entry| is_between_servers(&entry))
@@ -248,7 +289,7 @@ fn unreplicated_write(
     let server = arrivals(write, true).first().map_or(&answer.server, |arrival| &arrival.node);
     let text = format!("{server} acknowledged {call} before any other server had received it");
     Some(Cause {
-        name: "acknowledged-before-replication",
+        name: "acknowledged-before-replication".into(),
         ..Cause::new(server.clone(), text, reader.ended_us?)
     })
 }
@@ -260,21 +301,20 @@ fn race(run: &RecordedRun<'_>, named: &[&RecordedOperation]) -> Option<Cause> {
         .filter(|(first, second)| first.client != second.client && first.invoked_us <= second.invoked_us)
         .find_map(|(first, second)| {
             let (one, other) = (first.answer.as_ref()?, second.answer.as_ref()?);
-            let stall =
-                events(run, "stall", (first.invoked_us, one.at_us.min(other.at_us))).find(|stall| {
-                    end_us(stall) >= second.invoked_us
-                        && name(run, stall) == one.server
-                        && one.server == other.server
-                })?;
+            let during = spans(run, &one.server, (first.invoked_us, one.at_us.min(other.at_us)));
+            let stall = during.into_iter().find(|span| {
+                span.is_stall() && span.end_us() >= second.invoked_us && one.server == other.server
+            })?;
             let text = format!(
                 "a thread of {} stalled while it had both {} of client {} and {} of client {} in progress",
                 one.server, first.call, first.client, second.call, second.client
             );
-            Some(shown_span(
-                run,
-                Cause { name: RACE, ..Cause::new(one.server.clone(), text, other.at_us) },
-                stall,
-            ))
+            Some(
+                stall.shown_in(Cause {
+                    name: RACE.into(),
+                    ..Cause::new(one.server.clone(), text, other.at_us)
+                }),
+            )
         })
 }
 
@@ -285,13 +325,20 @@ fn shortened(text: &str) -> String {
 /// A server has received a message with a write twice from the same sender.
 fn doubled_message(run: &RecordedRun<'_>, write: &RecordedOperation) -> Option<Cause> {
     let mut seen = BTreeMap::new();
-    let received =
-        run.outcome.trace.iter().filter(|entry| entry.what == "receive" && entry.time >= write.invoked_us);
-    let (first_us, second, text) =
-        received.filter(|entry| holds(&entry.detail, write)).find_map(|entry| {
-            let text = payload(entry).map_or(entry.detail.as_str(), |(_, text)| text);
-            Some((seen.insert((&entry.node, &entry.peer, text), entry.time)?, entry, text))
-        })?;
+    let mut received = run
+        .outcome
+        .trace
+        .iter()
+        .filter(|entry| entry.what == TraceStep::Receive && entry.time >= write.invoked_us);
+    let (first_us, second, text) = received.find_map(|entry| {
+        // The message of a Maelstrom node is its JSON.
+        let text = match &entry.content {
+            Some(Content::Bytes { excerpt, .. } | Content::Datagram { excerpt }) => &excerpt.text,
+            _ => &entry.detail,
+        };
+        let text = Some(text).filter(|text| holds(text, write))?;
+        Some((seen.insert((&entry.node, &entry.peer, text), entry.time)?, entry, text))
+    })?;
     let (server, sender) = (&second.node, run.name(second.peer.as_ref()?));
     let words = format!("{server} receives from {sender}: {}", shortened(text));
     let cause = Cause::new(
@@ -300,7 +347,7 @@ fn doubled_message(run: &RecordedRun<'_>, write: &RecordedOperation) -> Option<C
         second.time,
     );
     Some(
-        Cause { name: "doubled-message", ..cause }
+        Cause { name: "doubled-message".into(), ..cause }
             .shown_by(first_us, words.clone())
             .shown_by(second.time, words),
     )
@@ -313,10 +360,13 @@ fn repeated_message(run: &RecordedRun<'_>) -> Option<Cause> {
     let calm_us = run.outcome.faults.iter().map(|fault| fault.start_us).min()?;
     let (mut usual, mut counts) = (Vec::new(), BTreeMap::new());
     let is_server = |node: &String| run.outcome.nodes.contains(node);
-    for entry in run.outcome.trace.iter().filter(|entry| entry.what == "send" && is_server(&entry.node)) {
-        let Some(((_, text), peer)) = payload(entry).zip(entry.peer.as_ref()) else { continue };
-        let size = entry.detail.split(" bytes on ").next().and_then(|size| size.rsplit([' ', '(']).next());
-        let size: usize = size.and_then(|size| size.parse().ok()).unwrap_or(0);
+    for entry in
+        run.outcome.trace.iter().filter(|entry| entry.what == TraceStep::Send && is_server(&entry.node))
+    {
+        let Some(((_, Excerpt { bytes, text, .. }), peer)) = payload(entry).zip(entry.peer.as_ref()) else {
+            continue;
+        };
+        let size = *bytes;
         if entry.time <= calm_us {
             usual.push(size);
         } else if entry.time >= healed_us {
@@ -332,7 +382,7 @@ fn repeated_message(run: &RecordedRun<'_>) -> Option<Cause> {
         repeated.max_by_key(|((.., size, _), (count, _))| size * count)?;
     let words =
         format!("{server} sent {peer} the same {size} bytes {count} times after all faults had ended");
-    let cause = Cause { name: "repeated-message", ..Cause::new(server.clone(), words, u64::MAX) };
+    let cause = Cause { name: "repeated-message".into(), ..Cause::new(server.clone(), words, u64::MAX) };
     Some(cause.shown_by(
         first_us,
         format!("{server} sends {peer}, for the first of these times: {}", shortened(text)),
@@ -368,9 +418,10 @@ fn lasting_errors(run: &RecordedRun<'_>) -> Option<Cause> {
 fn exit_after_crash(run: &RecordedRun<'_>) -> Option<Cause> {
     let (_, exit) = run.breach()?;
     let server = &exit.node;
-    let crash = events(run, "crash", (0, exit.time)).rfind(|event| name(run, event) == server)?;
-    let text = format!("{server} ended {} after a crash", duration(exit.time - crash.time.0));
+    let crash =
+        events(run, (0, exit.time)).rfind(|event| event.what.is_crash() && name(run, event) == server)?;
+    let text = format!("{server} ended {} after a crash", duration(exit.time - crash.time_us));
     let cause =
-        Cause::new(server.clone(), text, crash.time.0).shown_by(crash.time.0, format!("{server} crashes"));
+        Cause::new(server.clone(), text, crash.time_us).shown_by(crash.time_us, format!("{server} crashes"));
     Some(cause.shown_by(exit.time, format!("{server} ends")))
 }

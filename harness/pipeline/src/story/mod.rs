@@ -7,6 +7,7 @@
 mod cause;
 mod difference;
 mod events;
+mod fault_words;
 mod logs;
 mod machines;
 mod record;
@@ -18,19 +19,20 @@ use std::collections::BTreeSet;
 use squall_checker::{Edge, EdgeKind, Violation};
 use squall_model::breach::breach_name;
 
-use squall_engine::trial::{MAELSTROM_MODE, Outcome, RunConfig, SERVERS_MODE, Story};
+use squall_engine::trial::Story;
 
 use cause::{Cause, find_cause};
 use record::{Ending, RecordedOperation, RecordedRun};
+use squall_engine::trial::{RunResult, RunSettings};
 use steps::find_steps;
 
 pub use difference::difference;
-pub use events::{EventType, RunEvent, events, log_text};
+pub use events::{EventType, RunEvent, run_events, run_log};
 pub(crate) use events::{LAST_WRITE, shown_detail};
-pub(crate) use logs::add_telling_lines;
-pub use words::{
-    capitalized, duration, fault as fault_in_words, own_operation, with_clients, with_clients_named,
-};
+pub use fault_words::fault_in_words;
+
+pub use crate::compat::runs::{events, log_text, tell};
+pub use words::{capitalized, duration, own_operation, with_clients, with_clients_named};
 
 /// The largest number of operations that the steps and the picture show.
 const OPERATIONS_MAX: usize = 4;
@@ -91,14 +93,23 @@ fn shown_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> 
 }
 
 /// Returns the story of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
-pub fn tell(config: &RunConfig, outcome: &Outcome) -> Option<Story> {
-    let violation = outcome.violations.first()?;
-    if outcome.trace.is_empty() && outcome.node_events.iter().all(|event| event.kind != "lost") {
+pub fn find_story(config: &RunSettings, outcome: &RunResult) -> Option<Story> {
+    find_story_against(config, outcome, None)
+}
+
+/// Does the same as [`find_story`], and shows lines of the logs that a similar run without the failure lacks.
+pub(crate) fn find_story_against(
+    config: &RunSettings,
+    outcome: &RunResult,
+    passing: Option<&RunResult>,
+) -> Option<Story> {
+    let violation = outcome.first_violation()?;
+    if outcome.trace.is_empty() && outcome.node_events.iter().all(|event| !event.what.is_loss()) {
         return None;
     }
     let run = RecordedRun::new(outcome, u64::from(config.clients));
     let missed = MissedWrite::from_violation(violation);
-    let has_programs = [SERVERS_MODE, MAELSTROM_MODE].contains(&config.mode.as_str());
+    let has_programs = config.mode.nodes().has_programs;
     let cause = has_programs.then(|| machines::find_cause(&run, violation, missed)).flatten();
     let cause = cause.or_else(|| find_cause(&run, violation, missed));
     let steps = find_steps(&run, violation, missed, cause.as_ref());
@@ -111,7 +122,7 @@ pub fn tell(config: &RunConfig, outcome: &Outcome) -> Option<Story> {
     let text = Some(text).filter(|text| !text.is_empty() && *text != headline);
     let party = Some(party).filter(|party| !party.is_empty());
     let mut story = Story { name, headline, cause: text, party, steps, ..Story::default() };
-    add_telling_lines(&mut story, outcome, None);
+    logs::add_telling_lines(&mut story, outcome, passing);
     Some(story)
 }
 
@@ -136,7 +147,7 @@ pub(crate) struct Attempts {
 }
 
 /// Returns the attempts of each operation, as far as the trace shows them.
-pub(crate) fn attempts(config: &RunConfig, outcome: &Outcome) -> Vec<Attempts> {
+pub(crate) fn attempts(config: &RunSettings, outcome: &RunResult) -> Vec<Attempts> {
     if outcome.trace.is_empty() {
         return Vec::new();
     }
@@ -147,8 +158,8 @@ pub(crate) fn attempts(config: &RunConfig, outcome: &Outcome) -> Vec<Attempts> {
 }
 
 /// Returns the ids of the operations that the first violation is about. The one that cannot be right is the last.
-pub(crate) fn main_operations(config: &RunConfig, outcome: &Outcome) -> Vec<usize> {
-    let Some(violation) = outcome.violations.first() else { return Vec::new() };
+pub(crate) fn main_operations(config: &RunSettings, outcome: &RunResult) -> Vec<usize> {
+    let Some(violation) = outcome.first_violation() else { return Vec::new() };
     let run = RecordedRun::new(outcome, u64::from(config.clients));
     let mut ids = shown_operations(&run, violation);
     if ids.is_empty() {
@@ -162,7 +173,7 @@ pub(crate) fn main_operations(config: &RunConfig, outcome: &Outcome) -> Vec<usiz
 }
 
 /// Returns the operations that each client invoked in a run, in words and in order.
-pub(crate) fn calls_of_clients(config: &RunConfig, outcome: &Outcome) -> Vec<Vec<String>> {
+pub(crate) fn calls_of_clients(config: &RunSettings, outcome: &RunResult) -> Vec<Vec<String>> {
     let mut calls = vec![Vec::new(); config.clients as usize];
     for operation in record::operations(&outcome.lines, u64::from(config.clients.max(1))) {
         let client = usize::try_from(operation.client).expect("below the number of clients");

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_model::ids::TransactionId;
 
-use squall_engine::sim::TraceEntry;
-use squall_engine::trial::{Actor, HistoryLine, Outcome, RunPhase};
+use squall_engine::facts::{TraceEvent, TraceStep};
+use squall_engine::trial::RunResult;
+use squall_engine::trial::{Actor, HistoryLine, RunPhase};
 
-use super::words::{call, result};
+use super::words::{call, result, written};
 
 /// The way in which an operation ended for its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +39,8 @@ pub(super) struct RecordedOperation {
     pub(super) client: u64,
     /// The operation in words: `append k0 23`.
     pub(super) call: String,
+    /// The key and the new value, if the operation writes a single one.
+    pub(super) written: Option<(String, String)>,
     /// The result, if the operation returned one.
     pub(super) result: Option<String>,
     pub(super) invoked_us: u64,
@@ -51,11 +54,11 @@ pub(super) struct RecordedOperation {
 }
 
 /// The replies of servers with their positions in the trace, by server, client and request.
-type SentReplies<'a> = BTreeMap<(&'a str, &'a str, TransactionId), Vec<(usize, &'a TraceEntry)>>;
+type SentReplies<'a> = BTreeMap<(&'a str, &'a str, TransactionId), Vec<(usize, &'a TraceEvent)>>;
 
 /// A recorded run, indexed by requests.
 pub(super) struct RecordedRun<'a> {
-    pub(super) outcome: &'a Outcome,
+    pub(super) outcome: &'a RunResult,
     pub(super) clients: u64,
     pub(super) operations: Vec<RecordedOperation>,
     /// The operation for which each request was sent first.
@@ -67,7 +70,7 @@ pub(super) struct RecordedRun<'a> {
 }
 
 impl<'a> RecordedRun<'a> {
-    pub(super) fn new(outcome: &'a Outcome, clients: u64) -> Self {
+    pub(super) fn new(outcome: &'a RunResult, clients: u64) -> Self {
         let operations = operations(&outcome.lines, clients.max(1));
         let (owners, executions, answered) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
         let mut run = Self { outcome, clients, operations, owners, executions, answered };
@@ -87,7 +90,7 @@ impl<'a> RecordedRun<'a> {
         for (index, operation) in self.operations.iter().enumerate() {
             of_client.entry(format!("c{}", operation.client)).or_default().push(index);
         }
-        let sent = |entry: &&TraceEntry| entry.what == "send" && entry.kind == "request";
+        let sent = |entry: &&TraceEvent| entry.what == TraceStep::Send && entry.kind == "request";
         for entry in self.outcome.trace.iter().filter(sent) {
             let Some(own) = of_client.get(&entry.node) else { continue };
             // A client has one operation at a time: the last one that it has begun.
@@ -119,18 +122,18 @@ impl<'a> RecordedRun<'a> {
         let mut sent: SentReplies<'_> = BTreeMap::new();
         // The position and time of the last sending, by sender, receiver and content.
         let mut sent_data: BTreeMap<(&str, &str, &str), (usize, u64)> = BTreeMap::new();
-        let is_data = |entry: &TraceEntry| ["tcp-data", "udp"].contains(&entry.kind);
-        let mut received: BTreeMap<&str, &TraceEntry> = BTreeMap::new();
+        let is_data = |entry: &TraceEvent| entry.is_one_of(&["tcp-data", "udp"]);
+        let mut received: BTreeMap<&str, &TraceEvent> = BTreeMap::new();
         for (position, entry) in self.outcome.trace.iter().enumerate() {
             match (entry.what, entry.peer.as_deref(), entry.requests.first()) {
-                ("send", Some(peer), Some(request)) if entry.kind == "reply" => {
+                (TraceStep::Send, Some(peer), Some(request)) if entry.kind == "reply" => {
                     sent.entry((&entry.node, peer, *request)).or_default().push((position, entry));
                 }
-                ("send", Some(peer), None) if is_data(entry) => {
+                (TraceStep::Send, Some(peer), None) if is_data(entry) => {
                     sent_data.insert((&entry.node, peer, &entry.detail), (position, entry.time));
                 }
                 // On sockets, the answer is the data at whose arrival the operation ends.
-                ("receive", Some(server), None) if is_data(entry) => {
+                (TraceStep::Receive, Some(server), None) if is_data(entry) => {
                     let index = ended.get(&(entry.node.clone(), entry.time));
                     let sending = sent_data.get(&(server, entry.node.as_str(), entry.detail.as_str()));
                     if let (Some(index), Some(&(position, at_us))) = (index, sending) {
@@ -138,10 +141,10 @@ impl<'a> RecordedRun<'a> {
                             Some(Answer { at_us, position, server: server.into(), request: None });
                     }
                 }
-                ("receive", ..) => {
+                (TraceStep::Receive, ..) => {
                     received.insert(&entry.node, entry);
                 }
-                ("answer", ..) => {
+                (TraceStep::Answer, ..) => {
                     let Some(reply) = received.get(entry.node.as_str()) else { continue };
                     let (Some(server), Some(request)) = (&reply.peer, reply.requests.first()) else {
                         continue;
@@ -162,8 +165,8 @@ impl<'a> RecordedRun<'a> {
     }
 
     /// Returns the first event that broke an invariant inside the system, with its position in the trace.
-    pub(super) fn breach(&self) -> Option<(usize, &'a TraceEntry)> {
-        self.outcome.trace.iter().enumerate().find(|(_, entry)| entry.what == "breach")
+    pub(super) fn breach(&self) -> Option<(usize, &'a TraceEvent)> {
+        self.outcome.trace.iter().enumerate().find(|(_, entry)| entry.what == TraceStep::Breach)
     }
 
     /// Returns the operation for which a request was sent first.
@@ -187,7 +190,7 @@ impl<'a> RecordedRun<'a> {
     }
 
     /// Describes an event of a server, with the operation that it is about.
-    pub(super) fn in_words(&self, entry: &TraceEntry) -> String {
+    pub(super) fn in_words(&self, entry: &TraceEvent) -> String {
         let mut words = entry.words.clone();
         if let Some(operation) = entry.requests.first().and_then(|request| self.owner(*request)) {
             let named = format!("{} of client {}", operation.call, operation.client);
@@ -213,8 +216,8 @@ impl<'a> RecordedRun<'a> {
 
     /// Returns the last time at or before `at_us` at which a server started; 0 if it never restarted.
     pub(super) fn last_start(&self, server: &str, at_us: u64) -> u64 {
-        let is_start = |entry: &&TraceEntry| {
-            entry.node == server && ["booted", "server-started"].contains(&entry.kind) && entry.time <= at_us
+        let is_start = |entry: &&TraceEvent| {
+            entry.node == server && entry.is_one_of(&["booted", "server-started"]) && entry.time <= at_us
         };
         self.outcome.trace.iter().filter(is_start).map(|entry| entry.time).next_back().unwrap_or(0)
     }
@@ -229,24 +232,27 @@ impl<'a> RecordedRun<'a> {
     }
 
     /// Returns the last message that a node received before a position in the trace.
-    pub(super) fn received_before(&self, node: &str, position: usize) -> Option<&'a TraceEntry> {
+    pub(super) fn received_before(&self, node: &str, position: usize) -> Option<&'a TraceEvent> {
         let earlier = self.outcome.trace.iter().take(position).rev();
-        earlier.into_iter().find(|entry| entry.what == "receive" && entry.node == node)
+        earlier.into_iter().find(|entry| entry.what == TraceStep::Receive && entry.node == node)
     }
 
     /// Returns true if a server has taken over data from another one or from its disk. Its executions then do not show
     /// everything that it knows.
     pub(super) fn has_taken_over_data(&self, server: &str) -> bool {
-        let takes_over = |entry: &TraceEntry| {
-            entry.node == server && entry.what == "event" && !is_execution(entry) && entry.version.is_some()
+        let takes_over = |entry: &TraceEvent| {
+            entry.node == server
+                && entry.what == TraceStep::Event
+                && !is_execution(entry)
+                && entry.version.is_some()
         };
         self.outcome.trace.iter().any(takes_over)
     }
 }
 
 /// Returns true if an entry says that a server executed a request.
-pub(super) fn is_execution(entry: &TraceEntry) -> bool {
-    entry.what == "event" && ["executed", "shard-executed"].contains(&entry.kind)
+pub(super) fn is_execution(entry: &TraceEvent) -> bool {
+    entry.what == TraceStep::Event && entry.is_one_of(&["executed", "shard-executed"])
 }
 
 /// Pairs the lines of a history up to operations, in the order of their invocations.
@@ -260,6 +266,7 @@ pub(super) fn operations(lines: &[HistoryLine], clients: u64) -> Vec<RecordedOpe
             operations.push(RecordedOperation {
                 client: process % clients,
                 call: call(line),
+                written: written(line),
                 result: None,
                 invoked_us: line.time / 1_000,
                 ended_us: None,

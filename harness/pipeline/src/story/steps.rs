@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 
 use squall_checker::{Violation, transactions};
 
-use squall_engine::sim::TraceEntry;
-use squall_engine::trial::{FaultRecord, StoryStep};
+use squall_engine::facts::{Content, Happening, TraceEvent, TraceStep};
+use squall_engine::trial::FaultEpisode;
+use squall_engine::trial::StoryStep;
 
 use super::cause::Cause;
 use super::events::shown_detail;
-use super::machines::HELD;
+
 use super::record::{Answer, Ending, RecordedOperation, RecordedRun, is_execution};
-use super::words;
-use super::{MissedWrite, shown_operations};
+
+use super::{MissedWrite, fault_in_words, shown_operations};
 
 /// The maximum number of steps.
 const STEPS_MAX: usize = 6;
@@ -39,17 +40,13 @@ pub(super) fn find_steps(
     cause: Option<&Cause>,
 ) -> Vec<StoryStep> {
     // The most important events come first, because later ones are left out if there are too many.
-    let evidence = cause.iter().flat_map(|cause| &cause.evidence);
+    let placed =
+        |position| move |step: &StoryStep| Event { at_us: step.at_us, position, text: step.text.clone() };
+    let mut events: Vec<Event> = cause.iter().flat_map(|cause| &cause.evidence).map(placed(1)).collect();
     // A loss follows the last answer of its millisecond.
-    let position = |text: &str| if text.contains(HELD) { usize::MAX } else { 1 };
-    let evidence = evidence.map(|step| Event {
-        at_us: step.at_us,
-        position: position(&step.text),
-        text: step.text.clone(),
-    });
-    let mut events: Vec<Event> = evidence.collect();
+    events.extend(cause.iter().flat_map(|cause| &cause.losses).map(placed(usize::MAX)));
     // The syncs, stalls and losses of programs must leave room for the operations and a fault.
-    let has_spans = run.outcome.node_events.iter().any(|event| ["sync", "stall"].contains(&event.kind));
+    let has_spans = run.outcome.node_events.iter().any(|event| matches!(event.what, Happening::Wait(_)));
     let steps_max = if has_spans { STEPS_MAX.max(events.len() + 3) } else { STEPS_MAX };
     // The headline of a cycle of transactions calls them by their numbers.
     let has_numbers = violation.check == transactions::NAME && missed.is_none();
@@ -94,7 +91,7 @@ pub(super) fn find_steps(
             chosen.push(event);
         }
     }
-    if !chosen.iter().any(|event| event.text.contains(HELD)) {
+    if cause.is_none_or(|cause| cause.losses.is_empty()) {
         chosen.extend(lost_changes(run, violation, cause, (from_us, to_us), missed.is_some()));
     }
     chosen.sort();
@@ -143,14 +140,15 @@ fn roles(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause) -> Vec
 
 /// Returns the departure and the arrival of a write's shard, if it left its group between the write and the answer without it.
 fn move_of_shard(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause) -> Vec<Event> {
-    let shard_of =
-        |entry: &TraceEntry| Some(entry.words.split_once("shard ")?.1.split(' ').next()?.to_owned());
+    let shard_of = |entry: &TraceEvent| {
+        if let Some(Content::Shard { number }) = entry.content { Some(number) } else { None }
+    };
     let mut later = run.outcome.trace.iter().enumerate();
     let execution = later.find(|(_, entry)| is_execution(entry) && entry.requests == write.requests);
     let Some(shard) = execution.and_then(|(_, entry)| shard_of(entry)) else { return Vec::new() };
-    let mut next = |kind| {
+    let mut next = |kind: &str| {
         let (position, entry) =
-            later.find(|(_, entry)| entry.kind == kind && shard_of(entry).as_ref() == Some(&shard))?;
+            later.find(|(_, entry)| entry.kind == kind && shard_of(entry) == Some(shard))?;
         Some(event(run, position, entry))
     };
     let departure = next("shard-frozen").filter(|event| event.at_us <= cause.at_us);
@@ -159,7 +157,7 @@ fn move_of_shard(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause
 }
 
 /// Returns the last event of the trace that matches.
-fn last_event(run: &RecordedRun<'_>, matches: impl Fn(&TraceEntry) -> bool) -> Option<Event> {
+fn last_event(run: &RecordedRun<'_>, matches: impl Fn(&TraceEvent) -> bool) -> Option<Event> {
     let position = run.outcome.trace.iter().rposition(matches)?;
     Some(event(run, position, &run.outcome.trace[position]))
 }
@@ -172,19 +170,23 @@ fn unanswered(run: &RecordedRun<'_>) -> Option<Event> {
 }
 
 /// An event of a server, with the operation that it is about.
-fn event(run: &RecordedRun<'_>, position: usize, entry: &TraceEntry) -> Event {
+fn event(run: &RecordedRun<'_>, position: usize, entry: &TraceEvent) -> Event {
     Event { at_us: entry.time, position, text: run.in_words(entry) }
 }
 
 /// Returns the last faults that were active between these times.
 fn faults(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Vec<Event> {
-    let is_active = |fault: &&FaultRecord| {
+    let is_active = |fault: &&FaultEpisode| {
         fault.withheld.is_none()
             && fault.start_us <= to_us
             && fault.end_us.is_none_or(|end_us| end_us >= from_us)
     };
     let active = run.outcome.faults.iter().filter(is_active);
-    let event = |fault: &FaultRecord| Event { at_us: fault.start_us, position: 0, text: words::fault(fault) };
+    let event = |fault: &FaultEpisode| Event {
+        at_us: fault.start_us,
+        position: 0,
+        text: fault_in_words(fault, &run.outcome.nodes),
+    };
     active.rev().take(FAULTS_MAX).map(event).collect()
 }
 
@@ -196,30 +198,29 @@ fn lost_changes(
     (from_us, to_us): (u64, u64),
     is_first: bool,
 ) -> Vec<Event> {
-    let all = run.outcome.node_events.iter().filter(|event| event.kind == "lost");
+    let all = run.outcome.node_events.iter().filter(|event| event.what.is_loss());
     let ended = cause.map(|cause| &cause.party).filter(|_| violation.kind == "exit");
     let mut lost = all.clone().filter(|event| {
-        (from_us..=to_us).contains(&event.time.0)
+        (from_us..=to_us).contains(&event.time_us)
             && ended.is_none_or(|node| *node == run.outcome.nodes[event.server])
     });
     let Some(chosen) = (if is_first { lost.next() } else { lost.next_back() }) else { return Vec::new() };
     let node = &run.outcome.nodes[chosen.server];
-    let mut own: Vec<_> =
-        (1..).zip(all.filter(|event| (event.time, event.server) == (chosen.time, chosen.server))).collect();
+    let mut own: Vec<_> = (1..)
+        .zip(all.filter(|event| (event.time_us, event.server) == (chosen.time_us, chosen.server)))
+        .collect();
     // The last words of a server may name the file that it misses.
     let plain = |text: &str| text.to_lowercase().replace(['-', '_'], " ");
-    let is_named = |word: &str| {
-        word.len() > 4
-            && word.contains(['.', '/', '-'])
-            && plain(&violation.message).contains(&plain(word.rsplit('/').next().unwrap_or(word)))
+    let is_named = |path: &str| {
+        path.len() > 4 && plain(&violation.message).contains(&plain(path.rsplit('/').next().unwrap_or(path)))
     };
-    own.sort_by_key(|(_, event)| {
-        !event.detail.split(": ").next().unwrap_or_default().split(' ').any(is_named)
-    });
+    own.sort_by_key(
+        |(_, event)| !matches!(&event.what, Happening::Lost(loss) if loss.name().is_some_and(is_named)),
+    );
     own.into_iter()
         .take(LOSSES_MAX)
         .map(|(position, event)| Event {
-            at_us: event.time.0,
+            at_us: event.time_us,
             position,
             text: format!("{node} loses {}", shown_detail(event)),
         })
@@ -229,8 +230,7 @@ fn lost_changes(
 /// Returns the last change of the leader between these times.
 fn change_of_leader(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Option<Event> {
     last_event(run, |entry| {
-        ["leader-elected", "view-acknowledged"].contains(&entry.kind)
-            && (from_us..=to_us).contains(&entry.time)
+        entry.is_one_of(&["leader-elected", "view-acknowledged"]) && (from_us..=to_us).contains(&entry.time)
     })
 }
 
@@ -242,9 +242,9 @@ fn new_configuration(run: &RecordedRun<'_>, server: &str, from_us: u64, to_us: u
 }
 
 /// Returns earlier events that are about the same things as a broken invariant: the same request, slot or ballot.
-fn related_events(run: &RecordedRun<'_>, position: usize, breach: &TraceEntry) -> Vec<Event> {
+fn related_events(run: &RecordedRun<'_>, position: usize, breach: &TraceEvent) -> Vec<Event> {
     let things = things_in(&breach.detail);
-    let relation = |entry: &TraceEntry| {
+    let relation = |entry: &TraceEvent| {
         let shared = things_in(&entry.words).intersection(&things).count();
         let is_executed =
             entry.requests.iter().any(|request| breach.requests.contains(request)) && is_execution(entry);
@@ -252,7 +252,7 @@ fn related_events(run: &RecordedRun<'_>, position: usize, breach: &TraceEntry) -
     };
     // The event just before the breach is the one that breaks the invariant.
     let earlier = run.outcome.trace.iter().enumerate().take(position.saturating_sub(1)).rev();
-    let events = earlier.filter(|(_, entry)| entry.what == "event");
+    let events = earlier.filter(|(_, entry)| entry.what == TraceStep::Event);
     let related = events.map(|(at, entry)| (relation(entry), entry.node == breach.node, at, entry));
     let mut related: Vec<_> = related.filter(|(relation, ..)| *relation > 0).collect();
     related.sort_by_key(|(relation, is_same_node, ..)| std::cmp::Reverse((*relation, *is_same_node)));

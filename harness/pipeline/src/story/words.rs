@@ -1,8 +1,8 @@
-//! Operations, values, faults and times of a story in plain English.
+//! Operations, values and times of a story in plain English.
 
 use serde_json::Value;
 
-use squall_engine::trial::{FaultRecord, HistoryLine};
+use squall_engine::trial::HistoryLine;
 
 /// The number of characters of a value that a story shows.
 const VALUE_CHARS_MAX: usize = 60;
@@ -31,6 +31,12 @@ pub(super) fn call(line: &HistoryLine) -> String {
         (other, _) => Some(value(other)),
     };
     [Some(line.f.clone()), line.key.clone(), argument].into_iter().flatten().collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the key of an operation that writes one value, and that value.
+pub(super) fn written(line: &HistoryLine) -> Option<(String, String)> {
+    let new = if line.f == "cas" { line.value.get(1)? } else { &line.value };
+    (!new.is_null()).then_some((line.key.clone()?, value(new)))
 }
 
 /// Formats an operation that has the default encoding of workloads.
@@ -126,69 +132,6 @@ pub fn with_clients(message: &str, clients: u64) -> String {
     text
 }
 
-/// Describes a fault: `n5 stands still for 207 ms`.
-pub fn fault(fault: &FaultRecord) -> String {
-    // The description ends with the leader of that time and the servers that clients still reach. A story needs neither.
-    let text = fault.description.split(" (").next().unwrap_or("");
-    let text = text.split(", clients ").next().unwrap_or("");
-    let (kind, rest) = text.split_once(' ').unwrap_or((text, ""));
-    let node = fault.targets.first().map_or("a server", String::as_str);
-    let lasted = fault.end_us.map(|end_us| duration(end_us.saturating_sub(fault.start_us).max(1_000)));
-    let time = lasted.map_or("until the end of the run".into(), |lasted| format!("for {lasted}"));
-    let loses = rest.contains("unsynced");
-    let (amount, scope) = amount_and_scope(rest);
-    match kind {
-        "pause" => format!("{node} stands still {time}"),
-        "crash" if loses => format!("{node} crashes without its unsynced writes, and is down {time}"),
-        "crash" => format!("{node} crashes, and is down {time}"),
-        "crash-all" if loses => {
-            format!("all servers crash without their unsynced writes, and are down {time}")
-        }
-        "crash-all" => format!("all servers crash, and are down {time}"),
-        "rolling-restart" if loses => {
-            format!("one server after the other restarts without its unsynced writes {time}")
-        }
-        "rolling-restart" => format!("one server after the other crashes and restarts {time}"),
-        "isolate" => format!("{node} and the other servers cannot reach each other {time}"),
-        "mute" => format!("the other servers receive nothing from {node} {time}"),
-        "deaf" => format!("{node} receives nothing from the other servers {time}"),
-        "split" => {
-            let side = |side: &str| if side.contains(',') { format!("({side})") } else { side.to_owned() };
-            format!(
-                "no message passes between {} {time}",
-                rest.split(" | ").map(side).collect::<Vec<_>>().join(" and ")
-            )
-        }
-        "flapping" => format!("{node} is cut off from the other servers again and again {time}"),
-        "client-cut" => {
-            format!("{} cannot reach each other {time}", with_clients_named(&rest.replace(" from ", " and ")))
-        }
-        "delay" => {
-            format!("{scope} take {} longer {time}", amount.replace("ms..", " to ").replace("ms", " ms"))
-        }
-        "duplication" => format!("{amount} of the {scope} arrive twice {time}"),
-        "loss" => format!("{amount} of the {scope} are lost {time}"),
-        "reordering" => format!("{amount} of the {scope} overtake others {time}"),
-        "bit-flip" => format!("one bit on the disk of {node} flips"),
-        "wipe" => format!("{node} loses everything on its disk"),
-        "disk-full" => format!("the disk of {node} is full {time}"),
-        "lose-unsynced" => format!("{node} has slow fsyncs {time}, and a power loss half-way"),
-        "torn-write" => format!("{node} has slow fsyncs {time}, and a power loss half-way during a write"),
-        "slow-sync" => format!("{node} has slow fsyncs {time}"),
-        "failed-sync" => format!("the fsyncs of {node} fail {time}"),
-        "slow" => format!("{node} runs slowly {time}"),
-        "stop" => format!("the operator stops {rest} {time}"),
-        "transfer" => format!("the operator takes the leadership from {rest}"),
-        "rejoin" => format!("the operator removes {rest} from the cluster {time}"),
-        "upgrade" => format!("the operator stops {rest} {time}, and upgrades it"),
-        "crash-loop" => format!("{node} crashes again and again {time}"),
-        "client-crash" => format!("{} crashes", with_clients_named(rest)),
-        "join" | "leave" | "move" => format!("the admin requests: {text}"),
-        "storm" => format!("the admin requests: {rest}"),
-        _ => format!("the fault \"{text}\" acts {time}"),
-    }
-}
-
 /// Replaces the short names of clients: `c7` becomes `client 7`.
 pub fn with_clients_named(text: &str) -> String {
     let is_number = |text: &str| text.trim_end_matches(',').parse::<u32>().is_ok();
@@ -197,19 +140,4 @@ pub fn with_clients_named(text: &str) -> String {
         None => word.to_owned(),
     };
     text.split(' ').map(named).collect::<Vec<_>>().join(" ")
-}
-
-/// Splits the words of a fault of messages, such as `38.2958% on replies`, into `38%` and `replies`.
-fn amount_and_scope(words: &str) -> (String, String) {
-    let (amount, scope) = words.split_once(' ').unwrap_or((words, ""));
-    let percent = amount.strip_suffix('%').and_then(|number| number.parse::<f64>().ok());
-    let amount = percent.map_or(amount.to_owned(), |number| format!("{number:.0}%"));
-    let (links, kinds) = scope.split_once("only ").unwrap_or((scope, ""));
-    let links = match links.trim() {
-        "" | "on all links" => "messages".into(),
-        "on requests" => "requests".into(),
-        "on replies" => "replies".into(),
-        other => format!("messages {other}"),
-    };
-    (amount, if kinds.is_empty() { links } else { format!("{links} ({kinds})") })
 }

@@ -3,7 +3,8 @@
 //! With names from `n0`, the last node of the world is `n0`, and all others keep their names. So only one name differs, and
 //! programs never use the world's name for it: replacing it in an outcome cannot change what a program has written.
 
-use squall_engine::trial::{Outcome, Plan};
+use squall_engine::facts::{Finding, Happening, TraceStep};
+use squall_engine::trial::{RunResult, RunSpec};
 
 /// The names of the nodes of a run.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +48,7 @@ impl Names {
     }
 
     /// Gives the nodes of single lost messages their names in the world.
-    pub(crate) fn to_world<T: Clone>(self, plan: &Plan<T>) -> Plan<T> {
+    pub(crate) fn to_world<T: Clone>(self, plan: &RunSpec<T>) -> RunSpec<T> {
         let mut plan = plan.clone();
         let ends = plan.lost_messages.iter_mut().flat_map(|message| [&mut message.from, &mut message.to]);
         ends.filter(|name| self.first == 0 && *name == "n0")
@@ -56,21 +57,32 @@ impl Names {
     }
 
     /// Gives the nodes in an outcome the names that the programs know.
-    pub(crate) fn rename(self, outcome: &mut Outcome) {
+    pub(crate) fn rename(self, outcome: &mut RunResult) {
         if self.first != 0 {
             return;
         }
         let last = format!("n{}", self.nodes);
         let rename = |text: &mut String| replace_name(text, &last);
-        let Outcome { violations, remarks, faults, lines, node_events, nodes, node_states, trace, .. } =
-            outcome;
-        nodes.iter_mut().chain(node_states).chain(remarks).for_each(rename);
-        node_events
-            .iter_mut()
-            .filter(|event| event.kind != "log")
-            .for_each(|event| rename(&mut event.detail));
-        for violation in violations {
-            violation.steps.iter_mut().chain([&mut violation.message]).for_each(rename);
+        let RunResult { findings, faults, lines, node_events, nodes, node_states, trace, .. } = outcome;
+        nodes.iter_mut().chain(node_states).for_each(rename);
+        for event in node_events {
+            if let Happening::Reported { kind, detail } = &mut event.what
+                && kind != "log"
+            {
+                rename(detail);
+            }
+        }
+        for finding in &mut findings.0 {
+            match finding {
+                Finding::Violation { violation, .. } => {
+                    violation.steps.iter_mut().chain([&mut violation.message]).for_each(rename)
+                }
+                Finding::Gap { words, .. }
+                | Finding::Undecided { words }
+                | Finding::TooLittle { words }
+                | Finding::Remark { words } => rename(words),
+                Finding::Assertion(_) => {}
+            }
         }
         for fault in faults {
             fault.targets.iter_mut().chain([&mut fault.description]).for_each(rename);
@@ -82,7 +94,7 @@ impl Names {
             }
         }
         for entry in trace {
-            let breach = Some(&mut entry.detail).filter(|_| entry.what == "breach");
+            let breach = Some(&mut entry.detail).filter(|_| entry.what == TraceStep::Breach);
             entry.peer.iter_mut().chain([&mut entry.node]).chain(breach).for_each(rename);
         }
     }

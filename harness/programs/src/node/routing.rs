@@ -6,11 +6,12 @@
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
+use squall_engine::driven::Blame;
 use squall_engine::driven::Io;
 use squall_workloads::decide::Draw;
 use squall_workloads::{MaelstromWorkload, OpError};
 
-use super::shared::{FLOOD, OpenRequest};
+use super::shared::OpenRequest;
 use super::{LOGGED_LINE_MAX, Line, PREPARING_CLIENT, ProgramNode, Stage, cut, shortened};
 use crate::assertions::is_library_output;
 use crate::messages::{kind, result};
@@ -53,7 +54,11 @@ impl ProgramNode {
             io.event("log", cut(&format!("sends {line}"), LOGGED_LINE_MAX));
         }
         if let Some(text) = self.run.count_message() {
-            return self.fail(FLOOD, text, io);
+            return match self.pace() {
+                // The user has chosen the rate and the topology, so many messages are no mistake of the program.
+                Some(_) => self.fail_for(Blame::Bound, "storm", text + "; lower --rate or --time-limit", io),
+                None => self.fail("storm", text, io),
+            };
         }
         if !self.exists(target) {
             let text = format!(

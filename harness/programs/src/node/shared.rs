@@ -18,8 +18,6 @@ use crate::services::Services;
 /// The number of messages at which a run ends. At Maelstrom's pace, the user chooses how many there are.
 const MESSAGES_MAX: u64 = 500_000;
 const PACED_MESSAGES_MAX: u64 = 5_000_000;
-/// The name of the failure by which it ends.
-pub(crate) const FLOOD: &str = "storm";
 
 /// A run of programs that speak Maelstrom's protocol.
 #[derive(Debug)]

@@ -10,17 +10,17 @@ use std::time::Duration;
 use squall_checker::Verdict;
 use squall_workloads::Workload;
 
-use crate::cli::{self, Exit};
-use squall_engine::built_in::with_steps_of;
-use squall_engine::trial::{Plan, SystemUnderTest};
+use squall_engine::trial::SystemUnderTest;
+use squall_engine::trial::{RunContext, RunSpec};
+use squall_engine::trial::{RunOptions, Simulator};
 use squall_pipeline::determinism::{ConfirmedRun, confirm};
-use squall_pipeline::experiment::{ExperimentError, TestedSystem, with_json_steps};
+use squall_pipeline::experiment::{ExperimentError, TestedSystem};
 use squall_pipeline::pipeline::{FinishedRun, ShrinkBudget};
 use squall_pipeline::replay::{self, Comparison};
 use squall_pipeline::shrink::ShrinkLimit;
 use squall_pipeline::soak::{in_parallel, processors};
 use squall_pipeline::store::Store;
-use squall_pipeline::story::log_text;
+use squall_pipeline::story::run_log;
 
 use super::progress::{Stage, with_progress};
 use super::{Trial, environment};
@@ -53,7 +53,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             // Some libraries draw random numbers once per process. They do so now, in this trial as in its replays.
             let first = with_progress(&self.rules.activity, |stage| {
                 stage.set("the first run is in progress".into());
-                self.run_once(&self.plan(self.seeds.start), self.options)
+                self.run_once(&self.spec(self.seeds.start), &self.options.into())
             });
             if let Some(trial) = self.under_turmoil_after(&first) {
                 return trial.assert_valid();
@@ -63,17 +63,15 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             }
             // A second run would wait for the same bound. It may also miss an escape that happens once per process.
             stopped = Some(first)
-                .filter(|first| first.verdict == Verdict::Unknown && seeds.start == self.seeds.start);
+                .filter(|first| first.verdict() == Verdict::Unknown && seeds.start == self.seeds.start);
         }
         if let Some(path) = std::env::var_os("SQUALL_REPLAY") {
             return self.replay(&system, Path::new(&path));
         }
         if let Ok(command) = std::env::var("SQUALL_COMMAND") {
-            let words = std::iter::once("squall").chain(command.split_whitespace());
-            let exit = cli::main_for(&system, words.map(Into::into));
-            return assert!(exit == Exit::Valid, "squall {command}: {exit:?}");
+            return execute_command(&system, &command);
         }
-        self.print_log(&self.plan(seeds.start));
+        self.print_log(&self.spec(seeds.start));
         let failure = with_progress(&self.rules.activity, |stage| match stopped {
             Some(first) => Some(self.report(&system, seeds.start, (first, None), stage)),
             None => self.find_failure(&system, &seeds, stage),
@@ -91,7 +89,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         }
         let total = seeds.end - seeds.start;
         let seed = *vacuous.first().filter(|_| vacuous.len() as u64 * 100 > total * VACUOUS_PERCENT_MAX)?;
-        let first = self.report(system, seed, self.run_plan(&self.plan(seed), false), stage);
+        let first = self.report(system, seed, self.run_plan(&self.spec(seed), false), stage);
         Some(format!(
             "vacuous: {} of {total} seeds had too little activity to judge; the first:\n{first}\nMore .clients(…) and a longer .duration_ms(…) \
              give more operations. A fault counts only if it meets something: one of the disk needs a server with files.",
@@ -100,17 +98,21 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     }
 
     /// Runs a plan and prints its log, if `SQUALL_LOG` asks for it.
-    fn print_log(&self, plan: &Plan<W::Step>) {
+    fn print_log(&self, plan: &RunSpec<W::Step>) {
         if environment::wants_log() {
-            let outcome = self.run_once(plan, self.options.traced());
-            let _ = write!(std::io::stderr(), "{}", log_text(&plan.config, &outcome));
+            let outcome = self.run_once(plan, &self.options.traced().into());
+            let _ = write!(std::io::stderr(), "{}", run_log(&plan.config, &outcome));
         }
     }
 
     /// Runs a plan; a second time if it fails or `is_repeated`.
-    fn run_plan(&self, plan: &Plan<W::Step>, is_repeated: bool) -> ConfirmedRun {
-        let run = |options| self.run_once(plan, options);
-        confirm(&run, self.options, run(self.options), is_repeated)
+    fn run_plan(&self, plan: &RunSpec<W::Step>, is_repeated: bool) -> ConfirmedRun {
+        let run = |context: &RunContext| self.run_once(plan, context);
+        let first = run(&self.options.into());
+        // A failure of the built-in cluster is confirmed in turmoil.
+        let is_for_turmoil = self.system.is_built_in() && first.verdict() == Verdict::Invalid;
+        let simulator = if is_for_turmoil { Simulator::Turmoil } else { self.options.simulator };
+        confirm(&run, RunOptions { simulator, ..self.options }, first, is_repeated)
     }
 
     /// Runs the seeds on all cores, up to the first failure.
@@ -121,10 +123,11 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             let seed = position.fetch_add(1, Ordering::Relaxed);
             (seeds.contains(&seed) && !has_failed.load(Ordering::Relaxed)).then_some(seed)
         };
-        let is_failure =
-            |(outcome, difference): &ConfirmedRun| outcome.verdict > Verdict::Vacuous || difference.is_some();
+        let is_failure = |(outcome, difference): &ConfirmedRun| {
+            outcome.verdict() > Verdict::Vacuous || difference.is_some()
+        };
         let work = |seed: &u64| {
-            let run = self.run_plan(&self.plan(*seed), seed - seeds.start < self.repeated_seeds);
+            let run = self.run_plan(&self.spec(*seed), seed - seeds.start < self.repeated_seeds);
             has_failed.fetch_or(is_failure(&run), Ordering::Relaxed);
             run
         };
@@ -138,7 +141,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
                 if findings.failure.as_ref().is_none_or(|(first, _)| seed < *first) {
                     findings.failure = Some((seed, run));
                 }
-            } else if run.0.verdict == Verdict::Vacuous {
+            } else if run.0.verdict() == Verdict::Vacuous {
                 findings.vacuous.insert(seed);
             }
             Ok(())
@@ -150,9 +153,9 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Stores and shrinks the run of a seed. Returns the message of the panic.
     fn report(&self, system: &TestedSystem, seed: u64, run: ConfirmedRun, stage: &Stage) -> String {
         stage.set(format!("seed {seed:#x} has failed, and is being shrunk and explained"));
-        let run = FinishedRun::new(system, with_json_steps(&self.plan(seed)), run, 0);
+        let run = FinishedRun::new(system, self.spec(seed).with_json_steps(), run, 0);
         let results = self.results.clone().unwrap_or_else(environment::results);
-        let advice = match run.outcome.violations.first().filter(|_| !system.traits().is_in_squall) {
+        let advice = match run.outcome.first_violation().filter(|_| !system.traits().is_in_squall) {
             Some(first) if first.check == "start" => {
                 "\nIf the system only starts slowly, raise .start_ms(…)."
             }
@@ -173,10 +176,12 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Runs a stored plan instead of the seeds, and compares the run with the stored one.
     fn replay(&self, system: &TestedSystem, path: &Path) {
         let stored = replay::read_files(path);
-        let (path, stored, record) = stored.unwrap_or_else(|error| panic!("SQUALL_REPLAY: {error}"));
+        let (path, mut stored, record) = stored.unwrap_or_else(|error| panic!("SQUALL_REPLAY: {error}"));
+        // Plans of schema 1 do not have the rules of the system.
+        stored.config.rules = stored.config.rules.or(self.settings.config.rules);
         let (config, own) = (&stored.config, &self.settings.config);
         assert!(
-            (&config.mode, &config.workload) == (&own.mode, &own.workload)
+            (&config.mode, config.workload_choice()) == (&own.mode, own.workload_choice())
                 && self.system.can_have(config.nodes),
             "SQUALL_REPLAY: {} is not a run of this test",
             path.display()
@@ -184,7 +189,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         let plan = stored
             .check()
             .map_err(ExperimentError::from)
-            .and_then(|()| Ok(with_steps_of(&self.workload, &stored)?));
+            .and_then(|()| Ok(stored.with_steps_of(&self.workload)?));
         let plan = plan.unwrap_or_else(|error| panic!("SQUALL_REPLAY: {}: {error}", path.display()));
         self.print_log(&plan);
         let run = FinishedRun::new(system, stored, self.run_plan(&plan, false), 0);
@@ -195,7 +200,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             Comparison::Same => format!("same run as stored: digest {}", outcome.digest),
             Comparison::NothingStored => format!("digest {}", outcome.digest),
         };
-        assert!(outcome.verdict == Verdict::Valid, "{summary}\n  {comparison}");
+        assert!(outcome.verdict() == Verdict::Valid, "{summary}\n  {comparison}");
         // Unlike the text of `eprintln!`, this is shown although the test passes.
         let _ = writeln!(std::io::stderr(), "{summary}\n  {comparison}");
     }
@@ -204,7 +209,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
 /// Stores a run in the folder `results`, and shrinks it for at most this time. Returns the message about it.
 fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
     let difference = run.difference.as_ref().map(ToString::to_string);
-    run.outcome.remarks.extend(difference.clone());
+    run.outcome.findings.add_remarks(difference.clone());
     let budget = ShrinkBudget {
         jobs: processors(),
         limit: Some(ShrinkLimit::Wall(time)),
@@ -221,8 +226,23 @@ fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
         Err(error) => format!("{}\n  not stored: {error}", run.summary(None)),
     };
     match difference {
-        Some(difference) if run.outcome.verdict > Verdict::Vacuous => format!("{text}\n{difference}"),
+        Some(difference) if run.outcome.verdict() > Verdict::Vacuous => format!("{text}\n{difference}"),
         Some(difference) => format!("{difference}\n{text}"),
         None => text,
     }
+}
+
+/// Executes a command of squall on the system of a trial.
+#[cfg(feature = "cli")]
+fn execute_command(system: &TestedSystem, command: &str) {
+    let words = std::iter::once("squall").chain(command.split_whitespace());
+    let exit = squall_cli::main_for(system, words.map(Into::into));
+    assert!(exit == squall_cli::Exit::Valid, "squall {command}: {exit:?}");
+}
+
+#[cfg(not(feature = "cli"))]
+fn execute_command(_system: &TestedSystem, command: &str) {
+    panic!(
+        "SQUALL_COMMAND={command:?} needs the commands of squall, which this build leaves out: add --features squall/cli to `cargo test`"
+    );
 }

@@ -16,15 +16,14 @@ use std::time::Duration;
 
 use squall_workloads::Workload;
 
+use squall_engine::facts::GapCause;
 use squall_engine::nemesis::{Selection, SelectionError};
-use squall_engine::sim::NEEDS_TURMOIL;
+use squall_engine::trial::{Outcome, Plan};
 use squall_engine::trial::{
-    HOSTED_MODE, OWN_MODE, Outcome, Plan, PlanSettings, RunConfig, RunOptions, Simulator, SystemUnderTest,
-    TrialRules, limits,
+    RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SwitchedBug, SystemMode,
 };
-use squall_pipeline::experiment::{
-    Experiment, ExperimentError, TestedSystem, TrialSubject, create_workload, parse_bug,
-};
+use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest, TrialRules, limits};
+use squall_pipeline::experiment::{Experiment, ExperimentError, TestedSystem, TrialSubject};
 use squall_pipeline::invocation::Invocation;
 
 /// The number of seeds that a trial runs twice, to see that runs can be repeated.
@@ -50,18 +49,17 @@ const CHECK_S: u64 = 20;
 ///     .assert_valid();
 /// ```
 pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workload: W) -> Trial<S, W> {
-    let config = RunConfig {
-        mode: system.mode(),
-        workload: workload.name().into(),
+    let config = RunSettings {
+        mode: system.mode().into(),
         nemesis: "all".into(),
         nodes: system.nodes(),
         // A plan has at least one key, even if its workload uses none.
         keys: workload.keys().max(1),
         // A plan has at least one client, even if that never runs.
-        clients: if workload.run_rules().has_no_clients { 1 } else { RunConfig::default().clients },
-        ..RunConfig::default()
+        clients: if workload.run_rules().has_no_clients { 1 } else { RunSettings::default().clients },
+        ..RunSettings::default().with_workload(workload.choice())
     };
-    let settings = PlanSettings { config, nemesis: Selection::All, steps_per_client: None, swarm: true };
+    let settings = SeedSettings { config, nemesis: Selection::All, steps_per_client: None, swarm: true };
     let options = RunOptions { simulator: system.default_simulator(), ..RunOptions::default() };
     let mut rules = TrialRules::default();
     rules.check_max = Some(Duration::from_secs(CHECK_S));
@@ -88,7 +86,7 @@ pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workl
 pub struct Trial<S, W> {
     system: Arc<S>,
     workload: W,
-    settings: PlanSettings,
+    settings: SeedSettings,
     options: RunOptions,
     rules: TrialRules,
     seeds: Range<u64>,
@@ -197,14 +195,14 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Sets the time in which the system must answer for the first time, in simulated milliseconds; 10,000 by default.
     #[must_use]
     pub fn start_ms(mut self, start_ms: u64) -> Self {
-        self.rules.start_ms = start_ms.min(limits::DURATION_MS_MAX);
+        self.settings.config.rules.start_ms = Some(start_ms.min(limits::DURATION_MS_MAX));
         self
     }
 
     /// Sets the time in which the reads at the end of a run must succeed, in simulated milliseconds; 20,000 by default.
     #[must_use]
     pub fn final_reads_ms(mut self, final_reads_ms: u64) -> Self {
-        self.rules.final_reads_ms = final_reads_ms.min(limits::DURATION_MS_MAX);
+        self.settings.config.rules.final_reads_ms = Some(final_reads_ms.min(limits::DURATION_MS_MAX));
         self
     }
 
@@ -246,7 +244,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// fsync of its directory.
     #[must_use]
     pub fn strict_disks(mut self) -> Self {
-        self.rules.has_strict_disks = true;
+        self.settings.config.rules.strict_disks = true;
         self
     }
 
@@ -267,12 +265,13 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     #[must_use]
     pub fn bug(mut self, name: &str) -> Self {
         if self.system.is_built_in() {
-            parse_bug(name).unwrap_or_else(|error| panic!("{error}"));
+            #[cfg(feature = "built-in")]
+            squall_pipeline::experiment::parse_bug(name).unwrap_or_else(|error| panic!("{error}"));
         } else {
             let is_planted = self.mutants.iter().any(|mutant| mutant == name);
             assert!(is_planted, "{}", ExperimentError::BugNotPlanted { bug: name.into() });
         }
-        self.settings.config.bugs.push(name.into());
+        self.settings.config.bugs.push(SwitchedBug::everywhere(name));
         self
     }
 
@@ -286,9 +285,9 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     #[must_use]
     pub fn simulator(mut self, simulator: Simulator) -> Self {
         (self.options.simulator, self.has_simulator) = (simulator, true);
-        if self.system.mode() == HOSTED_MODE {
+        if SystemMode::from(self.system.mode()) == SystemMode::Hosted {
             let is_hosted = simulator == Simulator::Tokio;
-            self.settings.config.mode = if is_hosted { HOSTED_MODE } else { OWN_MODE }.into();
+            self.settings.config.mode = if is_hosted { SystemMode::Hosted } else { SystemMode::Turmoil };
         }
         self
     }
@@ -313,24 +312,32 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     ///
     /// If none of the selected faults can happen to the system in its simulator.
     pub fn plan(&self, seed: u64) -> Plan<W::Step> {
+        self.spec(seed).into()
+    }
+
+    fn spec(&self, seed: u64) -> RunSpec<W::Step> {
         let checked = self.settings.nemesis.check(&self.settings.config.topology());
         checked.unwrap_or_else(|error| panic!("{error}"));
-        Plan::generate(&self.settings, &self.workload, seed)
+        RunSpec::generate(&self.settings, &self.workload, seed)
     }
 
     /// Runs the first seed and returns the outcome, valid or not.
     pub fn run(&self) -> Outcome {
-        let outcome = self.run_once(&self.plan(self.seeds.start), self.options);
-        self.under_turmoil_after(&outcome).map_or(outcome, |trial| trial.run())
+        let outcome = self.run_once(&self.spec(self.seeds.start), &self.options.into());
+        self.under_turmoil_after(&outcome).map_or_else(|| outcome.into(), |trial| trial.run())
     }
 
-    fn run_once(&self, plan: &Plan<W::Step>, options: RunOptions) -> Outcome {
-        self.system.run_by(&self.workload, plan, options, &self.rules)
+    fn run_once(&self, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
+        self.system.run_spec(
+            &self.workload,
+            plan,
+            &RunContext { rules: self.rules.clone(), ..context.clone() },
+        )
     }
 
     /// Returns this trial under turmoil, if the test has selected no simulator and a run has shown that it needs turmoil.
-    fn under_turmoil_after(&self, outcome: &Outcome) -> Option<Self> {
-        let needs_turmoil = outcome.remarks.iter().any(|remark| remark.contains(NEEDS_TURMOIL));
+    fn under_turmoil_after(&self, outcome: &RunResult) -> Option<Self> {
+        let needs_turmoil = outcome.findings.has_gap_of(GapCause::NeedsTurmoil);
         (needs_turmoil && !self.has_simulator).then(|| {
             let Self { system, workload, settings, seeds, results, mutants, .. } = self;
             let (system, workload, settings) = (Arc::clone(system), workload.clone(), settings.clone());
@@ -343,13 +350,16 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Returns the system and the workload as the pipeline and the commands know them.
     fn tested_system(&self) -> TestedSystem {
         // The command finds the built-in cluster and its workloads by their names, without this test.
-        if self.system.is_built_in() && create_workload(self.workload.name(), 1).is_ok() {
+        #[cfg(feature = "built-in")]
+        if self.system.is_built_in()
+            && squall_pipeline::experiment::find_workload(self.workload.name(), 1).is_ok()
+        {
             return TestedSystem::built_in();
         }
         let (system, workload, bugs) =
             (Arc::clone(&self.system), self.workload.clone(), self.mutants.clone());
         let subject = Arc::new(TrialSubject { system, workload, bugs, rules: self.rules.clone() });
-        let experiment = Experiment::own(subject, self.settings.clone(), self.options);
+        let experiment = Experiment::of_runner(subject, self.settings.clone(), self.options);
         experiment.system().clone().named(Invocation::by_test(environment::test_command()), &[])
     }
 }

@@ -11,7 +11,7 @@ use super::{Fault, FaultDefinition};
 use crate::nemesis::budget::{Outage, ServiceImpact, cost_of_slowness_ms};
 use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{DrawnFault, FaultDraw, SHORTEST_MS, small};
-use crate::nemesis::model::{SystemKind, Topology};
+use crate::nemesis::model::Topology;
 use crate::nemesis::steps::{self, Endpoints, FaultStep, SurfaceCall, at_once};
 use crate::nemesis::surface::{Endpoint, LinkEffect};
 use crate::nemesis::target::{ClientSide, Links, Target};
@@ -358,7 +358,7 @@ fn draw_message_kinds(draw: &mut FaultDraw<'_>, ppm: u32, links: Links) -> Vec<S
     let mut kinds = vec![first.to_owned(), second.to_owned()];
     kinds.sort_unstable();
     kinds.dedup();
-    if is_some && draw.topology.system == SystemKind::BuiltIn { kinds } else { Vec::new() }
+    if is_some && draw.topology.system.traits().is_protocol_known { kinds } else { Vec::new() }
 }
 
 /// Draws a fault of 1 to 8 % of the messages, times `factor` and, in some seeds, times 2 or 4.

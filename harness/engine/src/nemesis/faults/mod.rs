@@ -11,18 +11,17 @@ pub mod disk;
 pub mod link;
 pub mod partition;
 pub mod process;
-
-use std::fmt::{self, Display, Formatter};
+pub(super) mod server;
 
 use serde::de::value::EnumAccessDeserializer;
-use serde::de::{DeserializeSeed, EnumAccess, Error, IntoDeserializer, VariantAccess, Visitor};
+use serde::de::{DeserializeSeed, EnumAccess, IntoDeserializer, VariantAccess};
 use serde::{Deserialize, Deserializer, Serialize};
 use strum::{IntoEnumIterator, IntoStaticStr};
 
 use super::budget::ServiceImpact;
-use super::catalogue::{FaultKind, unknown_fault};
-use super::model::{Limits, Mode, Promises, SystemKind, Tolerance, Topology};
-use super::operator::Action;
+use super::catalogue::FaultKind;
+use super::model::{Limits, Mode, Promises, Tolerance, Topology};
+
 use super::steps::{Endpoints, FaultStep};
 use super::target::Target;
 use super::validate::{FaultCheck, PlanError};
@@ -202,7 +201,7 @@ macro_rules! families {
             }
 
             /// Deserializes the fields of a fault whose family is known.
-            fn deserialize_as<'de, D: Deserializer<'de>>(family: Family, fields: D) -> Result<Self, D::Error> {
+            pub(super) fn deserialize_as<'de, D: Deserializer<'de>>(family: Family, fields: D) -> Result<Self, D::Error> {
                 match family {
                     $(Family::$family => $fault::deserialize(fields).map(Self::from),)*
                 }
@@ -246,9 +245,10 @@ impl Fault {
             Self::Disk(_) | Self::Link(LinkFault::Duplication { .. } | LinkFault::Corruption { .. })
         );
         let is_of_disk = matches!(self, Self::Disk(_));
+        let traits = topology.system.traits();
         self.definition().can_act(topology.mode)
-            && !(is_hidden && topology.system == SystemKind::Hosted)
-            && !(is_of_disk && topology.system == SystemKind::Server)
+            && !(is_hidden && traits.may_hide_faults)
+            && !(is_of_disk && traits.has_machines)
     }
 
     /// Returns true if the fault ends the process of a server, which then starts again without its memory.
@@ -284,38 +284,12 @@ impl Fault {
     }
 }
 
-impl Display for Fault {
-    /// Writes the fault as in a plan: `isolate leader, clients reach all`.
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        if let Some((action, target)) = Action::of(self) {
-            return write!(f, "{} {target}", action.name());
-        }
-        write!(f, "{}", self.name())?;
-        self.clone().fields().into_iter().try_for_each(|field| write!(f, "{field}"))
-    }
-}
-
-impl<'de> Deserialize<'de> for Fault {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_enum("Fault", &[], FaultVisitor)
-    }
-}
-
-/// Reads the name of a fault, and leaves its fields to the family.
-struct FaultVisitor;
-
-impl<'de> Visitor<'de> for FaultVisitor {
-    type Value = Fault;
-
-    fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, r#"a fault, as in {{"pause": {{"target": "leader"}}}}"#)
-    }
-
-    fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<Fault, A::Error> {
-        let (name, fields) = access.variant::<String>()?;
-        let fault = Fault::from_name(&name).ok_or_else(|| A::Error::custom(unknown_fault(&name)))?;
-        Fault::deserialize_as(fault.family(), EnumAccessDeserializer::new(NamedFields { name, fields }))
-    }
+/// Returns the serialized fields of a fault with its name, which has been read before them.
+pub(super) fn named_fields<'de, V: VariantAccess<'de>>(
+    name: String,
+    fields: V,
+) -> impl Deserializer<'de, Error = V::Error> {
+    EnumAccessDeserializer::new(NamedFields { name, fields })
 }
 
 /// The serialized fields of a fault, and its name, which has been read before them.

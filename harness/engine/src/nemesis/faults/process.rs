@@ -7,7 +7,7 @@ use super::{Downtime, Fault, FaultDefinition};
 use crate::nemesis::budget::{ELECTION_MS, ServiceImpact, cost_of_one_ms};
 use crate::nemesis::catalogue::FaultKind;
 use crate::nemesis::draw::{DrawnFault, FaultDraw, SHORTEST_MS, small};
-use crate::nemesis::model::{Mode, NOT_PROMISED, Promises, SystemKind, Tolerance, Topology};
+use crate::nemesis::model::{Mode, NOT_PROMISED, Promises, Tolerance, Topology};
 use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall, alternate, at_once};
 use crate::nemesis::target::Target;
 use crate::nemesis::validate::{COST_US_MAX, FaultCheck, PlanError, SPAN_MS_MAX};
@@ -124,8 +124,7 @@ impl FaultDefinition for ProcessFault {
             Self::Slow { .. } => {
                 kind("slow", 1, "one server takes longer for each message and timer", |draw| {
                     let (target, _) = draw_target_and_loss(draw);
-                    let cost_us = if matches!(draw.topology.system, SystemKind::Program | SystemKind::Server)
-                    {
+                    let cost_us = if draw.topology.system.traits().has_programs {
                         *draw.random.pick(&STALLS_US)
                     } else {
                         draw.length_ms(100..=600) << draw.style.doublings
@@ -192,7 +191,7 @@ impl FaultDefinition for ProcessFault {
             Self::Slow { cost_us, .. } => {
                 let servers = u64::from(topology.servers);
                 // Only one in many calls of a program stalls.
-                let is_program = matches!(topology.system, SystemKind::Program | SystemKind::Server);
+                let is_program = topology.system.traits().has_programs;
                 let cost_us = if is_program { cost_us / 100 } else { *cost_us };
                 ServiceImpact::slows(for_ms * (cost_us / 20).min(100) / 100 / servers.div_ceil(2))
             }

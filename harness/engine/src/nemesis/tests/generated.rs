@@ -347,7 +347,10 @@ fn most_seeds_leave_most_of_the_time_for_work() {
     let topology = ten_seconds();
     let mut costs_ms: Vec<u64> = (0..SEEDS)
         .map(|seed| {
-            plan("all", seed, &topology).iter().map(|planned| budget::cost_ms(planned, &topology)).sum()
+            plan("all", seed, &topology)
+                .iter()
+                .map(|planned| budget::cost_ms(&planned.clone().into(), &topology))
+                .sum()
         })
         .collect();
     costs_ms.sort_unstable();

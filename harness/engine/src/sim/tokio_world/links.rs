@@ -10,10 +10,10 @@ use squall_model::node::Micros;
 use squall_model::vec_map::VecMap;
 use squall_workloads::Decide;
 
+use crate::facts::{TRACE_EVENTS_MAX, TraceEvent, TraceStep};
 use crate::nemesis::{Endpoint, FaultId};
 use crate::sim::message_counts::MessageCounter;
 use crate::sim::network::Network;
-use crate::sim::trace::{TRACE_ENTRIES_MAX, TraceEntry};
 
 /// The number of bytes of a message that the trace shows.
 const SHOWN_BYTES_MAX: usize = 200;
@@ -28,7 +28,7 @@ pub(super) struct SimulatedLinks {
     pub(super) messages: MessageCounter,
     pub(super) digest: SipHasher13,
     /// The trace, if the run records one.
-    pub(super) trace: Option<Vec<TraceEntry>>,
+    pub(super) trace: Option<Vec<TraceEvent>>,
     /// The number of messages that each fault has changed.
     pub(super) effects: VecMap<FaultId, u64>,
 }
@@ -60,15 +60,15 @@ impl SimulatedLinks {
 
     /// Adds the new role of a server to the trace.
     pub(super) fn trace_role(&mut self, server: usize, role: &str) {
-        let Some(trace) = self.trace.as_mut().filter(|trace| trace.len() < TRACE_ENTRIES_MAX) else { return };
-        trace.push(TraceEntry {
+        let Some(trace) = self.trace.as_mut().filter(|trace| trace.len() < TRACE_EVENTS_MAX) else { return };
+        trace.push(TraceEvent {
             time: self.now.0,
-            what: "event",
+            what: TraceStep::Event,
             node: self.names[server].clone(),
-            kind: if role == "leader" { "leader-elected" } else { "role-changed" },
+            kind: if role == "leader" { "leader-elected" } else { "role-changed" }.into(),
             words: format!("becomes {role}"),
             shows: Some(("role".into(), role.into())),
-            ..TraceEntry::default()
+            ..TraceEvent::default()
         });
     }
 
@@ -90,20 +90,20 @@ impl SimulatedLinks {
     /// Adds a message to the trace, if the run records one. `describe` completes the entry.
     fn add_to_trace(
         &mut self,
-        what: &'static str,
+        what: TraceStep,
         (node, peer): (usize, usize),
         message: Message<'_>,
-        describe: impl FnOnce(TraceEntry) -> TraceEntry,
+        describe: impl FnOnce(TraceEvent) -> TraceEvent,
     ) {
-        let Some(trace) = self.trace.as_mut().filter(|trace| trace.len() < TRACE_ENTRIES_MAX) else { return };
-        trace.push(describe(TraceEntry {
+        let Some(trace) = self.trace.as_mut().filter(|trace| trace.len() < TRACE_EVENTS_MAX) else { return };
+        trace.push(describe(TraceEvent {
             time: self.now.0,
             what,
             node: self.names[node].clone(),
             peer: Some(self.names[peer].clone()),
-            kind: message.kind,
+            kind: message.kind.into(),
             detail: shown(message),
-            ..TraceEntry::default()
+            ..TraceEvent::default()
         }));
     }
 }
@@ -146,7 +146,7 @@ impl Links for SharedLinks {
                 *links.effects.entry(*fault).or_default() += 1;
             }
         }
-        links.add_to_trace("send", (message.from, message.to), message, |entry| TraceEntry {
+        links.add_to_trace(TraceStep::Send, (message.from, message.to), message, |entry| TraceEvent {
             arrivals: arrivals.iter().map(|arrival| entry.time + 1_000 * arrival.after_ms).collect(),
             faults: delivery.causes.clone(),
             ..entry
@@ -163,8 +163,8 @@ impl Links for SharedLinks {
             let kind = links.messages.kind(message.kind);
             links.messages.counts_mut(kind).dropped += 1;
         }
-        let what = if cut.is_some() { "drop" } else { "receive" };
-        links.add_to_trace(what, (message.to, message.from), message, |entry| TraceEntry {
+        let what = if cut.is_some() { TraceStep::Drop } else { TraceStep::Receive };
+        links.add_to_trace(what, (message.to, message.from), message, |entry| TraceEvent {
             faults: cut.into_iter().collect(),
             ..entry
         });

@@ -16,6 +16,7 @@ use squall_model::vec_map::VecMap;
 use squall_workloads::Decide;
 use tokio::sync::Notify;
 
+use crate::facts::{Happening, ServerEvent};
 use crate::nemesis::{DiskEffect, FaultId, Surface};
 
 use super::clock::Clock;
@@ -24,7 +25,6 @@ use super::network::{Latency, Network};
 use super::node_log::NodeLog;
 use super::panics::PanicRecorder;
 use super::simulation::HostFuture;
-use super::world::NodeEvent;
 
 mod links;
 mod process;
@@ -85,7 +85,7 @@ pub(crate) struct TokioWorld {
     now: Micros,
     role: RoleOfServer,
     crash_signals: Vec<Rc<Notify>>,
-    node_events: Vec<NodeEvent>,
+    node_events: Vec<ServerEvent>,
     coverage: CoverageRecorder,
     /// The number of times that each fault has changed something beside messages.
     effects: VecMap<FaultId, u64>,
@@ -260,7 +260,7 @@ impl TokioWorld {
         };
         PanicRecorder::excuse_from(panics);
         self.stop(index, None);
-        self.add_node_event(index, "disk-failed", detail.into());
+        self.add_node_event(index, Happening::StoppedByDisk { reason: detail.into() });
         Ok(())
     }
 }

@@ -7,6 +7,7 @@ use squall_host::hosts::DiskDamage;
 use squall_host::{DiskFaults, Loss};
 use squall_model::node::Micros;
 
+use crate::facts::{Happening, SERVER_EVENTS_MAX, ServerEvent, TRACE_EVENTS_MAX, TraceEvent};
 use crate::nemesis::{
     ClockChange, DiskEffect, DiskLoss, Endpoint, Family, Fault, FaultId, LinkEffect, Surface, Target,
 };
@@ -14,8 +15,6 @@ use crate::sim::coverage::Coverage;
 use crate::sim::lost_message::LostMessage;
 use crate::sim::message_counts::MessageCounts;
 use crate::sim::recorded_world::RecordedWorld;
-use crate::sim::trace::{TRACE_ENTRIES_MAX, TraceEntry};
-use crate::sim::world::{NODE_EVENTS_MAX, NodeEvent};
 
 use super::TokioWorld;
 
@@ -44,18 +43,18 @@ impl TokioWorld {
         self.hosts.set_disk_faults(server, faults);
     }
 
-    pub(super) fn add_node_event(&mut self, server: usize, kind: &'static str, detail: String) {
+    pub(super) fn add_node_event(&mut self, server: usize, what: Happening) {
         let mut links = self.links.borrow_mut();
         links.digest.write_u64(self.now.0 << 8 | server as u64);
-        links.digest.write(kind.as_bytes());
+        links.digest.write(what.kind().as_bytes());
         drop(links);
-        self.list_node_event(server, self.now, kind, detail);
+        self.list_node_event(server, self.now, what);
     }
 
-    fn list_node_event(&mut self, server: usize, time: Micros, kind: &'static str, detail: String) {
-        if self.node_events.len() < NODE_EVENTS_MAX {
+    fn list_node_event(&mut self, server: usize, time: Micros, what: Happening) {
+        if self.node_events.len() < SERVER_EVENTS_MAX {
             let trace_position = self.links.borrow().trace.as_ref().map_or(0, Vec::len);
-            self.node_events.push(NodeEvent { time, server, kind, detail, trace_position });
+            self.node_events.push(ServerEvent { time_us: time.0, server, trace_position, what });
         }
     }
 }
@@ -108,21 +107,25 @@ impl Surface for TokioWorld {
         if !self.is_up(server) {
             return;
         }
-        let (loss, detail) = match loss {
-            DiskLoss::Nothing => (None, "the process ends"),
-            DiskLoss::Unsynced => (Some(Loss::Unsynced), "the machine loses its power"),
-            DiskLoss::Torn => (Some(Loss::Torn), "the machine loses its power during a write"),
+        let lost = match loss {
+            DiskLoss::Nothing => None,
+            DiskLoss::Unsynced => Some(Loss::Unsynced),
+            DiskLoss::Torn => Some(Loss::Torn),
         };
-        let has_hit_data = self.stop(server, loss);
+        let has_hit_data = self.stop(server, lost);
         self.servers[server].restart_at = None;
         // A fault of the disk, such as a torn write, shows nothing about a server without files.
         if has_hit_data || !self.servers[server].disk_faults.iter().any(|(by, _)| *by == fault) {
             self.count(fault);
         }
-        self.add_node_event(server, "crash", detail.into());
+        self.add_node_event(server, Happening::Crash { loss, has_files: true });
         // Only a run with a trace knows them, so they are no part of the digest. A fault begins at the end of the step.
         for lost in self.hosts.take_lost_changes(server) {
-            self.list_node_event(server, Micros(self.now.0 + 1_000), "lost", lost);
+            self.list_node_event(
+                server,
+                Micros(self.now.0 + 1_000),
+                Happening::LostChange { description: lost },
+            );
         }
     }
 
@@ -133,7 +136,7 @@ impl Surface for TokioWorld {
             squall_still::set_time(std::time::Duration::from_micros(self.now.0), clock.error_us(self.now));
             self.hosts.start(server, clock.elapsed(self.now).0 / 1_000);
             self.coverage.event("booted");
-            self.add_node_event(server, "boot", String::new());
+            self.add_node_event(server, Happening::Boot { incarnation: None });
         }
     }
 
@@ -142,7 +145,7 @@ impl Surface for TokioWorld {
         if !paused_by.contains(&fault) {
             paused_by.push(fault);
         }
-        self.add_node_event(server, "pause", String::new());
+        self.add_node_event(server, Happening::Pause);
     }
 
     fn slow(&mut self, fault: FaultId, server: usize, cost_us: u64) {
@@ -195,7 +198,7 @@ impl Surface for TokioWorld {
             if server.paused_by.contains(&fault) {
                 server.paused_by.retain(|by| *by != fault);
                 if server.paused_by.is_empty() {
-                    self.add_node_event(index, "resume", String::new());
+                    self.add_node_event(index, Happening::Resume);
                 }
             }
         }
@@ -224,7 +227,7 @@ impl RecordedWorld for TokioWorld {
         self.links.borrow().digest.finish128().as_u128()
     }
 
-    fn node_events(&self) -> Vec<NodeEvent> {
+    fn node_events(&self) -> Vec<ServerEvent> {
         self.node_events.clone()
     }
 
@@ -232,14 +235,13 @@ impl RecordedWorld for TokioWorld {
         self.links.borrow().messages.counts()
     }
 
-    fn take_trace(&mut self) -> Vec<TraceEntry> {
+    fn take_trace(&mut self) -> Vec<TraceEvent> {
         self.links.borrow_mut().trace.take().unwrap_or_default()
     }
 
     fn bounds_hit(&self) -> Vec<String> {
-        let is_full =
-            self.links.borrow().trace.as_ref().is_some_and(|trace| trace.len() >= TRACE_ENTRIES_MAX);
-        let full = format!("the recording reached its bound of {TRACE_ENTRIES_MAX} entries and stops there");
+        let is_full = self.links.borrow().trace.as_ref().is_some_and(|trace| trace.len() >= TRACE_EVENTS_MAX);
+        let full = format!("the recording reached its bound of {TRACE_EVENTS_MAX} entries and stops there");
         if is_full { vec![full] } else { Vec::new() }
     }
 

@@ -7,7 +7,7 @@
 
 use regex_lite::Regex;
 
-use crate::nemesis::{FaultId, FiredTrigger, Moment, Target, Trigger};
+use crate::nemesis::{Cue, FaultId, FiredTrigger, Moment, Target};
 
 use super::server::ReportedEvent;
 
@@ -15,7 +15,7 @@ use super::server::ReportedEvent;
 #[derive(Clone, Debug)]
 struct ArmedTrigger {
     fault: FaultId,
-    trigger: Trigger,
+    trigger: Cue,
     /// The pattern of the lines that count, if the event is a line of a log.
     pattern: Option<Regex>,
     /// The servers whose events count in this millisecond.
@@ -41,10 +41,10 @@ pub(crate) struct ArmedTriggers {
 
 impl ArmedTriggers {
     /// Arms the trigger of a fault. `server` is the server behind the target of the trigger.
-    pub(crate) fn arm(&mut self, fault: FaultId, trigger: &Trigger, server: Option<usize>) {
+    pub(crate) fn arm(&mut self, fault: FaultId, trigger: &Cue, server: Option<usize>) {
         self.disarm(fault);
         let watched = WatchedServers::new(trigger, server);
-        let pattern = trigger.log_pattern().and_then(Result::ok);
+        let pattern = trigger.event.pattern().expect("plans are checked before they are run");
         self.armed.push(ArmedTrigger { fault, trigger: trigger.clone(), pattern, watched, events: 0 });
     }
 
@@ -87,7 +87,9 @@ impl ArmedTriggers {
         moment: Moment,
         event: &impl ReportedEvent,
     ) -> Option<FaultId> {
-        self.count(server, |armed| armed.trigger.moment == moment && event.is(&armed.trigger.event))
+        self.count(server, |armed| {
+            armed.trigger.moment == moment && armed.trigger.event.name().is_some_and(|name| event.is(name))
+        })
     }
 
     /// Counts a line of a server's output.
@@ -117,7 +119,7 @@ impl ArmedTriggers {
 
 impl WatchedServers {
     /// Returns the servers that a trigger watches if `server` is the one behind its target.
-    fn new(trigger: &Trigger, server: Option<usize>) -> Self {
+    fn new(trigger: &Cue, server: Option<usize>) -> Self {
         match (trigger.of, server) {
             (None, _) => Self::All,
             (Some(_), Some(server)) => Self::One(server),
@@ -138,8 +140,8 @@ mod tests {
     fn the_nth_event_of_the_watched_server_fires_the_trigger() {
         let mut triggers = ArmedTriggers::default();
         let of = Some(Target::Leader);
-        triggers.arm(7, &Trigger { of, nth: 2, ..Trigger::first("chosen") }, Some(1));
-        triggers.arm(8, &Trigger { moment: Moment::BeforeSync, ..Trigger::first("chosen") }, None);
+        triggers.arm(7, &Cue { of, nth: 2, ..Cue::first("chosen") }, Some(1));
+        triggers.arm(8, &Cue { moment: Moment::BeforeSync, ..Cue::first("chosen") }, None);
         assert_eq!(triggers.on_event(1, Moment::After, &"chosen"), None);
         assert_eq!((triggers.events(7), triggers.events(8)), (1, 0));
         assert_eq!(triggers.on_event(0, Moment::After, &"chosen"), None, "n1 is not the leader");

@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use squall_model::node::Output;
 
+use crate::facts::{Happening, TraceEvent, TraceStep};
 use crate::nemesis::{
-    Action, DiskEffect, DiskLoss, Fault, FaultId, Moment, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL,
-    SYNC_BEGUN, Surface,
+    DiskEffect, DiskLoss, Fault, FaultId, Moment, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN,
+    ServerFault, Surface,
 };
-use crate::sim::trace::TraceEntry;
 
 use super::World;
 use super::server::{ReportedEvent, Server};
@@ -22,7 +22,7 @@ use super::server::{ReportedEvent, Server};
 const EXIT: &str = "exit";
 
 /// The machines of all nodes, each by its index from 0.
-pub trait Machines: Debug + Send + Sync {
+pub trait ServerMachines: Debug + Send + Sync {
     /// Returns true if the fault can happen to these machines.
     fn supports(&self, fault: &Fault) -> bool;
 
@@ -35,36 +35,38 @@ pub trait Machines: Debug + Send + Sync {
     /// Sets the fault that stalls the threads of a node, with the longest stall in microseconds.
     fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>);
 
-    /// Lets a disk suffer the crash of its node, which has been started so many times and whose programs have ended. Returns a phrase
-    /// for each lost change, with the text in its bytes: "bytes 3 to 6 of log: k1 7".
-    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<String>;
+    /// Lets a disk suffer the crash of its node, which has been started so many times and whose programs have ended. Returns an event
+    /// for each lost change.
+    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<Happening>;
 
     /// Damages the disk of a node that is down. Returns the damage in words; `None` if there was nothing to damage.
     fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String>;
 
-    /// Lets the operator of a server take an action. Returns false if that of this fault has begun already.
-    fn begin_action(&self, server: usize, fault: FaultId, action: Action) -> bool;
+    /// Returns true if the machines can carry out this fault of servers.
+    fn supports_server_fault(&self, fault: &ServerFault) -> bool;
 
-    /// Ends the time for which the action of a fault keeps a server stopped, if the fault is one.
-    fn end_action(&self, server: usize, fault: FaultId);
+    /// Begins a fault on the machine of a server. Returns true if it has an effect.
+    fn begin(&self, server: usize, id: FaultId, fault: &ServerFault) -> bool;
+
+    /// Ends the fault with this id on the machine of a server, if it has begun there.
+    fn end(&self, server: usize, id: FaultId);
 
     /// Returns the server that seems to lead, for servers that do not say so.
     fn likely_leader(&self) -> Option<usize>;
 
     /// Returns the events on a machine since the last call.
-    fn take_report(&self, server: usize) -> MachineReport;
+    fn take_news(&self, server: usize) -> MachineNews;
 }
 
 /// The events on a machine during one step of its node.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct MachineReport {
+pub struct MachineNews {
     /// True if a lasting effect on the disk has changed a call.
     pub is_disk_disturbed: bool,
-    /// The first error that such an effect has caused, in words.
-    pub disk_error: Option<String>,
-    /// The waits of threads that have begun, each as `stall` or `sync`, and in words.
-    pub spans: Vec<(&'static str, String)>,
+    /// The first error that such an effect has caused.
+    pub disk_error: Option<Happening>,
+    /// The other events, such as the waits of threads that have begun.
+    pub events: Vec<Happening>,
     /// True if a fault has caused one of the stalls.
     pub has_stalled: bool,
     /// The new lines of output, if a trigger may wait for one.
@@ -82,7 +84,7 @@ pub struct MachineReport {
 /// The machines of a world, with the faults that act on each.
 #[derive(Debug)]
 pub(super) struct MachineFaults {
-    pub(super) machines: Arc<dyn Machines>,
+    pub(super) machines: Arc<dyn ServerMachines>,
     servers: Vec<FaultsOfMachine>,
 }
 
@@ -112,7 +114,7 @@ impl MachineFaults {
     }
 
     /// Passes on the crash of a server, whose programs have ended. Returns the losses of its disk.
-    pub(super) fn crash(&mut self, server: usize, starts: u64, loss: DiskLoss) -> Vec<String> {
+    pub(super) fn crash(&mut self, server: usize, starts: u64, loss: DiskLoss) -> Vec<Happening> {
         self.servers[server].failed_by = None;
         self.machines.crash(server, starts, loss)
     }
@@ -130,7 +132,7 @@ impl ReportedEvent for &'static str {
 
 impl<N: Server> World<N> {
     /// Lets faults of disks and slow nodes act on these machines.
-    pub(crate) fn attach(&mut self, machines: Arc<dyn Machines>) {
+    pub(crate) fn attach(&mut self, machines: Arc<dyn ServerMachines>) {
         let servers = vec![FaultsOfMachine::default(); self.servers.len()];
         self.machines = Some(MachineFaults { machines, servers });
     }
@@ -144,7 +146,7 @@ impl<N: Server> World<N> {
             all.apply(server);
         } else if let Some(words) = all.machines.damage(server, fault, effect) {
             self.fault_effects.push(fault);
-            self.log_machine(server, "disk", &words);
+            self.add_node_event(server, Happening::DiskDamage { description: words });
         }
     }
 
@@ -156,7 +158,7 @@ impl<N: Server> World<N> {
         own.stalls.retain(|(by, _)| *by != fault);
         let has_failed = own.failed_by == Some(fault);
         all.apply(server);
-        all.machines.end_action(server, fault);
+        all.machines.end(server, fault);
         if has_failed {
             self.crash(fault, server, DiskLoss::Unsynced);
         }
@@ -166,7 +168,7 @@ impl<N: Server> World<N> {
     /// that keeps the server down after such an exit.
     pub(super) fn hear_machine(&mut self, server: usize, outputs: &mut Vec<Output<N>>) -> Option<FaultId> {
         let all = self.machines.as_mut()?;
-        let (report, own) = (all.machines.take_report(server), &mut all.servers[server]);
+        let (report, own) = (all.machines.take_news(server), &mut all.servers[server]);
         let acting = own.disk.iter().filter(|_| report.is_disk_disturbed).map(|(fault, _)| *fault);
         let stalling = own.stalls.iter().filter(|_| report.has_stalled).map(|(fault, _)| *fault);
         self.fault_effects.extend(acting.chain(stalling));
@@ -176,8 +178,9 @@ impl<N: Server> World<N> {
             own.failed_by = own.disk.iter().find(|(_, effect)| fails(effect)).map(|(fault, _)| *fault);
         }
         let (failed_by, may_exit) = (own.failed_by, own.failed_by.is_some() || own.is_damaged);
-        error.iter().for_each(|words| self.log_machine(server, "disk", words));
-        report.spans.into_iter().for_each(|(kind, words)| self.add_node_event(server, kind, words));
+        for what in error.into_iter().chain(report.events) {
+            self.add_node_event(server, what);
+        }
         report.lines.iter().for_each(|line| self.triggers.on_line(server, line));
         let is = |output: &Output<N>, kind| matches!(output, Output::Event(event) if event.kind() == kind);
         let has_replied = outputs.iter().any(|output| is(output, "reply-sent"));
@@ -188,19 +191,17 @@ impl<N: Server> World<N> {
             (report.is_syncing && has_replied, REPLY_DURING_SYNC, "answers while an fsync is in flight"),
         ];
         for (_, kind, words) in events.into_iter().filter(|(has_happened, ..)| *has_happened) {
-            let entry = || TraceEntry { detail: words.into(), words: words.into(), ..TraceEntry::default() };
-            self.add_to_trace("event", self.servers[server].id, kind, entry);
+            let entry = || TraceEvent { detail: words.into(), words: words.into(), ..TraceEvent::default() };
+            self.add_to_trace(TraceStep::Event, self.servers[server].id, kind, entry);
             self.triggers.on_event(server, Moment::After, &kind);
         }
         let exit = outputs.iter().position(|output| may_exit && is(output, EXIT))?;
         if let Output::Event(event) = outputs.remove(exit) {
-            self.add_node_event(server, "disk-failed", event.describe_notable().unwrap_or_default());
+            self.add_node_event(
+                server,
+                Happening::StoppedByDisk { reason: event.describe_notable().unwrap_or_default() },
+            );
         }
         failed_by
-    }
-
-    /// Adds a line to the log of a server, between its own.
-    fn log_machine(&mut self, server: usize, part: &str, words: &str) {
-        self.add_node_event(server, "log", format!("INFO {part}: {words}"));
     }
 }

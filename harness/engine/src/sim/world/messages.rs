@@ -7,19 +7,20 @@ use squall_model::node::{Input, Micros, NodeId};
 use super::frame::{self, Datagram, Frame, Packet};
 use super::schedule::WorldAction;
 use super::server::{Payload, Server};
+use crate::facts::{TraceEvent, TraceStep};
 use crate::nemesis::Endpoint;
-use crate::sim::trace::TraceEntry;
 
 use super::recording::DigestEvent;
 use super::{World, step_context};
 
 /// Returns what the trace says about a message at one of its ends. `peer` is the other end.
-fn describe<M: Payload>(peer: NodeId, message: &M) -> TraceEntry {
-    TraceEntry {
+fn describe<M: Payload>(peer: NodeId, message: &M) -> TraceEvent {
+    TraceEvent {
         peer: Some(peer.to_string()),
         requests: message.requests(),
         detail: format!("{message:?}"),
-        ..TraceEntry::default()
+        content: message.content(),
+        ..TraceEvent::default()
     }
 }
 
@@ -42,14 +43,14 @@ impl<N: Server> World<N> {
         if let Some(cut) = cut {
             self.fault_effects.push(cut);
             self.count_dropped(&frame.message);
-            self.add_to_trace("drop", frame.to, frame.message.kind(), || TraceEntry {
+            self.add_to_trace(TraceStep::Drop, frame.to, frame.message.kind(), || TraceEvent {
                 faults: vec![cut],
                 ..describe(frame.from, &frame.message)
             });
             return;
         }
         let kind = frame.message.kind();
-        self.add_to_trace("receive", frame.to, kind, || describe(frame.from, &frame.message));
+        self.add_to_trace(TraceStep::Receive, frame.to, kind, || describe(frame.from, &frame.message));
         let host = self.host_of(to);
         self.schedule.select_host(host);
         let (from, message) = (frame.from, frame.message);
@@ -96,7 +97,7 @@ impl<N: Server> World<N> {
         counts.duplicated += u64::from(delivery.arrivals().nth(1).is_some());
         self.fault_effects.extend(&delivery.causes);
         let now = self.now.0;
-        self.add_to_trace("send", frame.from, kind.name, || TraceEntry {
+        self.add_to_trace(TraceStep::Send, frame.from, kind.name, || TraceEvent {
             arrivals: delivery.arrivals().map(|arrival| now + 1_000 * arrival.after_ms).collect(),
             faults: delivery.causes.clone(),
             ..describe(frame.to, &frame.message)

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use siphasher::sip128::SipHasher13;
-use squall_checker::Violation;
+
 use squall_model::node::{Input, Micros, Node, NodeId, Output};
 use squall_model::running::Envelope;
 use squall_model::sharding::Groups;
@@ -16,12 +16,12 @@ use tokio::sync::oneshot;
 
 use crate::nemesis::{DiskLoss, Endpoint, FaultId, Surface};
 
+use crate::facts::{Finding, Happening, ServerEvent, TraceEvent, TraceStep};
 use crate::sim::clock::Clock;
 use crate::sim::coverage::CoverageRecorder;
 use crate::sim::message_counts::MessageCounter;
 use crate::sim::network::{Latency, Network};
 use crate::sim::planned_schedule::ActiveSchedule;
-use crate::sim::trace::TraceEntry;
 use armed_triggers::ArmedTriggers;
 use disk::Disk;
 use frame::{Datagram, Frame};
@@ -48,10 +48,8 @@ mod timers;
 
 use administrator::Administrator;
 use machines::MachineFaults;
-pub use machines::{MachineReport, Machines};
+pub use machines::{MachineNews, ServerMachines};
 use recording::DigestEvent;
-pub(in crate::sim) use recording::NODE_EVENTS_MAX;
-pub use recording::NodeEvent;
 pub(crate) use simulated_world::{ClientsOfWorld, SimulatedWorld};
 
 const DISK_BYTES: usize = 64 << 20;
@@ -95,9 +93,9 @@ pub(crate) struct World<N: Server> {
     /// The channel on which each client waits for its answer.
     answers: Vec<Option<AnswerSender<N>>>,
     monitors: N::Monitors,
-    /// The first invariant of the cluster that was broken.
-    breach: Option<Violation>,
-    node_events: Vec<NodeEvent>,
+    /// The findings of the first event that has broken an invariant of the cluster, or that ends the run.
+    breach: Option<Vec<Finding>>,
+    node_events: Vec<ServerEvent>,
     messages: MessageCounter,
     /// The encoding of the datagram that was sent last.
     encoded: Vec<u8>,
@@ -122,7 +120,7 @@ pub(crate) struct World<N: Server> {
     digest: SipHasher13,
     /// Events that are not in the digest yet. Hashing several at once takes half the time.
     digest_buffer: Vec<u8>,
-    trace: Vec<TraceEntry>,
+    trace: Vec<TraceEvent>,
 }
 
 /// Borrows the parts of a simulated world that a node uses when it handles an input.
@@ -280,7 +278,10 @@ impl<N: Server> World<N> {
         let failures = self.servers[index].disk_failures;
         let outputs = self.servers[index].finish_sync(incarnation, &mut step_context!(self));
         if self.servers[index].disk_failures > failures {
-            self.add_node_event(index, "disk-failed", "a write or sync failed: stopped".into());
+            self.add_node_event(
+                index,
+                Happening::StoppedByDisk { reason: "a write or sync failed: stopped".into() },
+            );
         }
         self.handle_server_outputs(index, outputs);
     }
@@ -323,9 +324,9 @@ impl<N: Server> World<N> {
                     self.handle_administrator_answer(&answer);
                 }
                 Output::Answer(answer) => {
-                    self.add_to_trace("answer", id, "answer", || TraceEntry {
+                    self.add_to_trace(TraceStep::Answer, id, "answer", || TraceEvent {
                         detail: format!("{answer:?}"),
-                        ..TraceEntry::default()
+                        ..TraceEvent::default()
                     });
                     if let Some(channel) = self.answers[index].take() {
                         // The receiver is gone if the client crashed.

@@ -3,38 +3,21 @@
 use std::hash::Hasher;
 
 use squall_checker::Violation;
-use squall_model::node::{Micros, NodeId};
+use squall_model::node::NodeId;
 use squall_model::server_view::ServerView;
 
 use super::hosted_node::HostedNode;
 use super::server::{EventMonitors, ReportedEvent, Server};
+use crate::facts::{Happening, SERVER_EVENTS_MAX, ServerEvent, TRACE_EVENTS_MAX, TraceEvent, TraceStep};
 use crate::nemesis::Moment;
 use crate::sim::coverage::{ServerSnapshot, octave};
-use crate::sim::trace::{TRACE_ENTRIES_MAX, TraceEntry};
 
 use super::World;
 
-/// The maximum number of node events that the history of a run shows.
-pub(in crate::sim) const NODE_EVENTS_MAX: usize = 100_000;
 /// The size of one event in the digest.
 const DIGEST_EVENT_BYTES: usize = 17;
 /// The number of events that are hashed together.
 const DIGEST_BUFFER_EVENTS: usize = 64;
-
-/// An event of a node that the history and the report show.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeEvent {
-    /// The simulated time of the event.
-    pub time: Micros,
-    /// The index of the server that had the event, from 0.
-    pub server: usize,
-    /// `boot`, `crash`, `pause`, `resume`, `disk-failed`, or the kind of a protocol event.
-    pub kind: &'static str,
-    /// A description of the event, for example with the ballot or the incarnation.
-    pub detail: String,
-    /// The number of entries that the trace had before the event. It orders events of the same millisecond.
-    pub trace_position: usize,
-}
 
 /// The kinds of events in the digest of a run. Their numbers are part of all golden digests.
 #[derive(Clone, Copy, Debug)]
@@ -77,36 +60,35 @@ impl<N: Server> World<N> {
     /// Passes an event of a server to the monitors, triggers and records.
     pub(super) fn handle_event(&mut self, index: usize, event: &N::Event) {
         let id = self.servers[index].id;
-        self.add_to_trace("event", id, event.kind(), || event.traced());
+        self.add_to_trace(TraceStep::Event, id, event.kind(), || event.traced());
         let observed = self.monitors.observe(id, event);
         if let Err(breach) = observed
             && self.breach.is_none()
         {
-            self.add_to_trace("breach", id, breach.invariant, || TraceEntry {
+            self.add_to_trace(TraceStep::Breach, id, breach.invariant, || TraceEvent {
                 detail: breach.message.clone(),
                 ..event.traced()
             });
             let seconds = format!("{}.{:03}", self.now.0 / 1_000_000, self.now.0 / 1_000 % 1_000);
             let message = format!("at {seconds} s: {}", breach.message);
-            self.breach = Some(Violation::new("monitor", breach.invariant, message));
+            self.breach = Some(event.findings(Violation::new("monitor", breach.invariant, message)));
         }
         if !self.triggers.is_empty() {
             self.triggers.on_event(index, Moment::After, event);
         }
         self.coverage.event(event.kind());
-        if let Some(detail) = event.describe_notable() {
-            self.add_node_event(index, event.kind(), detail);
+        if let Some(what) = event.happening() {
+            self.add_node_event(index, what);
         }
     }
 
-    pub(super) fn add_node_event(&mut self, server: usize, kind: &'static str, detail: String) {
-        if self.node_events.len() < NODE_EVENTS_MAX {
-            self.node_events.push(NodeEvent {
-                time: self.now,
+    pub(super) fn add_node_event(&mut self, server: usize, what: Happening) {
+        if self.node_events.len() < SERVER_EVENTS_MAX {
+            self.node_events.push(ServerEvent {
+                time_us: self.now.0,
                 server,
-                kind,
-                detail,
                 trace_position: self.trace.len(),
+                what,
             });
         }
     }
@@ -114,13 +96,14 @@ impl<N: Server> World<N> {
     /// Adds an entry to the trace, if the run records one. `rest` returns the fields that the arguments do not name.
     pub(super) fn add_to_trace(
         &mut self,
-        what: &'static str,
+        what: TraceStep,
         node: NodeId,
         kind: &'static str,
-        rest: impl FnOnce() -> TraceEntry,
+        rest: impl FnOnce() -> TraceEvent,
     ) {
-        if self.config.trace && self.trace.len() < TRACE_ENTRIES_MAX {
-            let entry = TraceEntry { time: self.now.0, what, node: node.to_string(), kind, ..rest() };
+        if self.config.trace && self.trace.len() < TRACE_EVENTS_MAX {
+            let entry =
+                TraceEvent { time: self.now.0, what, node: node.to_string(), kind: kind.into(), ..rest() };
             self.trace.push(entry);
         }
     }

@@ -5,16 +5,16 @@
 
 use std::fmt::Debug;
 
+use crate::facts::{Content, Finding, Happening, TraceEvent};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use squall_checker::Violation;
 use squall_model::breach::Breach;
 use squall_model::encoding::encode_onto;
 use squall_model::ids::TransactionId;
 use squall_model::node::{Node, NodeId};
 use squall_model::server_view::ServerView;
 use squall_model::sharding::Change;
-
-use crate::sim::trace::TraceEntry;
 
 /// A message between two nodes.
 pub(crate) trait Payload: Clone + Debug + 'static {
@@ -23,6 +23,9 @@ pub(crate) trait Payload: Clone + Debug + 'static {
 
     /// Returns the requests of clients that the message carries, for the trace.
     fn requests(&self) -> Vec<TransactionId>;
+
+    /// Returns the parts of the message on which the rules of stories depend.
+    fn content(&self) -> Option<Content>;
 
     /// Appends the encoding of the message. Its checksum is part of the digest of a run.
     fn encode_onto(&self, bytes: &mut Vec<u8>);
@@ -39,8 +42,8 @@ pub(crate) trait ReportedEvent: Clone + Debug {
     fn kind(&self) -> &'static str;
 
     /// Describes the event for the trace, which adds its time, its node and its kind.
-    fn traced(&self) -> TraceEntry {
-        TraceEntry { detail: format!("{self:?}"), ..TraceEntry::default() }
+    fn traced(&self) -> TraceEvent {
+        TraceEvent { detail: format!("{self:?}"), ..TraceEvent::default() }
     }
 
     /// Returns true if a trigger that names `event` waits for this one.
@@ -50,6 +53,16 @@ pub(crate) trait ReportedEvent: Clone + Debug {
 
     /// Describes an event that every history shows. Returns `None` for all other events, which only the trace contains.
     fn describe_notable(&self) -> Option<String>;
+
+    /// Returns the event as every history shows it; `None` if only the trace contains it.
+    fn happening(&self) -> Option<Happening> {
+        Some(Happening::Reported { kind: self.kind().into(), detail: self.describe_notable()? })
+    }
+
+    /// Returns the findings of the run if this event breaks an invariant.
+    fn findings(&self, violation: Violation) -> Vec<Finding> {
+        vec![violation.into()]
+    }
 }
 
 /// The conversion between the records of a node and the bytes on its disk.

@@ -13,6 +13,7 @@ use super::frame::Datagram;
 use super::hosted_node::HostedNode;
 use super::schedule::WorldAction;
 use super::server::Server;
+use crate::facts::{Finding, SERVER_EVENTS_MAX, ServerEvent, TRACE_EVENTS_MAX, TraceEvent};
 use crate::nemesis::{DiskLoss, Endpoint, Family, Surface};
 use crate::sim::contents::first_difference;
 use crate::sim::coverage::Coverage;
@@ -20,9 +21,7 @@ use crate::sim::lost_message::LostMessage;
 use crate::sim::message_counts::MessageCounts;
 use crate::sim::planned_schedule::PlannedSchedule;
 use crate::sim::recorded_world::RecordedWorld;
-use crate::sim::trace::{TRACE_ENTRIES_MAX, TraceEntry};
 
-use super::recording::{NODE_EVENTS_MAX, NodeEvent};
 use super::{STATE_INTERVAL, World};
 
 /// A simulated world, as its hosts and clients use it.
@@ -37,8 +36,8 @@ pub(crate) trait SimulatedWorld: RecordedWorld {
     /// Passes the datagram with this number to its receiver.
     fn receive_carried(&mut self, number: u64);
 
-    /// Returns the first invariant of the cluster that was broken, as an error.
-    fn probe(&self) -> Result<(), Violation>;
+    /// Returns the findings of the first broken invariant of the cluster, as an error.
+    fn probe(&self) -> Result<(), Vec<Finding>>;
     /// Checks that all replicas have applied every operation and agree.
     fn settled(&self) -> Result<(), Violation>;
 }
@@ -128,7 +127,7 @@ impl<N: Server> SimulatedWorld for World<N> {
         self.receive(datagram);
     }
 
-    fn probe(&self) -> Result<(), Violation> {
+    fn probe(&self) -> Result<(), Vec<Finding>> {
         self.breach.clone().map_or(Ok(()), Err)
     }
 
@@ -164,7 +163,7 @@ impl<N: Server> RecordedWorld for World<N> {
         digest.finish128().as_u128()
     }
 
-    fn node_events(&self) -> Vec<NodeEvent> {
+    fn node_events(&self) -> Vec<ServerEvent> {
         self.node_events.clone()
     }
 
@@ -176,7 +175,7 @@ impl<N: Server> RecordedWorld for World<N> {
         self.coverage.take()
     }
 
-    fn take_trace(&mut self) -> Vec<TraceEntry> {
+    fn take_trace(&mut self) -> Vec<TraceEvent> {
         std::mem::take(&mut self.trace)
     }
 
@@ -188,13 +187,13 @@ impl<N: Server> RecordedWorld for World<N> {
                 "{dropped} messages were dropped because a paused or slow server's inbox was full"
             ));
         }
-        if self.trace.len() >= TRACE_ENTRIES_MAX {
+        if self.trace.len() >= TRACE_EVENTS_MAX {
             hit.push(format!(
-                "the recording reached its bound of {TRACE_ENTRIES_MAX} entries and stops there"
+                "the recording reached its bound of {TRACE_EVENTS_MAX} entries and stops there"
             ));
         }
-        if self.node_events.len() >= NODE_EVENTS_MAX {
-            hit.push(format!("more than {NODE_EVENTS_MAX} node events; later ones are not kept"));
+        if self.node_events.len() >= SERVER_EVENTS_MAX {
+            hit.push(format!("more than {SERVER_EVENTS_MAX} node events; later ones are not kept"));
         }
         hit
     }

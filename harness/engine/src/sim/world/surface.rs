@@ -4,9 +4,10 @@ use squall_model::node::Micros;
 use squall_model::role::Role;
 
 use super::server::{EventMonitors, Server};
+use crate::facts::Happening;
 use crate::nemesis::{
-    Action, ClockChange, ClusterChange, DiskEffect, DiskLoss, Endpoint, Fault, FaultId, FiredTrigger,
-    LinkEffect, Surface, Trigger,
+    ClockChange, ClusterChange, Cue, DiskEffect, DiskLoss, Endpoint, Fault, FaultId, FiredTrigger,
+    LinkEffect, ServerFault, Surface,
 };
 
 use super::recording::DigestEvent;
@@ -50,7 +51,17 @@ impl<N: Server> Surface for World<N> {
         true
     }
 
-    fn arm(&mut self, fault: FaultId, trigger: &Trigger) {
+    fn supports_on_machine(&self, fault: &ServerFault) -> bool {
+        self.machines.as_ref().is_some_and(|all| all.machines.supports_server_fault(fault))
+    }
+
+    fn begin_on_machine(&mut self, id: FaultId, server: usize, fault: &ServerFault) {
+        if self.machines.as_ref().is_some_and(|all| all.machines.begin(server, id, fault)) {
+            self.fault_effects.push(id);
+        }
+    }
+
+    fn await_cue(&mut self, fault: FaultId, trigger: &Cue) {
         let server = trigger.of.and_then(|target| self.locate(target));
         self.triggers.arm(fault, trigger, server);
     }
@@ -86,12 +97,7 @@ impl<N: Server> Surface for World<N> {
     }
 
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect) {
-        match (&self.machines, Action::of_kinds(&effect.kinds), from) {
-            (Some(all), Some(action), Endpoint::Server(server)) => {
-                self.fault_effects.extend(all.machines.begin_action(server, fault, action).then_some(fault));
-            }
-            _ => self.network.degrade(fault, from, to, effect),
-        }
+        self.network.degrade(fault, from, to, effect);
     }
 
     fn crash(&mut self, fault: FaultId, index: usize, loss: DiskLoss) {
@@ -105,13 +111,10 @@ impl<N: Server> Surface for World<N> {
         // The crash of a machine has ended programs, whether or not a message misses them.
         self.fault_effects.extend(losses.is_some().then_some(fault));
         self.add_to_digest(DigestEvent::Crash, index as u64);
-        let lost = match loss {
-            DiskLoss::Nothing => "its disk loses nothing",
-            DiskLoss::Unsynced => "its disk loses unsynced records",
-            DiskLoss::Torn => "its disk tears an unsynced record",
-        };
-        self.add_node_event(index, "crash", lost.into());
-        losses.into_iter().flatten().for_each(|words| self.add_node_event(index, "lost", words));
+        self.add_node_event(index, Happening::Crash { loss, has_files: false });
+        for lost in losses.into_iter().flatten() {
+            self.add_node_event(index, lost);
+        }
     }
 
     fn start(&mut self, index: usize) {
@@ -122,7 +125,7 @@ impl<N: Server> Surface for World<N> {
         let outputs = self.servers[index].boot(&mut step_context!(self));
         let incarnation = self.servers[index].incarnation;
         self.add_to_digest(DigestEvent::Start, (index as u64) << 32 | incarnation);
-        self.add_node_event(index, "boot", format!("incarnation {incarnation}"));
+        self.add_node_event(index, Happening::Boot { incarnation: Some(incarnation) });
         self.handle_server_outputs(index, outputs);
         self.create_cluster();
     }
@@ -133,7 +136,7 @@ impl<N: Server> Surface for World<N> {
             paused_by.push(fault);
         }
         self.add_to_digest(DigestEvent::Pause, server as u64);
-        self.add_node_event(server, "pause", String::new());
+        self.add_node_event(server, Happening::Pause);
     }
 
     fn slow(&mut self, fault: FaultId, server: usize, cost_us: u64) {
@@ -209,7 +212,7 @@ impl<N: Server> Surface for World<N> {
                 server.paused_by.retain(|by| *by != fault);
                 if server.paused_by.is_empty() {
                     self.schedule_wake(index);
-                    self.add_node_event(index, "resume", String::new());
+                    self.add_node_event(index, Happening::Resume);
                 }
             }
         }

@@ -1,34 +1,37 @@
 //! The reasons for which a run shows nothing about its system: a node has left the simulation, or the test is set up wrongly.
 
-use squall_checker::{Verdict, Violation};
+use squall_checker::Violation;
 
-use crate::sim::SETUP_CHECK;
-use crate::trial::config::{HOSTED_MODE, OWN_MODE};
-use crate::trial::outcome::Outcome;
+use crate::facts::{Finding, GapCause};
 use crate::trial::phase::RunPhase;
 use crate::trial::simulated_thread::in_place;
 
 use super::Run;
 
 impl Run {
-    /// Returns the reason for which the run has no verdict, with its remedy.
-    pub(super) fn doubt(&self) -> Option<String> {
+    /// Returns the first reason for which the run has no verdict, with its remedy. Later ones mostly follow from it.
+    pub(super) fn doubt(&self) -> Option<Finding> {
         if let Some(escape) = squall_still::escape() {
             let node =
                 escape.node.and_then(|node| self.names.get(node)).map_or("the software", String::as_str);
             let (act, place, remedy) = (escape.act, in_place(&escape.place), escape.remedy);
-            return Some(format!("{node} leaves the simulation: it {act}{place}. {remedy}"));
+            let words = format!("{node} leaves the simulation: it {act}{place}. {remedy}");
+            return Some(Finding::Gap { cause: GapCause::Escape, words });
         }
-        let mistake = self.violations.iter().find_map(|violation| self.mistake(violation))?;
-        Some(format!("error in the setup: {mistake}"))
+        self.findings.iter().find_map(|finding| match finding.violation() {
+            Some(violation) => {
+                let words = format!("error in the setup: {}", self.mistake(violation)?);
+                Some(Finding::Gap { cause: GapCause::Setup, words })
+            }
+            None => finding.is_gap().then(|| finding.clone()),
+        })
     }
 
     /// Describes the mistake in the setup that a violation stands for, if it does.
     fn mistake(&self, Violation { check, kind, message, .. }: &Violation) -> Option<String> {
-        let is_own = [HOSTED_MODE, OWN_MODE].contains(&self.plan.config.mode.as_str());
+        let is_own = self.plan.config.mode.traits().starts_itself;
         let is_starting = self.phases.last().is_some_and(|(phase, _)| *phase == RunPhase::Start);
         match (check.as_str(), kind.as_str()) {
-            (SETUP_CHECK, _) => Some(message.clone()),
             ("panic", "error") if is_own && is_starting => Some(format!(
                 "{message}. That was before the first operation and the first fault: check the paths, ports and names in `serve`"
             )),
@@ -42,11 +45,4 @@ impl Run {
             _ => None,
         }
     }
-}
-
-/// Takes the verdict of a run away. What the checks have found may be a consequence of the doubt.
-pub(super) fn make_unknown(outcome: &mut Outcome, doubt: String) {
-    (outcome.verdict, outcome.remarks) = (Verdict::Unknown, vec![doubt]);
-    outcome.violations.clear();
-    outcome.checks.clear();
 }

@@ -2,18 +2,18 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use squall_checker::Violation;
 use squall_model::node::Micros;
 
-use crate::nemesis::{FaultId, Nemesis, NemesisEvent, Surface};
+use crate::facts::Finding;
+use crate::nemesis::{FaultChange, FaultId, Interpreter, Surface};
 use crate::sim::TurmoilSurface;
-use crate::trial::outcome::FaultRecord;
+use crate::trial::result::FaultEpisode;
 
 use super::Run;
 
 impl Run {
     /// Lets the nemesis act, if it has something to do at this time.
-    pub(super) fn tick_nemesis(&mut self, chaos_began: Micros) -> Result<(), Vec<Violation>> {
+    pub(super) fn tick_nemesis(&mut self, chaos_began: Micros) -> Result<(), Vec<Finding>> {
         let elapsed_ms = (self.now().0 - chaos_began.0) / 1_000;
         if elapsed_ms < self.nemesis_idle_until_ms {
             return Ok(());
@@ -27,12 +27,12 @@ impl Run {
     }
 
     /// Ends all faults at the end of the chaos phase.
-    pub(super) fn end_all_faults(&mut self) -> Result<(), Vec<Violation>> {
+    pub(super) fn end_all_faults(&mut self) -> Result<(), Vec<Finding>> {
         self.inject(|nemesis, surface| nemesis.heal_all(surface))
     }
 
     /// Begins the schedule of the plan, which ends all earlier faults.
-    pub(super) fn begin_schedule(&mut self) -> Result<(), Vec<Violation>> {
+    pub(super) fn begin_schedule(&mut self) -> Result<(), Vec<Finding>> {
         let (Some(world), Some(schedule)) = (&self.world, &self.plan.schedule) else { return Ok(()) };
         world.borrow_mut().begin_schedule(schedule);
         let from_ms = schedule.from_ms;
@@ -42,12 +42,12 @@ impl Run {
     /// Lets the nemesis act, and records what it did. The error is the panic of a server that it restarts.
     fn inject(
         &mut self,
-        act: impl FnOnce(&mut Nemesis, &mut dyn Surface) -> Vec<NemesisEvent>,
-    ) -> Result<(), Vec<Violation>> {
+        act: impl FnOnce(&mut Interpreter, &mut dyn Surface) -> Vec<FaultChange>,
+    ) -> Result<(), Vec<Finding>> {
         let events = catch_unwind(AssertUnwindSafe(|| self.with_surface(act)));
         // Servers restart at the end of the last step.
         let at = Micros(self.now().0.saturating_sub(1_000));
-        self.record(events.map_err(|_| self.violations_of(self.simulation.take_panics(), at))?);
+        self.record(events.map_err(|_| self.findings_of(self.simulation.take_panics(), at))?);
         Ok(())
     }
 
@@ -62,7 +62,7 @@ impl Run {
     }
 
     /// Calls `act` with the surface on which the nemesis acts: the simulated world, or turmoil for a user's own system.
-    fn with_surface<R>(&mut self, act: impl FnOnce(&mut Nemesis, &mut dyn Surface) -> R) -> R {
+    fn with_surface<R>(&mut self, act: impl FnOnce(&mut Interpreter, &mut dyn Surface) -> R) -> R {
         if let Some(world) = &self.world {
             return act(&mut self.nemesis, &mut *world.borrow_mut());
         }
@@ -81,7 +81,7 @@ impl Run {
         act(&mut self.nemesis, &mut surface)
     }
 
-    fn record(&mut self, events: Vec<NemesisEvent>) {
+    fn record(&mut self, events: Vec<FaultChange>) {
         if let Some(world) = self.world.as_ref().filter(|_| !events.is_empty()) {
             let families = self.nemesis.active().map(|planned| planned.fault.family()).collect();
             world.borrow_mut().set_active_families(families);
@@ -89,26 +89,31 @@ impl Run {
         let now = self.now();
         for event in events {
             let (what, text, target) = match event {
-                NemesisEvent::Begin { id, description, targets } => {
+                FaultChange::Begin { id, fault, description, targets } => {
                     self.faults.retain(|fault| fault.id != id || fault.withheld.is_none());
                     let targets: Vec<String> = targets.iter().map(ToString::to_string).collect();
                     let target = (!targets.is_empty()).then(|| targets.join(","));
                     let text = description.clone();
-                    self.faults.push(FaultRecord { description, targets, ..self.new_record(id) });
+                    self.faults.push(FaultEpisode {
+                        fault: Some(fault),
+                        description,
+                        targets,
+                        ..self.new_record(id)
+                    });
                     ("begin", text, target)
                 }
-                NemesisEvent::End { id } => {
+                FaultChange::End { id } => {
                     let Some(record) = self.faults.iter_mut().rev().find(|fault| fault.id == id) else {
                         continue;
                     };
                     record.end_us = Some(now.0);
                     ("end", record.description.clone(), None)
                 }
-                NemesisEvent::Withheld { id, reason } => {
+                FaultChange::Withheld { id, reason } => {
                     self.faults.retain(|fault| fault.id != id);
                     let record = self.new_record(id);
                     let text = format!("{}: {reason}", record.description);
-                    self.faults.push(FaultRecord { end_us: Some(now.0), withheld: Some(reason), ..record });
+                    self.faults.push(FaultEpisode { end_us: Some(now.0), withheld: Some(reason), ..record });
                     ("withheld", text, None)
                 }
             };
@@ -117,10 +122,11 @@ impl Run {
     }
 
     /// Creates the record of a planned fault that begins now.
-    fn new_record(&self, id: FaultId) -> FaultRecord {
+    fn new_record(&self, id: FaultId) -> FaultEpisode {
         let planned = self.plan.faults.iter().find(|fault| fault.id == id).expect("planned");
-        FaultRecord {
+        FaultEpisode {
             id,
+            fault: Some(planned.fault.clone()),
             family: planned.fault.family(),
             description: planned.to_string(),
             targets: Vec::new(),

@@ -12,12 +12,12 @@ use crate::system::NodeContext;
 use crate::trial::client_executor::{ClientExecutor, ClientFuture};
 use crate::trial::hosted_system::HostedSystem;
 use crate::trial::options::Simulator;
-use crate::trial::plan::Plan;
+use crate::trial::spec::RunSpec;
 
 /// Starts a system and its clients in a simulator.
 pub(super) fn start_simulation(
     system: &Rc<dyn HostedSystem>,
-    plan: &Plan<()>,
+    plan: &RunSpec<()>,
     clients: ClientExecutor,
     simulator: Simulator,
 ) -> Simulation {
@@ -45,7 +45,7 @@ pub(super) fn start_simulation(
 /// Starts a user's own system and its clients on Squall's own hosts.
 pub(super) fn start_hosts(
     system: &Rc<dyn HostedSystem>,
-    plan: &Plan<()>,
+    plan: &RunSpec<()>,
     clients: ClientExecutor,
     crash_signals: &[Rc<Notify>],
     trace: bool,

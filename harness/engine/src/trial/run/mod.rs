@@ -21,19 +21,23 @@ use squall_workloads::workload::RunRules;
 use squall_workloads::{Client, Workload};
 use tokio::sync::Notify;
 
-use crate::nemesis::{Endpoint, Nemesis};
+use crate::facts::{Finding, Findings};
+use crate::nemesis::{Endpoint, Interpreter};
 use crate::sim::{Panic, PanicRecorder, RecordedWorld, Simulation, TurmoilFaults};
 
 use super::client_executor::{ClientExecutor, ClientFuture, StepWaker};
 use super::client_task::{ClientTask, SharedState};
-use super::config::{SERVERS_MODE, limits};
+use super::config::limits;
+use super::connector::{Connector, erased};
+use super::context::RunContext;
 use super::hosted_system::{ConnectClient, HostedSystem};
 use super::operations::{Operations, WorkloadOperations};
 use super::options::{RunOptions, Simulator};
-use super::outcome::{FaultRecord, Outcome};
 use super::phase::RunPhase;
-use super::plan::{Minima, Plan};
+use super::plan::Minima;
+use super::result::{FaultEpisode, RunResult};
 use super::rules::TrialRules;
+use super::spec::RunSpec;
 
 /// The time that a system has to start if no operation can ask whether it has.
 const START_WITHOUT_PING: Micros = Micros::from_millis(200);
@@ -43,59 +47,58 @@ const RECOVERY_PER_OPERATION_MS: u64 = 50;
 /// the result.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(100);
 
-/// Runs a plan and returns its outcome. `connector` connects the clients to the system.
+/// Runs a plan and returns its result. `connector` connects the clients to the system.
 pub(crate) fn run<C: ConnectClient, W: Workload>(
     system: Rc<dyn HostedSystem>,
     connector: Rc<C>,
     workload: Rc<W>,
-    plan: &Plan<W::Step>,
-    options: RunOptions,
-    trial: &TrialRules,
-) -> Outcome
+    plan: &RunSpec<W::Step>,
+    context: &RunContext,
+) -> RunResult
 where
     C::Client: Client<W::Spec>,
 {
-    let operations = Rc::new(RefCell::new(WorkloadOperations::new(Rc::clone(&workload), plan)));
-    let shared = SharedState::default();
-    let crash_signals: Vec<Rc<Notify>> = plan.script.iter().map(|_| Rc::default()).collect();
-    let (mut nodes, rules, service) = (system.nodes(), workload.run_rules(), connector.service());
+    let operations = Rc::new(RefCell::new(WorkloadOperations::new(workload, plan)));
+    run_any(system, &erased::<C, W>(connector), operations, plan.without_script(), context)
+}
+
+/// Does the work of [`run`] for every system and workload, so that it is compiled once.
+fn run_any(
+    system: Rc<dyn HostedSystem>,
+    connector: &Rc<dyn Connector>,
+    operations: Rc<RefCell<dyn Operations>>,
+    plan: RunSpec<()>,
+    context: &RunContext,
+) -> RunResult {
+    let (shared, count) = (SharedState::default(), operations.borrow().clients());
+    let crash_signals: Vec<Rc<Notify>> = (0..count).map(|_| Rc::default()).collect();
+    let (mut nodes, rules, service) = (system.nodes(), operations.borrow().run_rules(), connector.service());
     if let Some(servers) = service.servers.filter(|_| !rules.spares_last_server) {
         nodes.truncate(servers as usize);
     }
-    let start_max = service
-        .start_max
-        .map_or(Micros::from_millis(trial.start_ms), |time| Micros::from_millis(time.as_secs() * 1_000));
+    let start_ms = service.start_max.map_or(plan.config.rules.start_ms(), |time| time.as_secs() * 1_000);
     // A schedule decides by itself when a client gives up.
     let timeout_ms = if plan.schedule.is_some() { limits::DURATION_MS_MAX } else { plan.config.timeout_ms };
-    let clients = (0..).zip(&plan.script).map(|(client, script)| -> ClientFuture {
+    let clients = (0..count).map(|client| -> ClientFuture {
         let task = ClientTask {
-            connector: Rc::clone(&connector),
-            workload: Rc::clone(&workload),
+            connector: Rc::clone(connector),
             operations: Rc::clone(&operations),
+            rules,
             shared: shared.clone(),
-            crash: Rc::clone(&crash_signals[client as usize]),
+            crash: Rc::clone(&crash_signals[client]),
             client,
-            clients: u32::try_from(plan.script.len()).expect("bounded"),
-            home: if rules.spares_last_server { nodes.len() - 1 } else { client as usize % nodes.len() },
+            clients: count as u64,
+            home: if rules.spares_last_server { nodes.len() - 1 } else { client % nodes.len() },
             servers: nodes.clone(),
             timeout: Duration::from_millis(timeout_ms) + TIMEOUT_MARGIN,
             scheduled_ms: plan.scheduled_ms(),
         };
-        Box::pin(task.run(script.clone()))
+        Box::pin(task.run())
     });
     let futures = clients.filter(|_| !rules.has_no_clients).collect();
-    let is_in_progress = Box::new(move || workload.is_in_progress(None));
-    let clients = RunClients {
-        futures,
-        operations,
-        shared,
-        crash_signals,
-        rules,
-        servers: nodes.len(),
-        start_max,
-        is_in_progress,
-    };
-    Run::new(system, clients, plan.without_script(), options, trial.clone()).finish()
+    let (servers, start_max) = (nodes.len(), Micros::from_millis(start_ms));
+    let clients = RunClients { futures, operations, shared, crash_signals, rules, servers, start_max };
+    Run::new(system, clients, plan, context.options, context.rules.clone()).finish()
 }
 
 /// The clients of a run, independent of the system and the workload.
@@ -109,13 +112,11 @@ struct RunClients {
     /// The number of nodes that clients ask, and the time for the first answer.
     servers: usize,
     start_max: Micros,
-    /// Returns true while the system is known to work on an operation. That time counts for no limit.
-    is_in_progress: Box<dyn Fn() -> bool>,
 }
 
 /// A run in progress.
 struct Run {
-    plan: Plan<()>,
+    plan: RunSpec<()>,
     options: RunOptions,
     trial: TrialRules,
     system: Rc<dyn HostedSystem>,
@@ -126,13 +127,14 @@ struct Run {
     clients: RunClients,
     step_waker: Arc<StepWaker>,
     phases: Vec<(RunPhase, u64)>,
-    nemesis: Nemesis,
+    nemesis: Interpreter,
     /// The nemesis has nothing to do before this time of the chaos phase, in milliseconds.
     nemesis_idle_until_ms: u64,
-    faults: Vec<FaultRecord>,
-    violations: Vec<Violation>,
-    /// The first broken invariant inside the system.
-    breach: Option<Violation>,
+    faults: Vec<FaultEpisode>,
+    /// The findings with which the run has ended.
+    findings: Vec<Finding>,
+    /// The findings of the first broken invariant inside the system.
+    breach: Option<Vec<Finding>>,
     recovery_us: Option<(u64, u64)>,
     /// The time since which no fault has been active while a client waited.
     service_due_since: Micros,
@@ -145,7 +147,7 @@ impl Run {
     fn new(
         system: Rc<dyn HostedSystem>,
         mut clients: RunClients,
-        plan: Plan<()>,
+        plan: RunSpec<()>,
         options: RunOptions,
         trial: TrialRules,
     ) -> Self {
@@ -170,7 +172,7 @@ impl Run {
                     executor,
                     signals,
                     options.trace,
-                    trial.has_strict_disks,
+                    plan.config.rules.strict_disks,
                 );
                 (Simulation::hosts(Rc::clone(&world), panics), Some(world as _))
             }
@@ -190,10 +192,10 @@ impl Run {
             clients,
             step_waker,
             phases: vec![(RunPhase::Start, 0)],
-            nemesis: Nemesis::new(plan.faults.clone(), plan.limits).sparing(spared),
+            nemesis: Interpreter::new(plan.faults.clone(), plan.limits).sparing(spared),
             nemesis_idle_until_ms: 0,
             faults: Vec::new(),
-            violations: Vec::new(),
+            findings: Vec::new(),
             breach: None,
             recovery_us: None,
             service_due_since: Micros(0),
@@ -205,11 +207,9 @@ impl Run {
     }
 
     /// Runs all phases and returns the outcome.
-    fn finish(mut self) -> Outcome {
+    fn finish(mut self) -> RunResult {
         self.lose_messages();
-        if let Err(mut violations) = self.run_phases() {
-            self.violations.append(&mut violations);
-        }
+        self.findings = self.run_phases().err().unwrap_or_default();
         squall_still::watch(false);
         self.count_fault_effects();
         self.judge()
@@ -231,7 +231,7 @@ impl Run {
         }
     }
 
-    fn run_phases(&mut self) -> Result<(), Vec<Violation>> {
+    fn run_phases(&mut self) -> Result<(), Vec<Finding>> {
         let RunRules { start_extra_ms, final_reads_extra_ms, has_no_ping, .. } = self.clients.rules;
         self.step_until(
             Micros(self.clients.start_max.0 + Micros::from_millis(start_extra_ms).0),
@@ -244,7 +244,7 @@ impl Run {
         )?;
         if self.plan.begins_with_schedule() {
             // A prescribed order begins with equal replicas, so that it means the same in every run.
-            self.settle(Micros::from_millis(self.trial.start_ms))?;
+            self.settle(Micros::from_millis(self.plan.config.rules.start_ms()))?;
         }
         self.enter(RunPhase::Chaos);
         self.run_chaos()?;
@@ -277,7 +277,7 @@ impl Run {
         self.clients.operations.borrow_mut().require_final_reads(self.clients.servers);
         self.enter(RunPhase::Quiet);
         self.step_until(
-            Micros::from_millis(self.trial.final_reads_ms + final_reads_extra_ms),
+            Micros::from_millis(self.plan.config.rules.final_reads_ms() + final_reads_extra_ms),
             |run| {
                 let has_final_reads = run.clients.operations.borrow().has_final_reads();
                 !has_final_reads && run.clients.shared.progress.borrow().repeated == 0
@@ -290,7 +290,7 @@ impl Run {
         Ok(())
     }
 
-    fn run_chaos(&mut self) -> Result<(), Vec<Violation>> {
+    fn run_chaos(&mut self) -> Result<(), Vec<Finding>> {
         let began = self.now();
         self.clients.shared.progress.borrow_mut().chaos_began = began;
         // The time that the system took to start is no time without service.
@@ -316,7 +316,7 @@ impl Run {
     }
 
     /// Checks that operations succeed during chaos as often as the plan requires.
-    fn check_availability(&mut self, chaos_began: Micros) -> Result<(), Vec<Violation>> {
+    fn check_availability(&mut self, chaos_began: Micros) -> Result<(), Vec<Finding>> {
         let gap_max = Micros::from_millis(self.plan.config.gap_max_ms);
         let (is_idle, last) = {
             let progress = self.clients.shared.progress.borrow();
@@ -336,13 +336,16 @@ impl Run {
 
     /// Checks that service comes back whenever no fault is active, not only at the end of chaos: while a client
     /// waits, an operation must succeed within the plan's bound.
-    fn check_recovery(&mut self) -> Result<(), Vec<Violation>> {
+    fn check_recovery(&mut self) -> Result<(), Vec<Finding>> {
         let now = self.now();
         let (is_idle, last) = {
             let progress = self.clients.shared.progress.borrow();
             (progress.in_flight == 0, progress.last_success)
         };
-        if is_idle || self.nemesis.active().next().is_some() || (self.clients.is_in_progress)() {
+        if is_idle
+            || self.nemesis.active().next().is_some()
+            || self.clients.operations.borrow().is_in_progress(None)
+        {
             self.service_due_since = now;
         }
         let since = self.service_due_since.max(last);
@@ -371,7 +374,7 @@ impl Run {
     }
 
     /// Simulates one millisecond. The errors are panics, or none if the run ends at a broken invariant or an escape.
-    fn step(&mut self) -> Result<(), Vec<Violation>> {
+    fn step(&mut self) -> Result<(), Vec<Finding>> {
         let now = self.now();
         self.clients.shared.progress.borrow_mut().now = now;
         self.clients.shared.clock.set_now(now);
@@ -380,7 +383,7 @@ impl Run {
         if self.options.simulator == Simulator::Turmoil {
             self.step_waker.wake();
         }
-        self.simulation.step().map_err(|panics| self.violations_of(panics, now))?;
+        self.simulation.step().map_err(|panics| self.findings_of(panics, now))?;
         squall_still::beat();
         if squall_still::escape().is_some() {
             return Err(Vec::new());
@@ -394,8 +397,8 @@ impl Run {
         if self.options.until_breach && self.breach.is_some() { Err(Vec::new()) } else { Ok(()) }
     }
 
-    fn violations_of(&self, panics: Vec<Panic>, at: Micros) -> Vec<Violation> {
-        panics.into_iter().map(|panic| panic.into_violation(&self.names, at)).collect()
+    fn findings_of(&self, panics: Vec<Panic>, at: Micros) -> Vec<Finding> {
+        panics.into_iter().map(|panic| panic.into_finding(&self.names, at)).collect()
     }
 
     /// Steps until `is_done` returns true. Returns a violation if that takes longer than `bound`.
@@ -405,14 +408,15 @@ impl Run {
         is_done: impl Fn(&Self) -> bool,
         check: &str,
         complaint: &str,
-    ) -> Result<(), Vec<Violation>> {
+    ) -> Result<(), Vec<Finding>> {
         let mut began = self.now();
         while !is_done(self) {
-            if (self.clients.is_in_progress)() {
+            if self.clients.operations.borrow().is_in_progress(None) {
                 began = self.now();
             }
             // A slow server may need long for all final reads. It hangs only if none succeeds.
-            if self.clients.shared.phase.current() == RunPhase::Quiet && self.plan.config.mode == SERVERS_MODE
+            if self.clients.shared.phase.current() == RunPhase::Quiet
+                && self.plan.config.mode.traits().has_patient_final_reads
             {
                 began = began.max(self.clients.shared.progress.borrow().last_success);
             }
@@ -425,37 +429,42 @@ impl Run {
     }
 
     /// Steps until the final state of the system is valid, for at most `bound`.
-    fn settle(&mut self, bound: Micros) -> Result<(), Vec<Violation>> {
+    fn settle(&mut self, bound: Micros) -> Result<(), Vec<Finding>> {
         let began = self.now();
         loop {
             let is_up = |server| self.world.as_ref().is_none_or(|world| world.borrow().is_up(server));
             let Err(violation) = self.system.settled(&is_up) else { return Ok(()) };
             if self.now().0 - began.0 > bound.0 {
-                return Err(vec![violation]);
+                return Err(vec![violation.into()]);
             }
             self.step()?;
         }
     }
 
     /// Returns the violation for something that did not happen in time.
-    fn hang(&self, check: &str, complaint: &str, bound: Micros) -> Violation {
+    fn hang(&self, check: &str, complaint: &str, bound: Micros) -> Finding {
         let steps = self.world.as_ref().map(|world| world.borrow().node_states()).unwrap_or_default();
         Violation {
             steps,
             ..Violation::new(check, "hang", format!("{complaint} within {} ms", bound.0 / 1_000))
         }
+        .into()
     }
 
-    fn judge(self) -> Outcome {
+    fn judge(self) -> RunResult {
         let doubt = self.doubt();
-        let mut outcome = Outcome {
-            violations: self.violations.into_iter().chain(self.breach).collect(),
+        let others = self.findings.into_iter().filter(|finding| !finding.is_gap());
+        let mut outcome = RunResult {
+            findings: Findings(
+                doubt.into_iter().chain(others).chain(self.breach.into_iter().flatten()).collect(),
+            ),
             faults: self.faults,
             outside_model: self.nemesis.outside_model(),
             phases: self.phases,
             simulated_us: self.simulation.now().0,
             recovery_us: self.recovery_us,
-            ..Outcome::empty(self.names)
+            turmoil_datagrams: self.system.turmoil_datagrams(),
+            ..RunResult::empty(self.names)
         };
         drop(self.simulation);
         let operations = &self.clients.operations;
@@ -465,9 +474,7 @@ impl Run {
             false => minima,
         });
         operations.borrow_mut().judge(minima, self.chaos_operations, &self.trial, &mut outcome);
-        if let Some(doubt) = doubt {
-            doubts::make_unknown(&mut outcome, doubt);
-        }
+
         let mut digest = SipHasher13::new_with_keys(self.plan.key, 1);
         let mut bytes = Vec::new();
         for line in &outcome.lines {
@@ -483,7 +490,7 @@ impl Run {
             outcome.node_states = world.node_states();
             outcome.trace = world.take_trace();
             outcome.coverage = world.take_coverage();
-            outcome.remarks.extend(world.bounds_hit());
+            outcome.findings.add_remarks(world.bounds_hit());
         }
         outcome.digest = format!("{:032x}", digest.finish128().as_u128());
         outcome

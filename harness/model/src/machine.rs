@@ -1,11 +1,15 @@
 //! The events on a machine, as plain data: the waits of threads, the errors of the disk, and what a power loss takes.
 //!
-//! Each type has a `Display` for people. Digests of runs include these sentences, so their words must not change. No code reads them.
+//! Each type has a `Display` for people. No code reads them.
 
-use std::fmt;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
 
 /// A time for which a thread waits.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wait {
     /// The number of the thread, as its program sees it.
     pub thread: u32,
@@ -19,7 +23,8 @@ pub struct Wait {
 }
 
 /// The reason why a thread waits.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum WaitReason {
     /// The thread syncs files.
     Sync {
@@ -38,7 +43,8 @@ pub enum WaitReason {
 }
 
 /// The step before which a thread stalls.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum StallPlace {
     /// It reads a clock.
     ClockReading,
@@ -57,7 +63,8 @@ pub enum StallPlace {
 }
 
 /// An error that a fault of the disk has caused.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum DiskError {
     /// A call has failed with `ENOSPC`.
     Full {
@@ -74,7 +81,8 @@ pub enum DiskError {
 /// A change of the files that a power loss has taken. Names are paths below the data directory.
 ///
 /// A `text` holds the printable words of the lost bytes, with one space for each run of other bytes. `Display` leaves it out.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Loss {
     /// A directory is gone.
     Directory {

@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use squall_engine::trial::{Actor, HistoryLine, Outcome};
+use squall_engine::trial::RunSettings;
+use squall_engine::trial::{Actor, HistoryLine, RunResult};
 
 /// The kinds of the messages between clients and nodes.
 const KINDS_OF_CLIENTS: [&str; 2] = ["request", "reply"];
@@ -48,7 +49,7 @@ pub struct Quantiles {
 
 impl Figures {
     /// Returns the kinds of the messages between nodes and services, each with its number.
-    pub fn messages_of_servers(outcome: &Outcome) -> impl Iterator<Item = (&str, u64)> {
+    pub fn messages_of_servers(outcome: &RunResult) -> impl Iterator<Item = (&str, u64)> {
         let all = outcome.messages.iter().map(|(kind, counts)| (kind.as_str(), counts.sent));
         all.filter(|(kind, _)| !KINDS_OF_CLIENTS.contains(kind))
     }
@@ -59,7 +60,7 @@ impl Figures {
     }
 
     /// Computes the figures of a run; `None` if it has no operations.
-    pub fn from_outcome(outcome: &Outcome) -> Option<Self> {
+    pub fn from_result(outcome: &RunResult) -> Option<Self> {
         let counts = outcome.operations;
         let operations = Some(counts.ok + counts.fail + counts.info).filter(|operations| *operations > 0)?;
         let server_messages = Self::messages_of_servers(outcome).map(|(_, sent)| sent).sum();
@@ -122,4 +123,9 @@ fn stable_latencies(lines: &[HistoryLine]) -> Vec<(u64, u64)> {
             .then_some((known_ns / 1_000, latency_ns / 1_000_000))
     };
     elements.into_values().filter_map(latency).collect()
+}
+
+/// Returns the figures by which Maelstrom's exercises are graded; `None` for a run of another kind, or without operations.
+pub fn figures(config: &RunSettings, outcome: &RunResult) -> Option<Figures> {
+    config.mode.traits().is_graded.then(|| Figures::from_result(outcome))?
 }

@@ -5,7 +5,10 @@
 
 use std::sync::OnceLock;
 
-use super::{ClusterPlan, Experiment, ExperimentConfig, ExperimentError, TestedSystem};
+use squall_engine::trial::SystemMode;
+
+use super::experiment::checked;
+use crate::experiment::{ClusterPlan, Experiment, ExperimentConfig, ExperimentError, TestedSystem};
 
 static OF_TEST_PROGRAMS: OnceLock<TestedSystem> = OnceLock::new();
 
@@ -16,6 +19,7 @@ impl TestedSystem {
     }
 
     /// Makes this system the [implied](Self::implied) one. Returns false if another one already is.
+    #[cfg(feature = "programs")]
     pub(crate) fn imply(self) -> bool {
         OF_TEST_PROGRAMS.set(self).is_ok()
     }
@@ -29,7 +33,7 @@ impl ExperimentConfig {
     /// The first unknown name or impossible value.
     pub fn experiment(&self) -> Result<Experiment, ExperimentError> {
         let implied = TestedSystem::implied();
-        let has_mode = self.mode.as_ref().is_none_or(|mode| implied.subject.has_mode(mode));
+        let has_mode = self.mode.as_ref().is_none_or(|mode| implied.has_mode(&SystemMode::from_name(mode)));
         if has_mode { implied } else { TestedSystem::built_in() }.experiment(self)
     }
 }
@@ -41,11 +45,6 @@ impl Experiment {
     ///
     /// The first reason for which the plan cannot run.
     pub fn from_plan(plan: &ClusterPlan) -> Result<Self, ExperimentError> {
-        TestedSystem::implied().experiment_of(plan)
-    }
-
-    /// Returns true if the experiment tests a user's own system.
-    pub fn is_own(&self) -> bool {
-        !self.system.traits().is_in_squall
+        TestedSystem::implied().experiment_of(&checked(plan)?)
     }
 }

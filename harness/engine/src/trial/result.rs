@@ -1,28 +1,22 @@
-//! The outcome of a run: the verdict, the violations, the history, and all other data that a report shows.
+//! The result of a run: its findings, its history, and all other data that a story or a report shows.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use squall_checker::{CheckOutcome, Verdict, Violation};
 
-use crate::nemesis::Family;
-use crate::sim::{Coverage, MessageCounts, NodeEvent, TraceEntry};
+use crate::facts::{Assertion, Findings, ServerEvent, TraceEvent};
+use crate::nemesis::{Disturbance, Family};
+use crate::sim::{Coverage, MessageCounts};
 
 use super::phase::RunPhase;
 use super::recorder::HistoryLine;
 
-/// The outcome of a run.
-///
-/// `verdict` and `violations` say whether the system is correct; [`history_text`](Self::history_text) shows what
-/// happened.
-#[derive(Clone, Debug)]
-pub struct Outcome {
-    /// The worst verdict of all checks.
-    pub verdict: Verdict,
-    /// The violations: first those that clients saw, then broken invariants inside the system.
-    pub violations: Vec<Violation>,
-    /// The reasons for an unknown or vacuous verdict, and the bounds that the run reached.
-    pub remarks: Vec<String>,
+/// The result of a run. Its history and its trace are stored in files of their own, and its coverage is not stored.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RunResult {
+    /// Everything from which the verdict follows.
+    pub findings: Findings,
     /// The result of each check of the history.
     pub checks: Vec<CheckOutcome>,
     /// The digest of all events, in hexadecimal. Equal runs have equal digests.
@@ -30,7 +24,7 @@ pub struct Outcome {
     /// The number of operations that succeeded, failed, and ended with an unknown outcome.
     pub operations: OperationCounts,
     /// The faults, in the order in which they began.
-    pub faults: Vec<FaultRecord>,
+    pub faults: Vec<FaultEpisode>,
     /// True if a fault occurred that the system is not expected to survive.
     pub outside_model: bool,
     /// The phases of the run, each with its start in simulated microseconds.
@@ -41,9 +35,10 @@ pub struct Outcome {
     /// simulated microseconds.
     pub recovery_us: Option<(u64, u64)>,
     /// The history: the invocations and completions of operations, and the faults.
+    #[serde(skip)]
     pub lines: Vec<HistoryLine>,
     /// Crashes, elections and other notable events of nodes.
-    pub node_events: Vec<NodeEvent>,
+    pub node_events: Vec<ServerEvent>,
     /// The names of the servers.
     pub nodes: Vec<String>,
     /// The counts of messages, by kind of message.
@@ -51,16 +46,21 @@ pub struct Outcome {
     /// A line about the state of each server at the end of the run.
     pub node_states: Vec<String>,
     /// The events and states that occurred; empty for a user's own system.
+    #[serde(skip)]
     pub coverage: Coverage,
     /// Every message and event of the run, if it recorded a trace.
-    pub trace: Vec<TraceEntry>,
+    #[serde(skip)]
+    pub trace: Vec<TraceEvent>,
     /// The processor time of the run on threads and in programs of its own.
+    #[serde(skip)]
     pub processor_time: Duration,
     /// False if the run may differ when it is repeated: its programs had real time, or one was interrupted while it computed.
     pub is_repeatable: bool,
     /// The digest of the system calls of all programs; 0 if the run had none. It is no part of `digest`, because a runtime may
     /// read other files on another machine, or once its caches are filled.
     pub calls_digest: u64,
+    /// The number of datagrams that turmoil has carried for the simulated world; 0 in every other simulator.
+    pub turmoil_datagrams: u64,
 }
 
 /// The number of operations that succeeded, failed, and ended with an unknown outcome.
@@ -75,10 +75,12 @@ pub struct OperationCounts {
 }
 
 /// A fault as it occurred in a run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct FaultRecord {
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultEpisode {
     /// The id of the fault in the plan.
     pub id: u32,
+    /// The fault with its actual targets, or as it was planned if it was withheld. `None` if an old record does not show it.
+    pub fault: Option<Disturbance>,
     /// The family to which the fault belongs.
     pub family: Family,
     /// A description with the actual targets, such as the server that was leader when the fault began.
@@ -95,13 +97,11 @@ pub struct FaultRecord {
     pub withheld: Option<String>,
 }
 
-impl Outcome {
-    /// Returns the outcome of a valid run of these servers in which nothing has happened.
-    pub(super) fn empty(nodes: Vec<String>) -> Self {
+impl RunResult {
+    /// Returns the result of a valid run of these servers in which nothing has happened.
+    pub fn empty(nodes: Vec<String>) -> Self {
         Self {
-            verdict: Verdict::Valid,
-            violations: Vec::new(),
-            remarks: Vec::new(),
+            findings: Findings::default(),
             checks: Vec::new(),
             digest: String::new(),
             operations: OperationCounts::default(),
@@ -120,11 +120,34 @@ impl Outcome {
             processor_time: Duration::ZERO,
             is_repeatable: true,
             calls_digest: 0,
+            turmoil_datagrams: 0,
         }
     }
 
-    /// Returns the history as text, with one line per event. The text is the same in every run of a plan, so that
-    /// tests can compare it with a snapshot: `insta::assert_snapshot!(outcome.history_text())`.
+    /// Returns the verdict of the run.
+    pub fn verdict(&self) -> Verdict {
+        self.findings.verdict()
+    }
+
+    /// Returns the violation that stories and shrinking are about.
+    pub fn first_violation(&self) -> Option<&Violation> {
+        self.findings.violations().next()
+    }
+
+    /// Returns the checks that count, and one for each assertion. It is vacuous if the assertion was not met.
+    pub fn all_checks(&self) -> Vec<CheckOutcome> {
+        let of_assertion = |assertion: &Assertion| CheckOutcome {
+            check: assertion.name(),
+            verdict: if assertion.unmet.is_some() { Verdict::Vacuous } else { Verdict::Valid },
+            violations: Vec::new(),
+            reason: assertion.unmet.map(|unmet| unmet.to_string()),
+            partitions: Vec::new(),
+        };
+        let of_history = if self.findings.has_gap() { &[] } else { &self.checks[..] };
+        of_history.iter().cloned().chain(self.findings.assertions().map(of_assertion)).collect()
+    }
+
+    /// Returns the history as text, with one line per event.
     pub fn history_text(&self) -> String {
         self.lines.iter().map(|line| line.text() + "\n").collect()
     }

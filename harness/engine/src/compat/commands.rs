@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use super::run_summary::OwnSystem;
+use crate::trial::run_summary::OwnSystem;
 
 static OFFERED: OnceLock<OwnSystem> = OnceLock::new();
 
@@ -13,6 +13,6 @@ pub fn offer_commands_by(system: OwnSystem) {
     let _ = OFFERED.set(system);
 }
 
-pub(super) fn offered_system() -> Option<&'static OwnSystem> {
+pub(crate) fn offered_system() -> Option<&'static OwnSystem> {
     OFFERED.get()
 }

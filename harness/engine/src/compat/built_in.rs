@@ -1,0 +1,107 @@
+//! The released interface of the built-in cluster's workloads, which takes a [`ClusterPlan`].
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use squall_cluster::key_value::Operation;
+use squall_cluster::situation::Situation;
+
+use super::outcome::Outcome;
+use super::plan::{ClusterPlan, PlanSettings};
+use crate::built_in::workloads::WORKLOADS;
+use crate::built_in::{BuiltInCluster, BuiltInWorkload, Mode, RequestMapping};
+use crate::trial::{InvalidStep, RunOptions};
+
+/// A function that creates a workload with this number of keys in use at a time.
+pub type WorkloadConstructor = fn(u32) -> Arc<dyn ClusterWorkload>;
+
+/// A workload that the built-in cluster can run, with steps in JSON.
+pub trait ClusterWorkload: Debug + Send + Sync {
+    /// Returns true if a cluster in this mode supports the operations of the workload.
+    fn suits(&self, mode: Mode) -> bool;
+
+    /// Generates the plan that a seed stands for under these settings.
+    fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan;
+
+    /// Checks that all steps of a plan belong to this workload.
+    ///
+    /// # Errors
+    ///
+    /// The first step that does not belong to this workload.
+    fn check(&self, plan: &ClusterPlan) -> Result<(), InvalidStep>;
+
+    /// Runs a plan on the cluster. The plan must have passed [`check`](Self::check).
+    fn run(&self, cluster: &BuiltInCluster, plan: &ClusterPlan, options: RunOptions) -> Outcome;
+
+    /// Runs a checked plan to the end of its schedule. Also returns the cluster at that moment, unless a server has work left.
+    fn situation(&self, cluster: &BuiltInCluster, plan: &ClusterPlan) -> (Outcome, Option<Situation>);
+
+    /// Returns the first request of each step of each client, as it is sent during the schedule of a checked plan.
+    fn requests(&self, plan: &ClusterPlan) -> Vec<Vec<Operation>>;
+}
+
+/// Implements the released interface by that of today, for the value that `$workload` gives.
+macro_rules! delegate {
+    ($this:ident => $workload:expr) => {
+        fn suits(&$this, mode: Mode) -> bool {
+            BuiltInWorkload::suits($workload, mode)
+        }
+
+        fn plan(&$this, settings: &PlanSettings, seed: u64) -> ClusterPlan {
+            BuiltInWorkload::plan($workload, &settings.into(), seed).into()
+        }
+
+        fn check(&$this, plan: &ClusterPlan) -> Result<(), InvalidStep> {
+            BuiltInWorkload::check($workload, &plan.clone().into())
+        }
+
+        fn run(&$this, cluster: &BuiltInCluster, plan: &ClusterPlan, options: RunOptions) -> Outcome {
+            BuiltInWorkload::run($workload, cluster, &plan.clone().into(), &options.into()).into()
+        }
+
+        fn situation(&$this, cluster: &BuiltInCluster, plan: &ClusterPlan) -> (Outcome, Option<Situation>) {
+            let (result, situation) = BuiltInWorkload::situation($workload, cluster, &plan.clone().into());
+            (result.into(), situation)
+        }
+
+        fn requests(&$this, plan: &ClusterPlan) -> Vec<Vec<Operation>> {
+            BuiltInWorkload::requests($workload, &plan.clone().into())
+        }
+    };
+}
+
+impl<W: RequestMapping> ClusterWorkload for W {
+    delegate!(self => self);
+}
+
+/// One of the workloads that the built-in cluster knows by name.
+#[derive(Debug)]
+struct NamedWorkload(Arc<dyn BuiltInWorkload>);
+
+impl ClusterWorkload for NamedWorkload {
+    delegate!(self => &*self.0);
+}
+
+const fn entry<const INDEX: usize>() -> (WorkloadConstructor, &'static str, &'static str) {
+    (|keys| Arc::new(NamedWorkload(WORKLOADS[INDEX].0(keys))), WORKLOADS[INDEX].1, WORKLOADS[INDEX].2)
+}
+
+/// Returns the released workloads of the built-in cluster, with their names and descriptions.
+#[inline(never)] // or the crate of the caller would compile all workloads again
+pub fn cluster_workloads() -> &'static [(WorkloadConstructor, &'static str, &'static str)] {
+    const RELEASED: &[(WorkloadConstructor, &str, &str)] = &[
+        entry::<0>(),
+        entry::<1>(),
+        entry::<2>(),
+        entry::<3>(),
+        entry::<4>(),
+        entry::<5>(),
+        entry::<6>(),
+        entry::<7>(),
+        entry::<8>(),
+        entry::<9>(),
+        entry::<10>(),
+        entry::<11>(),
+    ];
+    RELEASED
+}

@@ -1,0 +1,469 @@
+//! The released types of plans, their conversions, and the migration of schema 1.
+//!
+//! These types have no fields for the settings of a workload, so the settings follow its name. They show write-once keys only by
+//! their number, and a node without a planted bug by words after the bug's name.
+
+use serde::{Deserialize, Deserializer, Serialize};
+use squall_model::node::NodeId;
+use squall_model::protocols::{Mode, ReadPath};
+use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
+use squall_workloads::{ClientScript, ScriptedStep, Workload};
+
+use super::faults::{PlannedFault, decoded};
+use crate::nemesis::{Limits, Selection, SurvivedDamage, Topology};
+use crate::sim::{LostMessage, PlannedSchedule};
+use crate::trial::{
+    InvalidPlan, InvalidStep, Minima, RunSettings, RunSpec, SCHEMA_LATEST, SeedSettings, SpecFile,
+    SwitchedBug, SystemMode, SystemRules,
+};
+
+/// The number of the format of a [`Plan`].
+pub const SCHEMA: u32 = 1;
+/// The number of keys that servers have unless each key is written once.
+const SERVER_KEYS: u32 = 3;
+
+/// The name of the mode in which a user's own system runs under turmoil.
+pub const OWN_MODE: &str = "own";
+/// The name of the mode in which a user's own system runs on Squall's own hosts. The two modes give different runs.
+pub const HOSTED_MODE: &str = "own-hosts";
+/// The name of the mode in which a user's [driven nodes](crate::driven) run.
+pub const DRIVEN_MODE: &str = "driven";
+/// The name of the mode in which [programs](crate::nemesis::SystemKind::Program) run that speak Maelstrom's protocol.
+pub const MAELSTROM_MODE: &str = "maelstrom";
+/// The name of the mode in which [servers](crate::nemesis::SystemKind::Server) run that speak TCP.
+pub const SERVERS_MODE: &str = "servers";
+
+/// The configuration of a run. All times are in simulated milliseconds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "RunSettings", into = "RunSettings")]
+pub struct RunConfig {
+    /// The mode of the built-in cluster, or the way in which a user's system runs, such as [`HOSTED_MODE`].
+    pub mode: String,
+    /// The name of the workload. In mode `maelstrom`, its settings may follow a colon.
+    pub workload: String,
+    /// The selected faults, as the user wrote them: `all`, `none`, or names such as `partition,crash`.
+    pub nemesis: String,
+    /// The number of servers in the cluster.
+    pub nodes: u32,
+    /// The number of concurrent clients.
+    pub clients: u32,
+    /// The number of keys that operations use at a time.
+    pub keys: u32,
+    /// The duration of the chaos phase, in which clients work and faults occur, in simulated milliseconds.
+    pub duration_ms: u64,
+    /// The time after which a client gives up on an operation, in simulated milliseconds.
+    pub timeout_ms: u64,
+    /// The time in which operations must succeed again after faults have ended, in simulated milliseconds.
+    pub recovery_ms: u64,
+    /// The longest allowed time without a successful operation during chaos; 0 for no limit. It is meant for faults
+    /// that leave a majority working.
+    pub gap_max_ms: u64,
+    /// The shortest latency of a message, in simulated milliseconds.
+    pub latency_min_ms: u64,
+    /// The longest latency of a message without faults, in simulated milliseconds.
+    pub latency_max_ms: u64,
+    /// The shortest duration of a disk sync, in simulated milliseconds.
+    pub sync_min_ms: u64,
+    /// The longest duration of a disk sync without faults, in simulated milliseconds.
+    pub sync_max_ms: u64,
+    /// The way in which the cluster serves reads. Only mode paxos has a choice.
+    pub reads: ReadPath,
+    /// The number of slots after which a replica takes a snapshot.
+    pub compaction_slots: u64,
+    /// The maximum number of log entries in a message between replicas.
+    pub batch_entries: u64,
+    /// The maximum number of proposals that a leader has in flight. It drops further requests.
+    pub in_flight: u64,
+    /// True if each group of mode sharded has one replica instead of three. Shrinking tries this.
+    pub unreplicated: bool,
+    /// The damage to disks that a user's system promises to survive.
+    pub survives: SurvivedDamage,
+    /// The names of the planted bugs that are switched on in the servers.
+    pub bugs: Vec<String>,
+}
+
+/// Everything that decides a run: its configuration, faults and operations.
+///
+/// `T` is the type of one step in the scripts of the clients.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Plan<T> {
+    /// The number of the plan's format, [`SCHEMA`].
+    pub schema: u32,
+    /// The seed that generated the plan. It has no effect on the run.
+    pub seed: u64,
+    /// The key of all random decisions in the run, such as the latency of a message.
+    pub key: u64,
+    /// The sizes, times and switches of the run.
+    pub config: RunConfig,
+    /// The least activity with which the run counts; `None` for a plan that was shrunk or written by hand.
+    pub minima: Option<Minima>,
+    /// The fault model, and whether faults may leave it.
+    pub limits: Limits,
+    /// The faults of the run, with their times.
+    pub faults: Vec<PlannedFault>,
+    /// The order of messages and timers in a part of the chaos phase, if the plan prescribes one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<PlannedSchedule>,
+    /// Single messages that are lost, in addition to those that faults lose.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lost_messages: Vec<LostMessage>,
+    /// The operations that each client issues, with pauses between them.
+    pub script: Vec<ClientScript<T>>,
+}
+
+/// The settings from which a seed generates a plan.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PlanSettings {
+    /// The sizes, times and switches of the run.
+    pub config: RunConfig,
+    /// The faults that the plan may contain.
+    pub nemesis: Selection,
+    /// The number of operations per client; `None` for as many as fit the duration.
+    pub steps_per_client: Option<u32>,
+    /// True if the seed also varies latencies, pauses and the sizes inside the cluster.
+    pub swarm: bool,
+}
+
+/// Reads the name of a node: `n2` for server 2, `c5` for client 5.
+fn parse_node(text: &str) -> Option<NodeId> {
+    let number = |digits: &str| digits.parse::<u32>().ok().filter(|number| *number < NodeId::FIRST_CLIENT);
+    if let Some(client) = text.strip_prefix('c') {
+        return number(client).map(|client| NodeId(NodeId::FIRST_CLIENT + client));
+    }
+    number(text.strip_prefix('n')?).filter(|server| *server > 0).map(NodeId)
+}
+
+/// Returns the bug that a name of schema 1 stands for.
+pub(super) fn decoded_bug(text: &str) -> SwitchedBug {
+    let sparing =
+        |(name, node): (&str, &str)| Some(SwitchedBug { name: name.into(), except: Some(parse_node(node)?) });
+    text.split_once(" except ").and_then(sparing).unwrap_or_else(|| SwitchedBug::everywhere(text))
+}
+
+impl RunSettings {
+    /// Returns the settings that those of schema 1 stand for.
+    pub(crate) fn migrated(mut self) -> Self {
+        if self.workload_settings.is_empty() {
+            let choice = WorkloadChoice::parse(&self.workload);
+            self = self.with_workload(choice);
+        }
+        if self.mode == SystemMode::Servers && self.workload == "register" && self.keys > SERVER_KEYS {
+            self.workload_settings.write_once_from = Some(SERVER_KEYS);
+        }
+        for bug in self.bugs.iter_mut().filter(|bug| bug.except.is_none()) {
+            *bug = decoded_bug(&bug.name);
+        }
+        self
+    }
+}
+
+impl<T> RunSpec<T> {
+    /// Returns the plan that one of schema 1 stands for.
+    pub(crate) fn migrated(self) -> Self {
+        Self {
+            config: self.config.migrated(),
+            faults: self.faults.into_iter().map(decoded).collect(),
+            ..self
+        }
+    }
+}
+
+impl RunConfig {
+    /// Returns the settings that this configuration stands for.
+    #[doc(hidden)]
+    pub fn settings(&self) -> RunSettings {
+        RunSettings::from(self.clone()).migrated()
+    }
+
+    /// Returns the name of the workload without its settings, which follow a colon in mode `maelstrom`.
+    pub fn workload_name(&self) -> &str {
+        let with_settings = self
+            .workload
+            .split_once(':')
+            .filter(|(name, _)| self.mode == MAELSTROM_MODE || *name == "transactions");
+        with_settings.map_or(&self.workload, |(name, _)| name)
+    }
+
+    /// Checks that every size and time is within its bounds, and that the values fit the mode.
+    ///
+    /// # Errors
+    ///
+    /// The first value that is out of its bounds or contradicts the mode.
+    pub fn check(&self) -> Result<(), InvalidPlan> {
+        self.settings().check()
+    }
+
+    /// Returns the data of the run on which a plan of faults depends: mode, sizes and duration.
+    pub fn topology(&self) -> Topology {
+        self.settings().topology()
+    }
+
+    /// Returns the mode whose fault model applies. A user's own system is treated like a replicated one.
+    pub fn fault_model(&self) -> Mode {
+        self.settings().fault_model()
+    }
+}
+
+impl Default for RunConfig {
+    /// Returns a run of five replicas, ten clients and faults of every kind for ten simulated seconds.
+    fn default() -> Self {
+        RunSettings::default().into()
+    }
+}
+
+/// Keeps the names of the workload and the bugs as they are, which is how schema 1 writes them.
+impl From<RunConfig> for RunSettings {
+    fn from(config: RunConfig) -> Self {
+        let RunConfig {
+            mode,
+            workload,
+            bugs,
+            nemesis,
+            nodes,
+            clients,
+            keys,
+            duration_ms,
+            timeout_ms,
+            recovery_ms,
+            gap_max_ms,
+            latency_min_ms,
+            latency_max_ms,
+            sync_min_ms,
+            sync_max_ms,
+            reads,
+            compaction_slots,
+            batch_entries,
+            in_flight,
+            unreplicated,
+            survives,
+        } = config;
+        let bugs = bugs.iter().map(|name| SwitchedBug::everywhere(name)).collect();
+        Self {
+            mode: mode.into(),
+            workload,
+            workload_settings: WorkloadSettings::default(),
+            bugs,
+            rules: SystemRules::default(),
+            nemesis,
+            nodes,
+            clients,
+            keys,
+            duration_ms,
+            timeout_ms,
+            recovery_ms,
+            gap_max_ms,
+            latency_min_ms,
+            latency_max_ms,
+            sync_min_ms,
+            sync_max_ms,
+            reads,
+            compaction_slots,
+            batch_entries,
+            in_flight,
+            unreplicated,
+            survives,
+        }
+    }
+}
+
+/// Leaves out the rules of the system. A trial has them.
+impl From<RunSettings> for RunConfig {
+    fn from(settings: RunSettings) -> Self {
+        let workload = settings.workload_choice().to_string();
+        let RunSettings {
+            mode,
+            bugs,
+            nemesis,
+            nodes,
+            clients,
+            keys,
+            duration_ms,
+            timeout_ms,
+            recovery_ms,
+            gap_max_ms,
+            latency_min_ms,
+            latency_max_ms,
+            sync_min_ms,
+            sync_max_ms,
+            reads,
+            compaction_slots,
+            batch_entries,
+            in_flight,
+            unreplicated,
+            survives,
+            ..
+        } = settings;
+        let bugs = bugs.iter().map(ToString::to_string).collect();
+        Self {
+            mode: mode.into(),
+            workload,
+            bugs,
+            nemesis,
+            nodes,
+            clients,
+            keys,
+            duration_ms,
+            timeout_ms,
+            recovery_ms,
+            gap_max_ms,
+            latency_min_ms,
+            latency_max_ms,
+            sync_min_ms,
+            sync_max_ms,
+            reads,
+            compaction_slots,
+            batch_entries,
+            in_flight,
+            unreplicated,
+            survives,
+        }
+    }
+}
+
+impl From<&PlanSettings> for SeedSettings {
+    fn from(settings: &PlanSettings) -> Self {
+        let PlanSettings { config, nemesis, steps_per_client, swarm } = settings.clone();
+        Self { config: config.settings(), nemesis, steps_per_client, swarm }
+    }
+}
+
+impl From<&SeedSettings> for PlanSettings {
+    fn from(settings: &SeedSettings) -> Self {
+        let SeedSettings { config, nemesis, steps_per_client, swarm } = settings.clone();
+        Self { config: config.into(), nemesis, steps_per_client, swarm }
+    }
+}
+
+impl<T> From<RunSpec<T>> for Plan<T> {
+    fn from(spec: RunSpec<T>) -> Self {
+        let RunSpec { config, faults, seed, key, minima, limits, schedule, lost_messages, script } = spec;
+        let faults = faults.into_iter().map(Into::into).collect();
+        Self {
+            schema: SCHEMA,
+            config: config.into(),
+            faults,
+            seed,
+            key,
+            minima,
+            limits,
+            schedule,
+            lost_messages,
+            script,
+        }
+    }
+}
+
+impl<T> From<Plan<T>> for RunSpec<T> {
+    fn from(plan: Plan<T>) -> Self {
+        plan.into_fields().migrated()
+    }
+}
+
+/// Reads a plan of any schema.
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Plan<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let file = SpecFile::deserialize(deserializer)?;
+        let schema = if file.schema == SCHEMA_LATEST { SCHEMA } else { file.schema };
+        Ok(Self { schema, ..file.into_fields().into() })
+    }
+}
+
+impl<T> Plan<T> {
+    /// Returns the fields of this plan as schema 1 writes them.
+    #[doc(hidden)]
+    pub fn into_fields(self) -> RunSpec<T> {
+        let Self { schema: _, config, faults, seed, key, minima, limits, schedule, lost_messages, script } =
+            self;
+        let faults = faults.into_iter().map(Into::into).collect();
+        RunSpec { config: config.into(), faults, seed, key, minima, limits, schedule, lost_messages, script }
+    }
+
+    /// Returns a copy of this plan with references to its steps.
+    #[doc(hidden)]
+    pub fn borrowed(&self) -> Plan<&T> {
+        fn steps<T>(script: &ClientScript<T>) -> ClientScript<&T> {
+            let steps = script.steps.iter().map(|one| ScriptedStep {
+                id: one.id,
+                pause_ms: one.pause_ms,
+                step: &one.step,
+            });
+            ClientScript { steps: steps.collect() }
+        }
+        Plan {
+            schema: self.schema,
+            seed: self.seed,
+            key: self.key,
+            config: self.config.clone(),
+            minima: self.minima,
+            limits: self.limits,
+            faults: self.faults.clone(),
+            schedule: self.schedule.clone(),
+            lost_messages: self.lost_messages.clone(),
+            script: self.script.iter().map(steps).collect(),
+        }
+    }
+
+    /// Checks a plan that was read from a file.
+    ///
+    /// # Errors
+    ///
+    /// The first part of the plan that is invalid.
+    pub fn check(&self) -> Result<(), InvalidPlan> {
+        if self.schema != SCHEMA {
+            return Err(InvalidPlan::Schema { found: self.schema });
+        }
+        let spec = RunSpec::from(self.borrowed());
+        spec.check()?;
+        #[cfg(feature = "built-in")]
+        if let Some(name) =
+            self.config.bugs.iter().find(|name| super::planted_bug::PlantedBug::parse(name).is_none())
+            && spec.config.mode.nodes().is_protocol_known
+        {
+            return Err(InvalidPlan::Contradiction(format!(
+                "there is no bug named {name:?}: see squall list bugs"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Converts every step of the scripts. `convert` gets the index of the client, the index of the step, and the step.
+    ///
+    /// # Errors
+    ///
+    /// The first error of `convert`.
+    pub fn try_map<U, E>(
+        &self,
+        mut convert: impl FnMut(usize, usize, &T) -> Result<U, E>,
+    ) -> Result<Plan<U>, E> {
+        let converted =
+            self.borrowed().into_fields().try_map(|client, index, step| convert(client, index, step))?;
+        Ok(Plan { schema: self.schema, ..converted.into() })
+    }
+
+    /// Returns the part of the chaos phase that the schedule covers, in milliseconds. It is empty without a schedule.
+    pub fn scheduled_ms(&self) -> std::ops::Range<u64> {
+        self.schedule.as_ref().map_or(0..0, |schedule| schedule.from_ms..schedule.until_ms)
+    }
+
+    /// Returns true if the chaos phase begins with a schedule.
+    pub fn begins_with_schedule(&self) -> bool {
+        self.schedule.as_ref().is_some_and(|schedule| schedule.from_ms == 0)
+    }
+
+    /// Generates the plan of a run from a seed. The same arguments give the same plan.
+    pub fn generate<W: Workload<Step = T>>(settings: &PlanSettings, workload: &W, seed: u64) -> Self {
+        RunSpec::generate(&settings.into(), workload, seed).into()
+    }
+}
+
+/// A plan for the built-in cluster. Its steps are JSON values, so that plans of all workloads have one type.
+pub type ClusterPlan = Plan<serde_json::Value>;
+
+/// Converts the JSON values of a plan to the steps of a workload.
+///
+/// # Errors
+///
+/// The first step that does not belong to the workload.
+pub fn with_steps_of<W: Workload>(workload: &W, plan: &ClusterPlan) -> Result<Plan<W::Step>, InvalidStep> {
+    Ok(Plan { schema: plan.schema, ..plan.clone().into_fields().with_steps_of(workload)?.into() })
+}

@@ -1,0 +1,255 @@
+//! Recovers facts from the sentences in which released types and files of schema 1 hold them. No other code reads a sentence.
+//!
+//! A sentence that has another form stays whole, as an event or a remark without fields.
+
+use squall_checker::{CheckOutcome, Verdict, Violation};
+
+use crate::facts::{
+    Assertion, Content, Excerpt, Finding, Findings, GapCause, Happening, Loss, StallPlace, Stream,
+    TraceEvent, Unmet, Wait, WaitReason,
+};
+use crate::nemesis::{DiskLoss, Disturbance, read_plan};
+use crate::sim::NEEDS_TURMOIL;
+
+/// The beginning of the name of a check that stands for an assertion. It is vacuous if the assertion was not met.
+pub const ASSERTION_CHECK: &str = "the assertion ";
+
+/// Returns the findings that give this verdict, and takes the assertions out of the checks.
+pub fn findings(
+    verdict: Verdict,
+    violations: Vec<Violation>,
+    mut remarks: Vec<String>,
+    checks: &mut Vec<CheckOutcome>,
+    servers: &[String],
+) -> Findings {
+    let assertions: Vec<Assertion> = checks.iter().filter_map(assertion).collect();
+    checks.retain(|check| assertion(check).is_none());
+    remarks.retain(|remark| assertions.iter().all(|assertion| !remark.starts_with(&assertion.name())));
+    if remarks.is_empty() && matches!(verdict, Verdict::Vacuous | Verdict::Unknown) {
+        remarks.push(format!("the run is {verdict}, and gives no reason"));
+    }
+    let has_violations = !violations.is_empty();
+    let of_remark = |words: String| match verdict {
+        Verdict::Unknown if words.contains(NEEDS_TURMOIL) => {
+            Finding::Gap { cause: GapCause::NeedsTurmoil, words }
+        }
+        Verdict::Unknown if has_violations => Finding::Gap { cause: GapCause::NotSimulated, words },
+        Verdict::Unknown => Finding::Undecided { words },
+        Verdict::Vacuous => Finding::TooLittle { words },
+        Verdict::Valid | Verdict::Invalid => Finding::Remark { words },
+    };
+    let of_violation = |violation: Violation| {
+        let named = violation.message.split_once(" panicked").map(|(server, _)| server);
+        let server = servers.iter().position(|server| Some(server.as_str()) == named);
+        Finding::Violation { violation: Box::new(violation), server }
+    };
+    let unnamed = (verdict == Verdict::Invalid && !has_violations)
+        .then(|| Violation::new("system", "invalid", "the run is invalid, and names no violation"));
+    let violations = violations.into_iter().chain(unnamed).map(of_violation);
+    Findings(
+        violations
+            .chain(remarks.into_iter().map(of_remark))
+            .chain(assertions.into_iter().map(Finding::Assertion))
+            .collect(),
+    )
+}
+
+fn assertion(check: &CheckOutcome) -> Option<Assertion> {
+    let quoted = check.check.strip_prefix(ASSERTION_CHECK)?;
+    let message = serde_json::from_str(quoted).unwrap_or_else(|_| quoted.trim_matches('"').to_owned());
+    let unmet = |reason: &String| {
+        if *reason == Unmet::NeverHeld.to_string() { Unmet::NeverHeld } else { Unmet::NeverReached }
+    };
+    Some(Assertion { message, unmet: check.reason.as_ref().map(unmet) })
+}
+
+/// Returns the fault that has begun with this description: `crash n2 losing unsynced (n2 leads)`.
+pub fn fault(description: &str, servers: usize) -> Option<Disturbance> {
+    let words = description.split(" (").next()?;
+    // The last server of Maelstrom nodes may be named n0.
+    let last = format!("n{servers}");
+    let words: Vec<String> = words
+        .split(' ')
+        .map(|word| if word.trim_end_matches(',') == "n0" { word.replace("n0", &last) } else { word.into() })
+        .collect();
+    let plan = read_plan(&format!("at 0ms: {} for 1ms", words.join(" "))).ok()?;
+    Some(plan.faults.into_iter().next()?.fault)
+}
+
+/// Returns the event of a server that has this kind and this description.
+pub fn happening(kind: &'static str, detail: String) -> Happening {
+    let decoded = match kind {
+        "boot" => Some(Happening::Boot {
+            incarnation: detail.rsplit(' ').next().and_then(|number| number.parse().ok()),
+        }),
+        "crash" => crash(&detail),
+        "pause" => Some(Happening::Pause),
+        "resume" => Some(Happening::Resume),
+        "disk-failed" => Some(Happening::StoppedByDisk { reason: detail.clone() }),
+        "lost" => Some(
+            loss(&detail)
+                .map_or_else(|| Happening::LostChange { description: detail.clone() }, Happening::Lost),
+        ),
+        "sync" | "stall" => wait(&detail).map(Happening::Wait),
+        "log" => Some(output(&detail).unwrap_or_else(|| Happening::Log { line: detail.clone() })),
+        "show" => detail
+            .split_once(" = ")
+            .map(|(name, value)| Happening::Show { name: name.into(), value: value.into() }),
+        _ => None,
+    };
+    decoded
+        .filter(|decoded| decoded.detail() == detail)
+        .unwrap_or(Happening::Reported { kind: kind.into(), detail })
+}
+
+fn crash(detail: &str) -> Option<Happening> {
+    let losses = [DiskLoss::Nothing, DiskLoss::Unsynced, DiskLoss::Torn];
+    let mut crashes = losses
+        .into_iter()
+        .flat_map(|loss| [false, true].map(|has_files| Happening::Crash { loss, has_files }));
+    crashes.find(|crash| crash.detail() == detail)
+}
+
+fn loss(detail: &str) -> Option<Loss> {
+    let (words, text) = detail.split_once(": ").unwrap_or((detail, ""));
+    let text = text.to_owned();
+    if let Some(rest) = words.strip_prefix("bytes ") {
+        let (range, name) = rest.split_once(" of ")?;
+        let (first, last) = range.split_once(" to ")?;
+        return Some(Loss::Bytes {
+            name: name.into(),
+            first: first.parse().ok()?,
+            last: last.parse().ok()?,
+            text,
+        });
+    }
+    if let Some(rest) = words.strip_prefix("the file ") {
+        let (name, bytes) = rest.strip_suffix(" bytes")?.rsplit_once(" with its ")?;
+        return Some(Loss::File { name: name.into(), bytes: bytes.parse().ok()?, text });
+    }
+    let name = words.strip_prefix("the new ")?.strip_suffix(", and has the one before")?;
+    Some(Loss::Replacement { name: name.into(), text })
+}
+
+/// Reads `thread 7 syncs FILE for 2.0 ms, in A < B` or `thread 7 stalls for 2.0 ms before PLACE, in A < B`.
+fn wait(detail: &str) -> Option<Wait> {
+    let (words, stack) = detail.rsplit_once(", in ").unwrap_or((detail, ""));
+    let (thread, rest) = words.strip_prefix("thread ")?.split_once(' ')?;
+    let (reason, length_ms) = match rest.strip_prefix("stalls for ") {
+        Some(rest) => {
+            let (length_ms, place) = rest.split_once(" ms before ")?;
+            (WaitReason::Stall { is_by_fault: true, before: stall_place(place)? }, length_ms)
+        }
+        None => {
+            let (file, length_ms) = rest.strip_prefix("syncs ")?.strip_suffix(" ms")?.rsplit_once(" for ")?;
+            (WaitReason::Sync { file: Some(file.into()), is_data_directory: false }, length_ms)
+        }
+    };
+    let tenths: u64 = length_ms.replace('.', "").parse().ok()?;
+    let stack = stack.split(" < ").filter(|function| !function.is_empty()).map(str::to_owned).collect();
+    Some(Wait { thread: thread.parse().ok()?, length_ns: tenths.checked_mul(100_000)?, reason, stack })
+}
+
+fn stall_place(words: &str) -> Option<StallPlace> {
+    let call = words.strip_prefix("a call of ").map(|name| StallPlace::Call { name: name.into() });
+    let text = words.strip_prefix("the output of \"").and_then(|rest| rest.strip_suffix('"'));
+    let plain = || {
+        [StallPlace::ClockReading, StallPlace::Waking].into_iter().find(|place| place.to_string() == words)
+    };
+    call.or(text.map(|text| StallPlace::Output { text: text.into() })).or_else(plain)
+}
+
+fn output(detail: &str) -> Option<Happening> {
+    let (source, line) = detail.strip_prefix("INFO output: ")?.split_once(": ")?;
+    let (program, stream) = source.rsplit_once(' ')?;
+    let stream = if stream == "stdout" { Stream::Stdout } else { Stream::Stderr };
+    Some(Happening::Output {
+        program: program.into(),
+        is_of_server: program == "server",
+        stream,
+        line: line.into(),
+    })
+}
+
+/// Returns the content of an entry of a trace that has only sentences.
+pub fn content(event: &TraceEvent) -> Option<Content> {
+    let TraceEvent { kind, words, detail, .. } = event;
+    let excerpt = |bytes: &str, text: &str| {
+        let whole = text.strip_suffix('…');
+        Some(Excerpt {
+            bytes: bytes.parse().ok()?,
+            text: whole.unwrap_or(text).into(),
+            is_cut: whole.is_some(),
+        })
+    };
+    match &**kind {
+        "connect" => {
+            let (id, _) = detail.strip_prefix("open ")?.split_once(" of a client")?;
+            Some(Content::ClientConnection { connection: connection(id)? })
+        }
+        "bytes" => {
+            let (bytes, rest) = detail.split_once(" bytes on ")?;
+            let (id, text) = rest.split_once(": ")?;
+            Some(Content::Bytes { connection: connection(id)?, excerpt: excerpt(bytes, text)? })
+        }
+        "datagram" => {
+            let (bytes, rest) = detail.split_once(" bytes of UDP ")?;
+            Some(Content::Datagram { excerpt: excerpt(bytes, rest.split_once(": ")?.1)? })
+        }
+        "transaction-decision" => Some(Content::Decision { commits: !detail.contains("commit: None") }),
+        "transaction-finished" if event.peer.is_none() => {
+            Some(Content::Decision { commits: words.starts_with("commits") })
+        }
+        "view-chosen" => {
+            let members = words.split(' ').filter_map(|word| Some(word.split_once('.')?.0.to_owned()));
+            Some(Content::View { members: members.collect() })
+        }
+        "shard-executed" | "shard-frozen" | "shard-installed" => {
+            let shard = words.split_once("shard s")?.1.split(' ').next()?;
+            Some(Content::Shard { number: shard.parse().ok()? })
+        }
+        _ => None,
+    }
+}
+
+/// Reads `connection 1.0.7`.
+fn connection(words: &str) -> Option<[u64; 3]> {
+    let numbers: Option<Vec<u64>> =
+        words.strip_prefix("connection ")?.split('.').map(|number| number.parse().ok()).collect();
+    numbers?.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_sentence_of_an_event_gives_its_fields_back() {
+        let name = || "my data/log for n1".to_owned();
+        let wait = |reason| {
+            Happening::Wait(Wait {
+                thread: 7,
+                length_ns: 2_500_000,
+                reason,
+                stack: vec!["a".into(), "b".into()],
+            })
+        };
+        let events = [
+            wait(WaitReason::Sync { file: Some(name()), is_data_directory: false }),
+            wait(WaitReason::Stall { is_by_fault: true, before: StallPlace::Call { name: "sendto".into() } }),
+            Happening::Lost(Loss::Bytes { name: name(), first: 3, last: 6, text: "k1: 7".into() }),
+            Happening::Lost(Loss::File { name: name(), bytes: 9, text: String::new() }),
+            Happening::Output {
+                program: "server".into(),
+                is_of_server: true,
+                stream: Stream::Stderr,
+                line: "a: b".into(),
+            },
+            Happening::Crash { loss: DiskLoss::Torn, has_files: true },
+            Happening::Boot { incarnation: Some(2) },
+        ];
+        for event in events {
+            assert_eq!(happening(event.own_kind(), event.detail()), event);
+        }
+    }
+}

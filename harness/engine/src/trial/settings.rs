@@ -1,0 +1,330 @@
+//! The settings of a run: its system, its workload, and its sizes, times and switches.
+//!
+//! People write and edit these values in plans and on the command line, so each one is checked before a run.
+
+use std::fmt::{self, Display, Formatter};
+
+use serde::{Deserialize, Serialize};
+use squall_model::node::NodeId;
+use squall_model::protocols::{self, ReadPath};
+use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
+
+use super::config::{InvalidPlan, check_bounds, limits};
+use super::mode::{ModeTraits, SystemMode};
+use crate::nemesis::{Mode, PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN, SurvivedDamage, Topology};
+
+/// The settings of a run. All times are in simulated milliseconds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RunSettings {
+    /// The system under test.
+    pub mode: SystemMode,
+    /// The name of the workload.
+    pub workload: String,
+    /// The settings of the workload.
+    #[serde(default, skip_serializing_if = "WorkloadSettings::is_empty")]
+    pub workload_settings: WorkloadSettings,
+    /// The selected faults, as the user wrote them: `all`, `none`, or names such as `partition,crash`.
+    pub nemesis: String,
+    /// The number of servers in the cluster.
+    pub nodes: u32,
+    /// The number of concurrent clients.
+    pub clients: u32,
+    /// The number of keys that operations use at a time.
+    pub keys: u32,
+    /// The duration of the chaos phase, in which clients work and faults occur, in simulated milliseconds.
+    pub duration_ms: u64,
+    /// The time after which a client gives up on an operation, in simulated milliseconds.
+    pub timeout_ms: u64,
+    /// The time in which operations must succeed again after faults have ended, in simulated milliseconds.
+    pub recovery_ms: u64,
+    /// The longest allowed time without a successful operation during chaos; 0 for no limit. It is meant for faults
+    /// that leave a majority working.
+    pub gap_max_ms: u64,
+    /// The shortest latency of a message, in simulated milliseconds.
+    pub latency_min_ms: u64,
+    /// The longest latency of a message without faults, in simulated milliseconds.
+    pub latency_max_ms: u64,
+    /// The shortest duration of a disk sync, in simulated milliseconds.
+    pub sync_min_ms: u64,
+    /// The longest duration of a disk sync without faults, in simulated milliseconds.
+    pub sync_max_ms: u64,
+    /// The way in which the cluster serves reads. Only mode paxos has a choice.
+    #[serde(default)]
+    pub reads: ReadPath,
+    /// The number of slots after which a replica takes a snapshot.
+    #[serde(default = "default_compaction_slots")]
+    pub compaction_slots: u64,
+    /// The maximum number of log entries in a message between replicas.
+    #[serde(default = "default_batch_entries")]
+    pub batch_entries: u64,
+    /// The maximum number of proposals that a leader has in flight. It drops further requests.
+    #[serde(default = "default_in_flight")]
+    pub in_flight: u64,
+    /// True if each group of mode sharded has one replica instead of three. Shrinking tries this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unreplicated: bool,
+    /// The damage to disks that a user's system promises to survive.
+    #[serde(default, skip_serializing_if = "SurvivedDamage::is_none")]
+    pub survives: SurvivedDamage,
+    /// The planted bugs that are switched on.
+    pub bugs: Vec<SwitchedBug>,
+    /// The rules of the disks, and the times for the start and the end.
+    #[serde(default, skip_serializing_if = "SystemRules::is_usual")]
+    pub rules: SystemRules,
+}
+
+/// The rules of a system's disks, and the times that it has for its start and its end. `None` stands for the usual time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct SystemRules {
+    /// True if the disks of a Rust system keep only what POSIX promises.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub strict_disks: bool,
+    /// The simulated time in which the system must answer for the first time, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start_ms: Option<u64>,
+    /// The simulated time in which the final reads must end, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub final_reads_ms: Option<u64>,
+}
+
+impl SystemRules {
+    /// The usual time for the first answer, in milliseconds.
+    pub const START_MS: u64 = 10_000;
+    /// The usual time for the final reads, in milliseconds.
+    pub const FINAL_READS_MS: u64 = 20_000;
+
+    /// Returns true if no rule is set.
+    pub fn is_usual(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Returns the time for the first answer, in milliseconds.
+    pub fn start_ms(&self) -> u64 {
+        self.start_ms.unwrap_or(Self::START_MS)
+    }
+
+    /// Returns the time for the final reads, in milliseconds.
+    pub fn final_reads_ms(&self) -> u64 {
+        self.final_reads_ms.unwrap_or(Self::FINAL_READS_MS)
+    }
+
+    /// Returns these rules, with those of `other` where they are the usual ones.
+    #[must_use]
+    pub fn or(self, other: Self) -> Self {
+        Self {
+            strict_disks: self.strict_disks || other.strict_disks,
+            start_ms: self.start_ms.or(other.start_ms),
+            final_reads_ms: self.final_reads_ms.or(other.final_reads_ms),
+        }
+    }
+}
+
+/// A planted bug that is switched on. Without the bug on one node, the same plan shows whether that node caused the failure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "WrittenBug", into = "WrittenBug")]
+pub struct SwitchedBug {
+    /// The name of the bug.
+    pub name: String,
+    /// The only node without the bug; `None` if all nodes have it.
+    pub except: Option<NodeId>,
+}
+
+/// A planted bug in the file of a plan.
+#[derive(Serialize, Deserialize)]
+#[serde(
+    untagged,
+    deny_unknown_fields,
+    expecting = r#"the name of a bug, or {"name": "local-reads", "except": 2}"#
+)]
+enum WrittenBug {
+    Everywhere(String),
+    Sparing { name: String, except: NodeId },
+}
+
+impl SwitchedBug {
+    /// Switches a bug on for all nodes.
+    pub fn everywhere(name: &str) -> Self {
+        Self { name: name.into(), except: None }
+    }
+}
+
+impl From<WrittenBug> for SwitchedBug {
+    fn from(bug: WrittenBug) -> Self {
+        match bug {
+            WrittenBug::Everywhere(name) => Self { name, except: None },
+            WrittenBug::Sparing { name, except } => Self { name, except: Some(except) },
+        }
+    }
+}
+
+impl From<SwitchedBug> for WrittenBug {
+    fn from(SwitchedBug { name, except }: SwitchedBug) -> Self {
+        match except {
+            None => Self::Everywhere(name),
+            Some(except) => Self::Sparing { name, except },
+        }
+    }
+}
+
+impl Display for SwitchedBug {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)?;
+        self.except.map_or(Ok(()), |node| write!(f, " except {node}"))
+    }
+}
+
+fn default_compaction_slots() -> u64 {
+    protocols::COMPACTION_SLOTS
+}
+
+fn default_batch_entries() -> u64 {
+    protocols::BATCH_ENTRIES as u64
+}
+
+fn default_in_flight() -> u64 {
+    protocols::IN_FLIGHT as u64
+}
+
+impl Default for RunSettings {
+    /// Returns a run of five replicas, ten clients and faults of every kind for ten simulated seconds.
+    fn default() -> Self {
+        Self {
+            mode: SystemMode::Cluster(Mode::Paxos),
+            workload: "append".into(),
+            workload_settings: WorkloadSettings::default(),
+            rules: SystemRules::default(),
+            nemesis: "all".into(),
+            nodes: 5,
+            clients: 10,
+            keys: 5,
+            duration_ms: 10_000,
+            timeout_ms: 1_000,
+            recovery_ms: 2_000,
+            gap_max_ms: 0,
+            latency_min_ms: 1,
+            latency_max_ms: 3,
+            sync_min_ms: 1,
+            sync_max_ms: 2,
+            reads: ReadPath::default(),
+            compaction_slots: default_compaction_slots(),
+            batch_entries: default_batch_entries(),
+            in_flight: default_in_flight(),
+            unreplicated: false,
+            survives: SurvivedDamage::default(),
+            bugs: Vec::new(),
+        }
+    }
+}
+
+impl RunSettings {
+    /// Returns the workload with its settings.
+    pub fn workload_choice(&self) -> WorkloadChoice {
+        WorkloadChoice { name: self.workload.clone(), settings: self.workload_settings.clone() }
+    }
+
+    /// Returns these settings with another workload.
+    #[must_use]
+    pub fn with_workload(self, choice: WorkloadChoice) -> Self {
+        Self { workload: choice.name, workload_settings: choice.settings, ..self }
+    }
+
+    /// Checks that every size and time is within its bounds, and that the values fit the mode.
+    ///
+    /// # Errors
+    ///
+    /// The first value that is out of its bounds or contradicts the mode.
+    pub fn check(&self) -> Result<(), InvalidPlan> {
+        let ModeTraits { nodes_max, clients_min, clients_max, .. } = self.mode.traits();
+        let bounds = [
+            ("nodes", u64::from(self.nodes), 1, nodes_max.into()),
+            ("clients", u64::from(self.clients), clients_min.into(), clients_max.into()),
+            ("keys", u64::from(self.keys), 1, u64::from(limits::KEYS_MAX)),
+            ("duration_ms", self.duration_ms, 1, limits::DURATION_MS_MAX),
+            ("timeout_ms", self.timeout_ms, 1, limits::WAIT_MS_MAX),
+            ("recovery_ms", self.recovery_ms, 1, limits::WAIT_MS_MAX),
+            ("gap_max_ms", self.gap_max_ms, 0, limits::DURATION_MS_MAX),
+            ("latency_min_ms", self.latency_min_ms, 1, limits::WAIT_MS_MAX),
+            ("latency_max_ms", self.latency_max_ms, self.latency_min_ms, limits::WAIT_MS_MAX),
+            ("sync_min_ms", self.sync_min_ms, 1, limits::WAIT_MS_MAX),
+            ("sync_max_ms", self.sync_max_ms, self.sync_min_ms, limits::WAIT_MS_MAX),
+            ("compaction_slots", self.compaction_slots, 1, limits::COMPACTION_SLOTS_MAX),
+            ("start_ms", self.rules.start_ms(), 0, limits::DURATION_MS_MAX),
+            ("final_reads_ms", self.rules.final_reads_ms(), 0, limits::DURATION_MS_MAX),
+            ("in_flight", self.in_flight, 1, limits::IN_FLIGHT_MAX),
+            ("batch_entries", self.batch_entries, 1, limits::BATCH_ENTRIES_MAX),
+        ];
+        check_bounds(&bounds)?;
+        self.mode_contradiction().map_or(Ok(()), |reason| Err(InvalidPlan::Contradiction(reason)))
+    }
+
+    /// Describes the first value that contradicts the mode of the cluster; `None` if all values fit.
+    fn mode_contradiction(&self) -> Option<String> {
+        let (mode, nodes) = (&self.mode, self.nodes);
+        let is = |other: Mode| mode.protocol() == Some(other);
+        if self.reads != ReadPath::Log && !is(Mode::Paxos) {
+            let reads = self.reads.name();
+            return Some(format!(
+                "mode {mode} has no choice of reads: use --mode paxos for {reads}, or --reads log"
+            ));
+        }
+        // The workload config names the replicas of groups, and a group without replicas is unavailable during a fault.
+        if self.unreplicated && (!is(Mode::Sharded) || self.workload == "config" || self.gap_max_ms > 0) {
+            return Some(
+                "unreplicated is for mode sharded, without the workload config and gap_max_ms: remove it"
+                    .into(),
+            );
+        }
+        if !self.survives.is_none() && !mode.traits().may_survive_damage {
+            return Some(format!(
+                "survives is for servers, driven nodes and systems on Squall's hosts, not for mode {mode}: remove it"
+            ));
+        }
+        if is(Mode::Single) && nodes != 1 {
+            return Some(format!("mode single has one server, not {nodes}: use --nodes 1"));
+        }
+        if is(Mode::Paxos) && nodes.is_multiple_of(2) {
+            return Some(format!(
+                "mode paxos needs an odd number of replicas, not {nodes}: an even number tolerates no more failures than one replica fewer"
+            ));
+        }
+        if is(Mode::Sharded) && nodes < SHARDED_NODES_MIN {
+            return Some(format!(
+                "mode sharded has groups of three replicas on different hosts, not {nodes}: use --nodes \
+                 {SHARDED_NODES_MIN} or more"
+            ));
+        }
+        if is(Mode::PrimaryBackup) && nodes < PRIMARY_BACKUP_NODES_MIN {
+            return Some(format!(
+                "mode primary-backup has a view service and at least two servers, not {nodes} nodes: use --nodes \
+                 {PRIMARY_BACKUP_NODES_MIN} or more"
+            ));
+        }
+        None
+    }
+
+    /// Returns the data of the run on which a plan of faults depends: mode, sizes and duration.
+    pub fn topology(&self) -> Topology {
+        Topology {
+            mode: self.fault_model(),
+            servers: self.nodes,
+            clients: self.clients,
+            horizon_ms: self.duration_ms,
+            recovery_ms: self.recovery_ms,
+            clock_error_ppm_max: self.clock_error_ppm_max(),
+            survives: self.survives,
+            system: self.mode.kind(),
+        }
+    }
+
+    /// Returns the largest error of a clock's rate that the cluster tolerates. Only leases depend on clocks.
+    pub(super) fn clock_error_ppm_max(&self) -> Option<u32> {
+        (self.reads == ReadPath::Lease).then_some(protocols::CLOCK_ERROR_PPM)
+    }
+
+    /// Returns the mode whose fault model applies. A user's own system is treated like a replicated one.
+    pub fn fault_model(&self) -> Mode {
+        self.mode.protocol().unwrap_or(Mode::Paxos)
+    }
+}

@@ -1,0 +1,255 @@
+//! The plan of a run: everything that decides what happens. The same plan gives the same run, to the last event.
+//!
+//! A seed only generates a plan. Replays, reports and shrinking use the plan and never the seed. Plans are JSON files that people can
+//! edit, so every part of them is checked.
+
+use serde::Deserialize;
+use serde_json::Value;
+use squall_workloads::{ClientScript, Decide, ScriptSize, ScriptedStep, Workload};
+
+use crate::nemesis::{self, Limits, Mode, PlannedDisturbance, Selection};
+use crate::sim::{LostMessage, PlannedSchedule};
+
+use super::config::{InvalidPlan, check_bounds, limits};
+use super::plan::Minima;
+use super::settings::RunSettings;
+
+/// The number of the newest format of plans.
+pub const SCHEMA_LATEST: u32 = 2;
+
+/// Everything that decides a run: its configuration, faults and operations.
+///
+/// `T` is the type of one step in the scripts of the clients. With JSON values, the plans of all workloads have one type.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RunSpec<T = Value> {
+    /// The seed that generated the plan. It has no effect on the run.
+    pub seed: u64,
+    /// The key of all random decisions in the run, such as the latency of a message.
+    pub key: u64,
+    /// The sizes, times and switches of the run.
+    pub config: RunSettings,
+    /// The least activity with which the run counts; `None` for a plan that was shrunk or written by hand.
+    pub minima: Option<Minima>,
+    /// The fault model, and whether faults may leave it.
+    pub limits: Limits,
+    /// The faults of the run, with their times.
+    pub faults: Vec<PlannedDisturbance>,
+    /// The order of messages and timers in a part of the chaos phase, if the plan prescribes one.
+    pub schedule: Option<PlannedSchedule>,
+    /// Single messages that are lost, in addition to those that faults lose.
+    pub lost_messages: Vec<LostMessage>,
+    /// The operations that each client issues, with pauses between them.
+    pub script: Vec<ClientScript<T>>,
+}
+
+/// The settings from which a seed generates a plan.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SeedSettings {
+    /// The sizes, times and switches of the run.
+    pub config: RunSettings,
+    /// The faults that the plan may contain.
+    pub nemesis: Selection,
+    /// The number of operations per client; `None` for as many as fit the duration.
+    pub steps_per_client: Option<u32>,
+    /// True if the seed also varies latencies, pauses and the sizes inside the cluster.
+    pub swarm: bool,
+}
+
+impl<T> RunSpec<T> {
+    /// Checks a plan that was read from a file.
+    ///
+    /// # Errors
+    ///
+    /// The first part of the plan that is invalid.
+    pub fn check(&self) -> Result<(), InvalidPlan> {
+        self.config.check()?;
+        let scripts = self.script.len() as u64;
+        let clients = self.config.clients;
+        if scripts != u64::from(clients) {
+            return Err(InvalidPlan::Contradiction(format!(
+                "the plan has {scripts} scripts for {clients} clients"
+            )));
+        }
+        let steps = self.script.iter().map(|script| script.steps.len() as u64).sum();
+        let drift_ppm = self.limits.clock_error_ppm_max.unwrap_or(0);
+        check_bounds(&[
+            ("operations", steps, 0, limits::OPERATIONS_MAX),
+            ("lost_messages", self.lost_messages.len() as u64, 0, LostMessage::COUNT_MAX),
+            ("clock_error_ppm_max", drift_ppm.into(), 0, nemesis::DRIFT_PPM_MAX.into()),
+        ])?;
+        if let Some(Minima { ok, ok_percent, concurrent_percent, effective_faults }) = self.minima {
+            check_bounds(&[
+                ("ok", ok, 0, limits::OPERATIONS_MAX),
+                ("ok_percent", ok_percent, 0, 100),
+                ("concurrent_percent", concurrent_percent, 0, 100),
+                ("effective_faults", effective_faults, 0, nemesis::FAULTS_MAX as u64),
+            ])?;
+        }
+
+        if let Some(planned) =
+            self.faults.iter().find(|one| self.config.unreplicated && one.fault.needs_replication())
+        {
+            let name = planned.fault.name();
+            return Err(InvalidPlan::Contradiction(format!(
+                "no group survives the fault {name} without replicas: remove unreplicated"
+            )));
+        }
+        nemesis::check_plan(&self.faults, &self.config.topology())?;
+        if let Some(schedule) = &self.schedule {
+            let RunSettings { nodes, clients, duration_ms, .. } = self.config;
+            schedule
+                .check(self.config.fault_model(), nodes, clients, duration_ms)
+                .map_err(InvalidPlan::Contradiction)?;
+        }
+        Ok(())
+    }
+
+    /// Converts every step of the scripts. `convert` gets the index of the client, the index of the step, and the step.
+    ///
+    /// # Errors
+    ///
+    /// The first error of `convert`.
+    pub fn try_map<U, E>(
+        &self,
+        mut convert: impl FnMut(usize, usize, &T) -> Result<U, E>,
+    ) -> Result<RunSpec<U>, E> {
+        let mut converted = |client: usize, script: &ClientScript<T>| {
+            let steps = script.steps.iter().enumerate().map(|(index, scripted)| {
+                let ScriptedStep { id, pause_ms, step } = scripted;
+                Ok(ScriptedStep { id: *id, pause_ms: *pause_ms, step: convert(client, index, step)? })
+            });
+            Ok(ClientScript { steps: steps.collect::<Result<_, E>>()? })
+        };
+        let script = self.script.iter().enumerate().map(|(client, script)| converted(client, script));
+        Ok(self.with_script(script.collect::<Result<_, E>>()?))
+    }
+
+    /// Returns a copy of this plan with its steps as JSON values.
+    pub fn with_json_steps(&self) -> RunSpec
+    where
+        T: serde::Serialize,
+    {
+        self.try_map(|_, _, step| serde_json::to_value(step)).expect("steps are plain data")
+    }
+
+    /// Returns the part of the chaos phase that the schedule covers, in milliseconds. It is empty without a schedule.
+    pub fn scheduled_ms(&self) -> std::ops::Range<u64> {
+        self.schedule.as_ref().map_or(0..0, |schedule| schedule.from_ms..schedule.until_ms)
+    }
+
+    /// Returns true if the chaos phase begins with a schedule.
+    pub fn begins_with_schedule(&self) -> bool {
+        self.schedule.as_ref().is_some_and(|schedule| schedule.from_ms == 0)
+    }
+
+    /// Returns a copy of the plan without the operations of the clients.
+    pub fn without_script(&self) -> RunSpec<()> {
+        self.with_script(Vec::new())
+    }
+
+    fn with_script<U>(&self, script: Vec<ClientScript<U>>) -> RunSpec<U> {
+        RunSpec {
+            seed: self.seed,
+            key: self.key,
+            config: self.config.clone(),
+            minima: self.minima,
+            limits: self.limits,
+            faults: self.faults.clone(),
+            schedule: self.schedule.clone(),
+            lost_messages: self.lost_messages.clone(),
+            script,
+        }
+    }
+
+    /// Generates the plan of a run from a seed. The same arguments give the same plan.
+    pub fn generate<W: Workload<Step = T>>(settings: &SeedSettings, workload: &W, seed: u64) -> Self {
+        let decide = Decide::new(seed);
+        let mut config = settings.config.clone();
+        let pause_ms_mean = if settings.swarm { vary(&mut config, &decide) } else { 50 };
+        // An operation without faults takes about 8 ms. Steps that do not fit the duration are skipped.
+        let fitting = config.duration_ms / (u64::from(pause_ms_mean) + 8) + 4;
+        let steps = settings.steps_per_client.map_or(fitting, u64::from);
+        let steps = steps.min(limits::OPERATIONS_MAX / u64::from(config.clients));
+        let shape = ScriptSize {
+            clients: config.clients,
+            steps_per_client: u32::try_from(steps).expect("bounded"),
+            pause_ms_mean,
+        };
+        let faults = nemesis::draw_plan(&settings.nemesis, &decide, &config.topology());
+        let limits = Limits {
+            mode: config.fault_model(),
+            may_leave: settings.nemesis.leaves_model(&config.topology()),
+            clock_error_ppm_max: config.clock_error_ppm_max(),
+            survives: config.survives,
+        };
+        let minima = Minima {
+            ok: (steps * u64::from(config.clients) / 2).min(100),
+            ok_percent: 20,
+            concurrent_percent: 10,
+            effective_faults: u64::from(!faults.is_empty() && workload.needs_messages()),
+        };
+        let script = workload.script(&shape, &decide);
+        let key = decide.at("key", &[]).u64();
+        Self {
+            seed,
+            key,
+            config,
+            minima: Some(minima),
+            limits,
+            faults,
+            schedule: None,
+            lost_messages: Vec::new(),
+            script,
+        }
+    }
+}
+
+/// Varies the latencies and the sizes inside the cluster with the seed. Returns the mean pause between two
+/// operations of a client, in milliseconds.
+///
+/// Small sizes make rare events common: snapshots, promises in several messages, dropped requests. Production sizes
+/// would need long runs to show them.
+fn vary(config: &mut RunSettings, decide: &Decide) -> u32 {
+    let mut swarm = decide.at("swarm", &[]);
+    config.latency_min_ms = 1;
+    config.latency_max_ms = *swarm.pick(&[1, 2, 3, 5, 8]);
+    config.sync_min_ms = 1;
+    config.sync_max_ms = *swarm.pick(&[1, 2, 4]);
+    if matches!(config.mode.protocol(), Some(Mode::Paxos | Mode::Sharded)) {
+        // A run of ten seconds applies some thousand slots.
+        config.compaction_slots = *decide.at("compaction", &[]).pick(&[10, 30, 100, 300]);
+        config.batch_entries = *decide.at("batch", &[]).pick(&[4, 256, 256, 256]);
+        let few = (u64::from(config.clients) * 2 / 5).max(4);
+        config.in_flight = *decide.at("in-flight", &[]).pick(&[few, 128, 128, 128]);
+    }
+    // A single server answers so fast that operations overlap only after short pauses.
+    let pauses: &[u32] = if config.nodes == 1 { &[20, 30, 40] } else { &[60, 90, 120, 160] };
+    *swarm.pick(pauses)
+}
+
+/// The error for a step of a script that a workload cannot run.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("in the plan file, operation {step} of client {client} under \"script\" cannot be run: {problem}")]
+pub struct InvalidStep {
+    /// The index of the client whose step is invalid, from 0.
+    pub client: usize,
+    /// The index of the invalid step in the client's script, from 0.
+    pub step: usize,
+    /// The problem of the step, with a remedy if there is one.
+    pub problem: String,
+}
+
+impl RunSpec {
+    /// Converts the JSON values of this plan to the steps of a workload.
+    ///
+    /// # Errors
+    ///
+    /// The first step that does not belong to the workload.
+    pub fn with_steps_of<W: Workload>(&self, workload: &W) -> Result<RunSpec<W::Step>, InvalidStep> {
+        self.try_map(|client, step_index, value| {
+            let step = W::Step::deserialize(value).map_err(|error| error.to_string());
+            let checked = step.and_then(|step| workload.check_step(&step).map(|()| step));
+            checked.map_err(|problem| InvalidStep { client, step: step_index, problem })
+        })
+    }
+}

@@ -1,0 +1,168 @@
+//! The released methods of experiments, which take a [`ClusterPlan`] and return an [`Outcome`].
+
+use std::sync::OnceLock;
+
+use squall_engine::compat::plan::ClusterPlan;
+use squall_engine::compat::runs::context;
+use squall_engine::trial::{Outcome, RunConfig, RunOptions, RunSettings, RunSpec};
+
+use crate::determinism::{NotDeterministic, rerun_with};
+use crate::experiment::{Experiment, ExperimentError};
+
+/// The items that the module `experiment` exports.
+pub(crate) mod offered {
+    use squall_engine::trial::{Outcome, PlanSettings, RunOptions};
+
+    use crate::experiment::ExperimentError;
+
+    pub use squall_engine::compat::plan::ClusterPlan;
+    #[cfg(feature = "built-in")]
+    pub use {
+        super::of_built_in::create_workload,
+        squall_engine::built_in::{ClusterWorkload, WorkloadConstructor, cluster_workloads},
+    };
+
+    /// A system under a workload. The steps of its plans are JSON values, so that all plans have one type.
+    pub trait OwnSystem: std::fmt::Debug + Send + Sync {
+        /// Generates the plan that a seed stands for under these settings.
+        fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan;
+
+        /// Checks that the system can run a plan.
+        ///
+        /// # Errors
+        ///
+        /// The first reason for which it cannot.
+        fn check(&self, plan: &ClusterPlan) -> Result<(), ExperimentError>;
+
+        /// Returns the names of the bugs that plans can switch on.
+        fn bugs(&self) -> &[String];
+
+        /// Runs a plan that has passed [`check`](Self::check).
+        fn run(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome;
+    }
+}
+
+/// The configuration to which a released method returns a reference. A clone is empty, because its settings may be changed.
+#[derive(Debug, Default)]
+pub(crate) struct ReleasedConfig(OnceLock<Box<RunConfig>>);
+
+impl Clone for ReleasedConfig {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+impl ReleasedConfig {
+    fn of(&self, settings: &RunSettings) -> &RunConfig {
+        self.0.get_or_init(|| Box::new(settings.clone().into()))
+    }
+}
+
+/// Converts a plan that passes the checks of its own type.
+pub(super) fn checked(plan: &ClusterPlan) -> Result<RunSpec, ExperimentError> {
+    plan.check()?;
+    Ok(plan.clone().into())
+}
+
+impl Experiment {
+    /// Returns the experiment that runs a plan on the same system, with the same options.
+    ///
+    /// # Errors
+    ///
+    /// The first reason for which the plan cannot run.
+    pub fn for_plan(&self, plan: &ClusterPlan) -> Result<Self, ExperimentError> {
+        self.for_spec(&checked(plan)?)
+    }
+
+    /// Returns the configuration of the runs. A seed may vary some of its times.
+    pub fn config(&self) -> &RunConfig {
+        self.released_config.of(self.settings())
+    }
+
+    /// Returns the plan that a seed generates in this experiment.
+    pub fn plan(&self, seed: u64) -> ClusterPlan {
+        self.spec(seed).into()
+    }
+
+    /// Runs a plan with the options of this experiment.
+    pub fn run(&self, plan: &ClusterPlan) -> Outcome {
+        self.run_with(plan, self.options())
+    }
+
+    /// Runs a plan like [`run`](Self::run), and also records every message and event.
+    pub fn run_traced(&self, plan: &ClusterPlan) -> Outcome {
+        self.run_with(plan, self.options().traced())
+    }
+
+    fn run_with(&self, plan: &ClusterPlan, options: RunOptions) -> Outcome {
+        self.execute_in(&plan.clone().into(), &context(options)).into()
+    }
+
+    /// Runs a plan again, with every message and event recorded if `is_traced`. Returns the second outcome if both runs are
+    /// equal.
+    ///
+    /// # Errors
+    ///
+    /// The first event that differs between the runs.
+    pub fn rerun(
+        &self,
+        plan: &ClusterPlan,
+        first: &Outcome,
+        is_traced: bool,
+    ) -> Result<Outcome, Box<NotDeterministic>> {
+        let (plan, options) =
+            (plan.clone().into(), if is_traced { self.options().traced() } else { self.options() });
+        rerun_with(&|context| self.execute_in(&plan, context), &first.clone().into(), options).map(Into::into)
+    }
+
+    /// Returns true if the experiment tests a user's own system.
+    pub fn is_own(&self) -> bool {
+        !self.system().traits().is_in_squall
+    }
+}
+
+#[cfg(feature = "built-in")]
+mod of_built_in {
+    use std::sync::Arc;
+
+    use squall_engine::built_in::{ClusterWorkload, cluster_workloads};
+    use squall_engine::nemesis::PlannedFault;
+
+    use super::{ClusterPlan, RunConfig};
+    use crate::experiment::{Scenario, UnknownName, find};
+    use crate::explore::{Origin, OriginError, RecordedRun};
+
+    /// Creates the workload with this name and number of keys.
+    ///
+    /// # Errors
+    ///
+    /// If the name is unknown.
+    pub fn create_workload(name: &str, keys: u32) -> Result<Arc<dyn ClusterWorkload>, UnknownName> {
+        find("workload", name, cluster_workloads(), |(_, name, _)| name).map(|(create, ..)| create(keys))
+    }
+
+    impl Scenario {
+        /// Parses the fixed list of faults. Returns `None` if faults are random.
+        pub fn faults(&self) -> Option<Vec<PlannedFault>> {
+            Some(self.planned_faults()?.into_iter().map(Into::into).collect())
+        }
+    }
+
+    impl Origin {
+        /// Returns the configuration of the cluster.
+        pub fn config(&self) -> &RunConfig {
+            self.released_config.of(self.settings())
+        }
+    }
+
+    impl RecordedRun {
+        /// Does the same as [`Self::from_spec`].
+        ///
+        /// # Errors
+        ///
+        /// The reason why no search can begin in this run.
+        pub fn new(plan: ClusterPlan, operations: Option<&str>) -> Result<Self, OriginError> {
+            Self::from_spec(plan.into(), operations)
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Rebuilds the result of a run that has stored only its record, its history, its trace and its log, as the first releases did.
+
+use squall_checker::{Edge, Violation};
+use squall_engine::compat::sentences;
+use squall_engine::facts::{Happening, ServerEvent, TraceEvent};
+use squall_engine::nemesis::{Disturbance, Family};
+use squall_engine::trial::record::{RunRecord, ViolationLine};
+use squall_engine::trial::{Actor, FaultEpisode, HistoryLine, RunResult, RunSpec};
+
+/// The parts of a result that these files do not have.
+pub(crate) const LACKING: &str = "the phases, the crashes and losses of servers, and the counts of messages";
+
+/// Returns the result that the files of a run show.
+pub(crate) fn result(
+    plan: &RunSpec,
+    record: &RunRecord,
+    lines: Vec<HistoryLine>,
+    mut trace: Vec<TraceEvent>,
+    log: &str,
+) -> RunResult {
+    let nodes = servers(plan, &lines);
+    let steps = record.explanations.iter().cloned().chain(std::iter::repeat(Vec::new()));
+    let violations =
+        record.run.violations.iter().zip(steps).map(|(line, steps)| violation(line, steps)).collect();
+    for event in &mut trace {
+        event.content = event.content.take().or_else(|| sentences::content(event));
+    }
+    RunResult {
+        findings: sentences::findings(
+            record.run.verdict,
+            violations,
+            record.remarks.clone(),
+            &mut Vec::new(),
+            &nodes,
+        ),
+        digest: record.run.digest.clone(),
+        operations: record.run.operations,
+        faults: faults(plan, &lines, nodes.len()),
+        outside_model: record.outside_model,
+        phases: Vec::new(),
+        simulated_us: record.run.simulated_ms.saturating_mul(1_000),
+        recovery_us: record.recovery_us,
+        node_events: log.lines().filter_map(|line| logged_event(line, &nodes, &trace)).collect(),
+        lines,
+        trace,
+        ..RunResult::empty(nodes)
+    }
+}
+
+/// Returns the names of the servers. Only a Rust system chooses its own, and the history has those that clients have used.
+fn servers(plan: &RunSpec, lines: &[HistoryLine]) -> Vec<String> {
+    let of_clients = lines.iter().filter(|line| matches!(line.process, Actor::Process(_)));
+    let mut used: Vec<String> = of_clients.filter_map(|line| line.node.clone()).collect();
+    used.sort();
+    used.dedup();
+    let (count, traits) = (plan.config.nodes, plan.config.mode.traits());
+    let is_last_zero = traits.is_graded && used.iter().any(|name| name == "n0");
+    let numbered: Vec<String> = (1..=count)
+        .map(|number| format!("n{}", if is_last_zero { number % count } else { number }))
+        .collect();
+    if traits.starts_itself && used.iter().any(|name| !numbered.contains(name)) { used } else { numbered }
+}
+
+fn violation(line: &ViolationLine, steps: Vec<String>) -> Violation {
+    let ViolationLine { check, kind, key, message, operations, cycle, longest_order } = line.clone();
+    let edges = cycle.into_iter().flat_map(|cycle| cycle.edges);
+    let edges = edges.map(|edge| Edge {
+        from: edge.from,
+        to: edge.to,
+        kind: edge.kind,
+        reason: String::new(),
+        evidence: edge.evidence,
+    });
+    Violation { check, kind, key, message, operations, edges: edges.collect(), steps, longest_order }
+}
+
+/// Returns the faults that have begun. The history does not have their ids, so each gets that of the first planned
+/// fault of its name that is left.
+fn faults(plan: &RunSpec, lines: &[HistoryLine], servers: usize) -> Vec<FaultEpisode> {
+    let mut faults: Vec<FaultEpisode> = Vec::new();
+    let mut left: Vec<_> = plan.faults.iter().collect();
+    for line in lines.iter().filter(|line| matches!(line.process, Actor::Nemesis(_))) {
+        let (description, at_us) = (line.value.as_str().unwrap_or_default(), line.time / 1_000);
+        if line.f == "begin" {
+            let fault = sentences::fault(description, servers);
+            let planned = left
+                .iter()
+                .position(|planned| Some(planned.fault.name()) == fault.as_ref().map(Disturbance::name));
+            let id = planned.map_or(0, |at| left.remove(at).id);
+            faults.push(FaultEpisode {
+                id,
+                family: fault.as_ref().map_or(Family::Process, Disturbance::family),
+                fault,
+                description: description.into(),
+                targets: line.node.iter().flat_map(|names| names.split(',')).map(str::to_owned).collect(),
+                start_us: at_us,
+                end_us: None,
+                effective: 0,
+                withheld: None,
+            });
+        } else if let Some(begun) = faults
+            .iter_mut()
+            .find(|fault| line.f == "end" && fault.end_us.is_none() && fault.description == description)
+        {
+            begun.end_us = Some(at_us);
+        }
+    }
+    faults
+}
+
+/// Reads a line of `log.txt`, such as `120 ms n2 INFO sync: thread 7 syncs wal for 2.0 ms`.
+fn logged_event(line: &str, servers: &[String], trace: &[TraceEvent]) -> Option<ServerEvent> {
+    let (time_ms, rest) = line.trim_start().split_once(" ms ")?;
+    let (server, text) = rest.split_once(' ')?;
+    let time_us = time_ms.parse::<u64>().ok()?.checked_mul(1_000)?;
+    let of_wait = |kind: &'static str| {
+        Some((kind, text.strip_prefix("INFO ")?.strip_prefix(kind)?.strip_prefix(": ")?))
+    };
+    let (kind, detail) = of_wait("sync").or_else(|| of_wait("stall")).unwrap_or(("log", text));
+    let what = match sentences::happening(kind, detail.into()) {
+        Happening::Reported { .. } => Happening::Log { line: text.into() },
+        known => known,
+    };
+    let trace_position = trace.partition_point(|event| event.time <= time_us);
+    Some(ServerEvent {
+        time_us,
+        server: servers.iter().position(|name| name == server)?,
+        trace_position,
+        what,
+    })
+}

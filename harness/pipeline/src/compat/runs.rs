@@ -1,0 +1,67 @@
+//! The released functions that repeat, describe and report an [`Outcome`].
+
+use squall_engine::trial::{
+    Outcome, Plan, RunConfig, RunContext, RunOptions, RunSpec, Story, SystemUnderTest,
+};
+use squall_workloads::Workload;
+
+use crate::determinism::{NotDeterministic, rerun_with};
+use crate::report::{ReportData, Shrinking, page_data, run_page};
+use crate::story::{RunEvent, find_story, run_events, run_log};
+
+/// Runs a plan again with these options. Returns the second outcome if both runs are equal.
+///
+/// # Errors
+///
+/// The first event that differs between the runs.
+pub fn rerun<S: SystemUnderTest<W>, W: Workload>(
+    system: &S,
+    workload: &W,
+    plan: &Plan<W::Step>,
+    first: &Outcome,
+    options: RunOptions,
+) -> Result<Outcome, Box<NotDeterministic>> {
+    let plan = plan.clone().into();
+    rerun_with(
+        &|context: &RunContext| system.run_spec(workload, &plan, context),
+        &first.clone().into(),
+        options,
+    )
+    .map(Into::into)
+}
+
+/// Returns the story of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
+pub fn tell(config: &RunConfig, outcome: &Outcome) -> Option<Story> {
+    find_story(&config.settings(), &outcome.clone().into())
+}
+
+/// Returns all events of a run in the order of time. A run without a trace has no messages.
+pub fn events(config: &RunConfig, outcome: &Outcome) -> Vec<RunEvent> {
+    run_events(&config.settings(), &outcome.clone().into())
+}
+
+/// Returns the log of a run: one line with the simulated time for each event that is not a message.
+pub fn log_text(config: &RunConfig, outcome: &Outcome) -> String {
+    run_log(&config.settings(), &outcome.clone().into())
+}
+
+/// Returns the HTML report of a run. `replay` is the command that runs the plan again.
+pub fn report_page<T>(
+    plan: &Plan<T>,
+    outcome: &Outcome,
+    story: Option<Story>,
+    shrinking: Shrinking,
+    replay: &str,
+) -> String {
+    run_page(&without_steps(plan), &outcome.clone().into(), story, shrinking, replay)
+}
+
+/// Converts a run to the data of its report. `replay` is the command that runs the plan again.
+pub fn report_data<T>(plan: &Plan<T>, outcome: &Outcome, replay: &str) -> ReportData {
+    page_data(&without_steps(plan), &outcome.clone().into(), replay)
+}
+
+/// Converts a plan whose steps no report shows.
+fn without_steps<T>(plan: &Plan<T>) -> RunSpec {
+    RunSpec::from(plan.borrowed()).without_script().with_json_steps()
+}

@@ -1,0 +1,82 @@
+//! The released types and functions of shrinking, which hold a [`ClusterPlan`].
+
+use squall_engine::compat::plan::ClusterPlan;
+use squall_engine::trial::{Outcome, RunSpec, Simulator, Story};
+
+use crate::experiment::Experiment;
+use crate::shrink::regression::replay_test;
+use crate::shrink::{Cause, PlanSize, ShrinkOptions, ShrunkPlan, shrink_plan};
+
+/// The name of a file, and the plan with one thing changed that it holds.
+pub type ChangedPlan = (String, ClusterPlan);
+
+/// A shrunk plan, its run, and the effort that shrinking took.
+#[derive(Clone, Debug)]
+pub struct Shrunk {
+    /// The shrunk plan. It sets no minimum of operations or faults for its run.
+    pub plan: ClusterPlan,
+    /// The outcome of the shrunk plan, fully recorded; for the built-in cluster, under turmoil.
+    pub outcome: Outcome,
+    /// The check and the anomaly with which both the original and the shrunk plan fail.
+    pub cause: Cause,
+    /// The number of runs that shrinking took.
+    pub runs: u64,
+    /// True if nothing more can be removed; false if a limit was reached first.
+    pub is_minimal: bool,
+    /// The simulator in which candidate plans ran.
+    pub simulator: Simulator,
+    /// True if the plan is for a user's own system.
+    pub is_own: bool,
+}
+
+impl Shrunk {
+    /// Does the same as [`ShrunkPlan::explain`].
+    pub fn explain(
+        &self,
+        experiment: &Experiment,
+        should_stop: &dyn Fn() -> bool,
+    ) -> Option<(Story, Vec<ChangedPlan>)> {
+        let Self { plan, outcome, cause, runs, is_minimal, simulator, is_own } = self.clone();
+        let shrunk = ShrunkPlan {
+            plan: plan.into(),
+            outcome: outcome.into(),
+            cause,
+            runs,
+            is_minimal,
+            simulator,
+            is_own,
+        };
+        let (story, plans) = shrunk.explain(experiment, should_stop)?;
+        Some((story, plans.into_iter().map(|(name, plan)| (name, plan.into())).collect()))
+    }
+}
+
+/// Does the same as [`shrink_plan`].
+pub fn shrink(experiment: &Experiment, plan: &ClusterPlan, options: &ShrinkOptions<'_>) -> Option<Shrunk> {
+    let ShrunkPlan { plan, outcome, cause, runs, is_minimal, simulator, is_own } =
+        shrink_plan(experiment, &plan.clone().into(), options)?;
+    Some(Shrunk { plan: plan.into(), outcome: outcome.into(), cause, runs, is_minimal, simulator, is_own })
+}
+
+/// Does the same as [`replay_test`].
+pub fn rust_test(plan: &ClusterPlan, cause: &Cause) -> String {
+    replay_test(&plan.clone().into(), cause)
+}
+
+impl Cause {
+    /// Returns the cause of the first violation of a run, or `None` if the run did not fail.
+    pub fn from_outcome(outcome: &Outcome) -> Option<Self> {
+        Self::from_result(&outcome.clone().into())
+    }
+
+    /// Returns true if any violation of the run has this cause.
+    pub fn occurs_in(&self, outcome: &Outcome) -> bool {
+        self.is_in(&outcome.clone().into())
+    }
+}
+
+impl From<&ClusterPlan> for PlanSize {
+    fn from(plan: &ClusterPlan) -> Self {
+        Self::from(&RunSpec::from(plan.clone()))
+    }
+}

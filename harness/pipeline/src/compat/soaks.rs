@@ -1,0 +1,83 @@
+//! The released types and functions of soaks and guided searches that hold a [`ClusterPlan`].
+
+use std::collections::BTreeMap;
+
+use squall_engine::compat::plan::ClusterPlan;
+use squall_engine::trial::Outcome;
+use squall_engine::trial::record::RunLine;
+
+use crate::guided::{GuidedPlan, GuidedRun, GuidedSearch};
+use crate::soak::{Panicked, SeedLine, SeedResult, SoakSettings, soak_seeds};
+
+/// The result of running one seed.
+#[derive(Clone, Debug)]
+pub struct SeedReport {
+    /// The line that `seeds.jsonl` gets for the seed.
+    pub line: SeedLine,
+    /// The plan and the full recording, if the run failed and the quota admits it.
+    pub failure: Option<Box<(ClusterPlan, Outcome)>>,
+}
+
+/// Does the same as [`soak_seeds`].
+///
+/// # Errors
+///
+/// Returns the first error of `take`, or a panic of Squall itself.
+pub fn run_seeds<E: From<Panicked>>(
+    settings: SoakSettings,
+    should_stop: impl Fn() -> bool + Send + Sync + 'static,
+    is_interrupted: &dyn Fn() -> bool,
+    take: &mut dyn FnMut(SeedReport) -> Result<(), E>,
+) -> Result<(), E> {
+    soak_seeds(settings, should_stop, is_interrupted, &mut |SeedResult { line, failure }| {
+        take(SeedReport { line, failure: failure.map(|run| Box::new((run.0.into(), run.1.into()))) })
+    })
+}
+
+impl SeedLine {
+    /// Creates the line of a run. Long lists and texts are cut off.
+    pub fn new(run: RunLine, outcome: &Outcome, cpu_us: u64) -> Self {
+        Self::from_result(run, &outcome.clone().into(), cpu_us)
+    }
+}
+
+/// A plan that the search made and that is to be run.
+#[derive(Clone, Debug)]
+pub struct Candidate {
+    /// The plan to run.
+    pub plan: ClusterPlan,
+    /// True if the plan was mutated, false if it was drawn from a seed.
+    pub is_changed: bool,
+}
+
+impl From<GuidedPlan> for Candidate {
+    fn from(GuidedPlan { plan, is_changed }: GuidedPlan) -> Self {
+        Self { plan: plan.into(), is_changed }
+    }
+}
+
+impl GuidedSearch {
+    /// Does the same as [`Self::next_plans`].
+    pub fn batch(&mut self) -> Vec<Candidate> {
+        self.next_plans().into_iter().map(Into::into).collect()
+    }
+
+    /// Does the same as [`Self::run_batch`].
+    ///
+    /// # Errors
+    ///
+    /// Returns the first error of `take`, or a panic of Squall itself.
+    pub fn step<E: From<Panicked>>(
+        &mut self,
+        jobs: usize,
+        known: &mut BTreeMap<u64, GuidedRun>,
+        is_interrupted: &dyn Fn() -> bool,
+        take: &mut dyn FnMut(&GuidedRun) -> Result<(), E>,
+    ) -> Result<Vec<(Candidate, GuidedRun)>, E> {
+        Ok(self
+            .run_batch(jobs, known, is_interrupted, take)?
+            .into_iter()
+            .map(|(plan, run)| (plan.into(), run))
+            .collect())
+    }
+}

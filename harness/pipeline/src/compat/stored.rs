@@ -1,0 +1,122 @@
+//! The released types and functions that write and read stored runs.
+
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use squall_engine::compat::plan::ClusterPlan;
+use squall_engine::trial::record::RunRecord;
+use squall_engine::trial::{Outcome, Plan};
+
+use crate::experiment::Experiment;
+use crate::invocation::Invocation;
+use crate::store::{RunFiles, RunPlace, Store, StoreError, text_of_schema};
+
+/// A plan that was read from a file, with the record of its run.
+#[derive(Clone, Debug)]
+pub struct StoredPlan {
+    /// The file that holds the plan.
+    pub path: PathBuf,
+    /// The plan that the file holds.
+    pub plan: ClusterPlan,
+    /// The experiment that runs the plan.
+    pub experiment: Experiment,
+    /// The contents of `run.json` in the same folder, if the file exists.
+    pub record: Option<RunRecord>,
+    /// The folder of the plan and its record; `None` for a plan alone.
+    pub folder: Option<PathBuf>,
+}
+
+/// Reads a stored plan, and the record of its run from the same folder. `path` is that folder or the file of the plan.
+///
+/// # Errors
+///
+/// Returns an error if the plan cannot be read, parsed or run.
+#[cfg(feature = "built-in")]
+pub fn read(path: &Path) -> Result<StoredPlan, crate::replay::ReplayError> {
+    let crate::replay::LoadedPlan { path, plan, experiment, record, folder } =
+        crate::replay::read_for(&crate::experiment::TestedSystem::implied(), path)?;
+    Ok(StoredPlan { path, plan: plan.into(), experiment, record, folder })
+}
+
+/// Compares a run with the stored record of the same plan.
+#[cfg(feature = "built-in")]
+pub fn compare(record: Option<&RunRecord>, outcome: &Outcome) -> crate::replay::Comparison {
+    crate::replay::compare_for(&crate::experiment::TestedSystem::implied(), record, &outcome.clone().into())
+}
+
+/// Formats a plan as the text of `plan.json`, with one line per fault and per step.
+pub fn plan_text<T: Serialize>(plan: &Plan<T>) -> String {
+    text_of_schema(plan.schema, &plan.borrowed().into_fields())
+}
+
+/// The contents of the files that are written for one run.
+#[derive(Clone, Copy)]
+pub struct StoredRun<'a> {
+    /// The contents of `run.json`, without its folder. Instead of the command that repeats the run, it has the command of the
+    /// test that does so, or nothing for the built-in cluster.
+    pub record: &'a RunRecord,
+    /// The text of `plan.json`.
+    pub plan: &'a str,
+    /// The outcome of the run, from which its history and its trace are written.
+    pub outcome: &'a Outcome,
+    /// Returns the text of `report.html`. The argument is the command that replays the run.
+    pub report: &'a dyn Fn(&str) -> String,
+    /// The text of `replay.rs`, a test that replays the plan; only for shrunk plans.
+    pub rust_test: Option<&'a str>,
+    /// The names and texts of further plans, which show what the failure needs.
+    pub changed_plans: &'a [(String, String)],
+}
+
+impl std::fmt::Debug for StoredRun<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("StoredRun").field("record", self.record).finish_non_exhaustive()
+    }
+}
+
+impl StoredRun<'_> {
+    fn write(&self, place: RunPlace<'_>, stamp: &str) -> Result<(PathBuf, RunRecord), StoreError> {
+        let Self { record, plan, outcome, report, rust_test, changed_plans } = *self;
+        let invocation = match record.run.replay.as_str() {
+            "" => Invocation::default(),
+            test => Invocation::by_test(test.into()),
+        };
+        place.write(
+            stamp,
+            &RunFiles { record, plan, outcome: &outcome.clone().into(), report, rust_test, changed_plans },
+            &invocation,
+        )
+    }
+}
+
+impl Store {
+    /// Stores a run under `<workload>/<stamp>-<mode>-<seed>` and updates the link `latest`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error, and leaves nothing behind, if the run cannot be written completely.
+    pub fn write_run(&self, stamp: &str, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
+        run.write(RunPlace::Results(self), stamp)
+    }
+
+    /// Stores a shrunk run in the folder of the original run.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error, and leaves nothing behind, if the run cannot be written completely.
+    pub fn write_shrunk(folder: &Path, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
+        run.write(RunPlace::Shrunk(folder), "")
+    }
+}
+
+#[cfg(feature = "soaks")]
+impl crate::store::SoakFolder {
+    /// Stores a failing run in full, in a folder with this name. If the folder exists, it is kept: it belongs to the same
+    /// run, and the soak was killed before it could write the line of the seed.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if it cannot be written completely.
+    pub fn add_failure(&self, name: &str, run: &StoredRun<'_>) -> Result<(PathBuf, RunRecord), StoreError> {
+        run.write(RunPlace::Soak(self, name), "")
+    }
+}

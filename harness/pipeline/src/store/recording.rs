@@ -1,0 +1,218 @@
+//! Reads a stored run back from its files, so that it is explained without its system and without a second run.
+
+use std::borrow::Cow;
+use std::io::Read;
+use std::path::Path;
+
+use ruzstd::decoding::StreamingDecoder;
+use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use squall_checker::Violation;
+use squall_engine::facts::TraceEvent;
+use squall_engine::trial::record::RunRecord;
+use squall_engine::trial::{Actor, HistoryLine, RunResult, RunSpec};
+
+use super::below::{below, read_below};
+use super::error::StoreError;
+use crate::compat::old_recording;
+use crate::replay::{BYTES_MAX, ReplayError};
+
+/// The names of the files with the history, the trace, and everything else of a run's result.
+pub(super) const HISTORY: &str = "history.jsonl";
+pub(super) const TRACE: &str = "trace.jsonl.zst";
+pub(super) const RESULT: &str = "result.json.zst";
+
+/// The number of the format of [`RESULT`].
+const RESULT_SCHEMA: u32 = 1;
+
+/// The result of a run, as far as its files hold it.
+#[derive(Clone, Debug)]
+pub struct Recording {
+    pub result: RunResult,
+    /// True if the run has stored its whole result. Runs that pass have not, nor have those of the first releases.
+    pub is_complete: bool,
+    /// The parts of the run that its files lack, in words.
+    pub lacking: Vec<String>,
+}
+
+impl Recording {
+    /// Returns true if the run in this folder has stored its whole result.
+    pub fn is_in(folder: &Path) -> bool {
+        folder.join(RESULT).symlink_metadata().is_ok()
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct ResultFile<'a> {
+    schema: u32,
+    result: Cow<'a, RunResult>,
+}
+
+/// A line of [`HISTORY`].
+#[derive(Deserialize)]
+struct WrittenLine {
+    index: usize,
+    time: u64,
+    /// The number of a process, or the name of the nemesis.
+    process: serde_json::Value,
+    #[serde(rename = "type")]
+    kind: LineKind,
+    f: String,
+    key: Option<String>,
+    value: serde_json::Value,
+    node: Option<String>,
+    error: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum LineKind {
+    Invoke,
+    Ok,
+    Fail,
+    Info,
+}
+
+impl From<WrittenLine> for HistoryLine {
+    fn from(line: WrittenLine) -> Self {
+        let WrittenLine { index, time, process, kind, f, key, value, node, error } = line;
+        let process = process.as_u64().map_or(Actor::Nemesis("nemesis"), Actor::Process);
+        let kind = match kind {
+            LineKind::Invoke => "invoke",
+            LineKind::Ok => "ok",
+            LineKind::Fail => "fail",
+            LineKind::Info => "info",
+        };
+        Self { index, time, process, kind, f, key, value, node, error }
+    }
+}
+
+/// Returns the contents of [`RESULT`].
+pub(super) fn packed_result(result: &RunResult) -> Vec<u8> {
+    let file = ResultFile { schema: RESULT_SCHEMA, result: Cow::Borrowed(result) };
+    compress_to_vec(
+        serde_json::to_vec(&file).expect("a result is plain data").as_slice(),
+        CompressionLevel::Fastest,
+    )
+}
+
+/// Reads the run in a folder, whose plan and record are given.
+///
+/// # Errors
+///
+/// If a file is damaged, or belongs to another run.
+pub fn read_recording(folder: &Path, plan: &RunSpec, record: &RunRecord) -> Result<Recording, ReplayError> {
+    let history = read_below(folder, HISTORY)?;
+    let lines = json_lines::<WrittenLine>(&folder.join(HISTORY), &history, "a history")?
+        .into_iter()
+        .map(Into::into)
+        .collect();
+    let trace: Vec<TraceEvent> =
+        json_lines(&folder.join(TRACE), &unpacked(folder, TRACE)?.unwrap_or_default(), "a trace")?;
+    let mut lacking = Vec::new();
+    if trace.is_empty() {
+        lacking.push("its messages".into());
+    } else if record.trace_omitted > 0 {
+        lacking.push(format!("the last {} messages and events", record.trace_omitted));
+    }
+    let (result, is_complete) = match unpacked(folder, RESULT)? {
+        Some(bytes) => (RunResult { lines, trace, ..read_result(&folder.join(RESULT), &bytes)? }, true),
+        None => {
+            let log =
+                if below(folder, "log.txt")?.exists() { read_below(folder, "log.txt")? } else { Vec::new() };
+            lacking.push(old_recording::LACKING.into());
+            (old_recording::result(plan, record, lines, trace, &String::from_utf8_lossy(&log)), false)
+        }
+    };
+    match contradiction(&result, record) {
+        Some(problem) => Err(damaged(folder, &format!("its files are not of one run: {problem}"))),
+        None => Ok(Recording { result, is_complete, lacking }),
+    }
+}
+
+fn read_result(path: &Path, bytes: &[u8]) -> Result<RunResult, ReplayError> {
+    #[derive(Deserialize)]
+    struct Head {
+        schema: u32,
+    }
+    if let Ok(Head { schema }) = serde_json::from_slice(bytes)
+        && schema != RESULT_SCHEMA
+    {
+        let source = std::io::Error::other(format!(
+            "it has schema {schema}, which only a later release of squall reads"
+        ));
+        return Err(StoreError::refused("read", path)(source).into());
+    }
+    let file: ResultFile<'_> = serde_json::from_slice(bytes)
+        .map_err(|error| ReplayError::malformed(path, &error, "the result of a run"))?;
+    Ok(file.result.into_owned())
+}
+
+/// Describes the first way in which the parts of a result contradict each other or the record. Stories rely on their agreement.
+fn contradiction(result: &RunResult, record: &RunRecord) -> Option<&'static str> {
+    let counts = record.run.operations;
+    let ended =
+        result.lines.iter().filter(|line| matches!(line.process, Actor::Process(_)) && line.kind == "ok");
+    if result.digest != record.run.digest || result.verdict() != record.run.verdict {
+        return Some("the result has another digest or verdict than run.json");
+    }
+    if ended.count() as u64 != counts.ok {
+        return Some("the history has another number of operations than run.json");
+    }
+    let begun = result.lines.iter().filter(|line| line.kind == "invoke").count();
+    let is_missing = |violation: &Violation| {
+        let ends = violation.edges.iter().flat_map(|edge| [edge.from, edge.to]);
+        violation.operations.iter().copied().chain(ends).any(|id| id.index() >= begun)
+    };
+    if result.findings.violations().any(is_missing) {
+        return Some("a violation names an operation that the history lacks");
+    }
+    if !result.lines.is_sorted_by_key(|line| line.time) || !result.trace.is_sorted_by_key(|event| event.time)
+    {
+        return Some("the history or the trace is not in the order of time");
+    }
+    result
+        .node_events
+        .iter()
+        .any(|event| event.server >= result.nodes.len())
+        .then_some("an event names no server of the run")
+}
+
+fn damaged(path: &Path, problem: &str) -> ReplayError {
+    ReplayError::Malformed {
+        path: path.to_owned(),
+        line: 1,
+        column: 1,
+        message: problem.into(),
+        what: "the unchanged files of a run",
+    }
+}
+
+/// Reads a file that Zstandard has compressed. Returns `None` if it does not exist.
+fn unpacked(folder: &Path, name: &str) -> Result<Option<Vec<u8>>, ReplayError> {
+    let path = below(folder, name)?;
+    if !path.exists() {
+        return Ok(None);
+    }
+    let (packed, mut bytes) = (read_below(folder, name)?, Vec::new());
+    let decoder = StreamingDecoder::new(packed.as_slice())
+        .map_err(|error| damaged(&path, &format!("it is not compressed by Zstandard: {error}")))?;
+    decoder
+        .take(BYTES_MAX + 1)
+        .read_to_end(&mut bytes)
+        .map_err(|error| damaged(&path, &format!("it is damaged: {error}")))?;
+    if bytes.len() as u64 > BYTES_MAX {
+        return Err(damaged(&path, &format!("it holds more than {BYTES_MAX} bytes")));
+    }
+    Ok(Some(bytes))
+}
+
+fn json_lines<T: DeserializeOwned>(
+    path: &Path,
+    bytes: &[u8],
+    what: &'static str,
+) -> Result<Vec<T>, ReplayError> {
+    let values = serde_json::Deserializer::from_slice(bytes).into_iter().collect::<Result<_, _>>();
+    values.map_err(|error| ReplayError::malformed(path, &error, what))
+}

@@ -1,0 +1,195 @@
+//! Describes a fault in plain English: `n5 stands still for 207 ms`.
+
+use squall_engine::nemesis::{
+    ClientSide, ClusterFault, DiskFault, DiskLoss, Disturbance, Fault, LinkFault, Links, PartitionFault,
+    ProcessFault, Target,
+};
+use squall_engine::trial::FaultEpisode;
+
+use super::words::duration;
+
+/// Describes a fault that has begun. `servers` has the names of the servers.
+pub fn fault_in_words(episode: &FaultEpisode, servers: &[String]) -> String {
+    let lasted = episode.end_us.map(|end_us| duration(end_us.saturating_sub(episode.start_us).max(1_000)));
+    let time = lasted.map_or("until the end of the run".into(), |lasted| format!("for {lasted}"));
+    let words = FaultWords { servers, time };
+    let own = match &episode.fault {
+        Some(Disturbance::Common(Fault::Partition(fault))) => Some(words.partition(fault)),
+        Some(Disturbance::Common(Fault::Link(fault))) => words.link(fault),
+        Some(Disturbance::Common(Fault::Process(fault))) => Some(words.process(fault)),
+        Some(Disturbance::Common(Fault::Disk(fault))) => words.disk(fault),
+        Some(Disturbance::Common(Fault::Cluster(fault))) => Some(request(fault)),
+        Some(Disturbance::Server(fault)) => Some(fault.in_words(&words.name(fault.target()), &words.time)),
+        Some(Disturbance::Common(Fault::Clock(_))) | None => None,
+    };
+    own.unwrap_or_else(|| {
+        let line =
+            episode.fault.as_ref().map_or(episode.description.clone(), |fault| words.as_in_plans(fault));
+        format!("the fault \"{line}\" acts {}", words.time)
+    })
+}
+
+/// The parts that the sentences about all faults share.
+struct FaultWords<'a> {
+    servers: &'a [String],
+    /// The length of the fault: `for 207 ms`.
+    time: String,
+}
+
+impl FaultWords<'_> {
+    fn name(&self, target: Target) -> String {
+        let name = if let Target::Server(index) = target { self.servers.get(index as usize) } else { None };
+        name.cloned().unwrap_or_else(|| target.to_string())
+    }
+
+    /// Writes a fault as a plan does, but with the names that its servers have in the run.
+    fn as_in_plans(&self, fault: &Disturbance) -> String {
+        let rename = |line: String, target: Target| {
+            line.replace(&format!(" {target}"), &format!(" {}", self.name(target)))
+        };
+        fault.targets().into_iter().fold(fault.to_string(), rename)
+    }
+
+    fn side(&self, targets: &[Target]) -> String {
+        let names: Vec<String> = targets.iter().map(|target| self.name(*target)).collect();
+        match &names[..] {
+            [] => "the other servers".into(),
+            [one] => one.clone(),
+            many => format!("({})", many.join(", ")),
+        }
+    }
+
+    fn partition(&self, fault: &PartitionFault) -> String {
+        let time = &self.time;
+        match fault {
+            PartitionFault::Isolate { target, .. } => {
+                format!("{} and the other servers cannot reach each other {time}", self.name(*target))
+            }
+            PartitionFault::Mute { target, .. } => {
+                format!("the other servers receive nothing from {} {time}", self.name(*target))
+            }
+            PartitionFault::Deaf { target, .. } => {
+                format!("{} receives nothing from the other servers {time}", self.name(*target))
+            }
+            PartitionFault::Split { left, right, .. } => {
+                format!("no message passes between {} and {} {time}", self.side(left), self.side(right))
+            }
+            PartitionFault::Flapping { target, .. } => {
+                format!("{} is cut off from the other servers again and again {time}", self.name(*target))
+            }
+            PartitionFault::Ring { .. } => {
+                format!("each server reaches only its neighbours in a ring {time}")
+            }
+            PartitionFault::Bridge { over, .. } => format!(
+                "two halves of the servers reach only {}, and not each other, {time}",
+                self.name(*over)
+            ),
+            PartitionFault::ClientCut { clients, server } => {
+                let named: Vec<String> = clients.iter().map(|client| format!("client {client}")).collect();
+                let clients = if named.is_empty() { "all clients".into() } else { named.join(", ") };
+                format!(
+                    "{clients} and {} cannot reach each other {time}",
+                    server.map_or("all servers".into(), |server| self.name(server))
+                )
+            }
+        }
+    }
+
+    fn link(&self, fault: &LinkFault) -> Option<String> {
+        let (time, percent) = (&self.time, |ppm: &u32| format!("{:.0}%", f64::from(*ppm) / 10_000.0));
+        Some(match fault {
+            LinkFault::Delay { links, min_ms, max_ms, kinds } => {
+                format!("{} take {min_ms} to {max_ms} ms longer {time}", self.messages(*links, kinds))
+            }
+            LinkFault::Duplication { links, ppm, kinds } => {
+                format!("{} of the {} arrive twice {time}", percent(ppm), self.messages(*links, kinds))
+            }
+            LinkFault::Loss { links, ppm, kinds } => {
+                format!("{} of the {} are lost {time}", percent(ppm), self.messages(*links, kinds))
+            }
+            LinkFault::Reordering { links, ppm, kinds } => {
+                format!("{} of the {} overtake others {time}", percent(ppm), self.messages(*links, kinds))
+            }
+            LinkFault::Swizzle { cut, restore, .. } => {
+                let plain = LinkFault::Swizzle {
+                    cut: cut.clone(),
+                    restore: restore.clone(),
+                    clients: ClientSide::Follow,
+                };
+                format!("the fault \"{}\" acts {time}", Disturbance::from(plain))
+            }
+            LinkFault::Corruption { .. } | LinkFault::Filter { .. } => return None,
+        })
+    }
+
+    /// Names the messages on which a fault acts: `messages to n2 (accept)`.
+    fn messages(&self, links: Links, kinds: &[String]) -> String {
+        let links = match links {
+            Links::All => "messages".into(),
+            Links::Servers => "messages between servers".into(),
+            Links::Requests => "requests".into(),
+            Links::Replies => "replies".into(),
+            Links::From(target) => format!("messages from {}", self.name(target)),
+            Links::To(target) => format!("messages to {}", self.name(target)),
+            Links::Between { from, to } => format!("messages from {} to {}", self.name(from), self.name(to)),
+        };
+        if kinds.is_empty() { links } else { format!("{links} ({})", kinds.join(", ")) }
+    }
+
+    fn process(&self, fault: &ProcessFault) -> String {
+        let time = &self.time;
+        match *fault {
+            ProcessFault::Pause { target } => format!("{} stands still {time}", self.name(target)),
+            ProcessFault::Crash { target, loss: DiskLoss::Nothing } => {
+                format!("{} crashes, and is down {time}", self.name(target))
+            }
+            ProcessFault::Crash { target, .. } => {
+                format!("{} crashes without its unsynced writes, and is down {time}", self.name(target))
+            }
+            ProcessFault::CrashAll { loss: DiskLoss::Nothing } => {
+                format!("all servers crash, and are down {time}")
+            }
+            ProcessFault::CrashAll { .. } => {
+                format!("all servers crash without their unsynced writes, and are down {time}")
+            }
+            ProcessFault::RollingRestart { loss: DiskLoss::Nothing, .. } => {
+                format!("one server after the other crashes and restarts {time}")
+            }
+            ProcessFault::RollingRestart { .. } => {
+                format!("one server after the other restarts without its unsynced writes {time}")
+            }
+            ProcessFault::CrashLoop { target, .. } => {
+                format!("{} crashes again and again {time}", self.name(target))
+            }
+            ProcessFault::Slow { target, .. } => format!("{} runs slowly {time}", self.name(target)),
+            ProcessFault::ClientCrash { client } => format!("client {client} crashes"),
+        }
+    }
+
+    fn disk(&self, fault: &DiskFault) -> Option<String> {
+        let time = &self.time;
+        Some(match *fault {
+            DiskFault::BitFlip { target } => format!("one bit on the disk of {} flips", self.name(target)),
+            DiskFault::Wipe { target } => format!("{} loses everything on its disk", self.name(target)),
+            DiskFault::DiskFull { target } => format!("the disk of {} is full {time}", self.name(target)),
+            DiskFault::LoseUnsynced { target, .. } => {
+                format!("{} has slow fsyncs {time}, and a power loss half-way", self.name(target))
+            }
+            DiskFault::TornWrite { target, .. } => format!(
+                "{} has slow fsyncs {time}, and a power loss half-way during a write",
+                self.name(target)
+            ),
+            DiskFault::SlowSync { target, .. } => format!("{} has slow fsyncs {time}", self.name(target)),
+            DiskFault::FailedSync { target } => format!("the fsyncs of {} fail {time}", self.name(target)),
+            DiskFault::LyingSync { .. } | DiskFault::Truncate { .. } => return None,
+        })
+    }
+}
+
+fn request(fault: &ClusterFault) -> String {
+    let changes = match fault {
+        ClusterFault::Reconfigure { change } => std::slice::from_ref(change),
+        ClusterFault::Storm { changes } => changes,
+    };
+    format!("the admin requests: {}", changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
+}
