@@ -52,7 +52,7 @@ impl EdgeList {
 }
 
 /// A directed graph with labelled edges, in compressed sparse rows.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct DependencyGraph {
     offsets: Vec<u32>,
     targets: Vec<u32>,
@@ -81,6 +81,53 @@ impl DependencyGraph {
         Self { offsets, targets, labels }
     }
 
+    /// Returns the graph of the edges whose labels are in the mask, each in the opposite direction.
+    pub(super) fn reversed(&self, mask: u16) -> Self {
+        // The offset of a node begins at the end of its row, and moves to the start as the row is filled.
+        let mut offsets = vec![0u32; self.offsets.len()];
+        for (target, label) in self.targets.iter().zip(&self.labels) {
+            offsets[*target as usize] += u32::from(label & mask != 0);
+        }
+        let mut count = 0;
+        for offset in &mut offsets {
+            count += *offset;
+            *offset = count;
+        }
+        let (mut targets, mut labels) = (vec![0u32; count as usize], vec![0u16; count as usize]);
+        for from in 0..self.nodes() {
+            for (to, label) in self.edges(from).filter(|(_, label)| label & mask != 0) {
+                let at = &mut offsets[to as usize];
+                *at -= 1;
+                (targets[*at as usize], labels[*at as usize]) = (from, label);
+            }
+        }
+        Self { offsets, targets, labels }
+    }
+
+    /// Returns the graph of some nodes, numbered from 0, with the edges between them whose labels are in the mask. `number` returns
+    /// the new number of a node, or `None` if it is not among them.
+    pub(super) fn restricted(&self, nodes: &[u32], mask: u16, number: impl Fn(u32) -> Option<u32>) -> Self {
+        let count_max = nodes.iter().map(|node| self.row(*node).len()).sum();
+        let (mut targets, mut labels) = (Vec::with_capacity(count_max), Vec::with_capacity(count_max));
+        let mut offsets = Vec::with_capacity(nodes.len() + 1);
+        offsets.push(0);
+        for from in nodes {
+            for (to, label) in self.edges(*from).filter(|(_, label)| label & mask != 0) {
+                if let Some(to) = number(to) {
+                    targets.push(to);
+                    labels.push(label);
+                }
+            }
+            offsets.push(u32::try_from(targets.len()).expect("a part has no more edges than the whole"));
+        }
+        Self { offsets, targets, labels }
+    }
+
+    /// Returns true if the labels of all edges are in the mask.
+    pub(super) fn has_only(&self, mask: u16) -> bool {
+        self.labels.iter().fold(0, |all, label| all | label) & !mask == 0
+    }
+
     pub(super) fn nodes(&self) -> u32 {
         u32::try_from(self.offsets.len() - 1).expect("nodes are numbered in 32 bits")
     }
@@ -94,9 +141,14 @@ impl DependencyGraph {
         &self.targets[self.row(node)]
     }
 
+    /// Returns the labels of the edges of a node, in the order of [`Self::targets`].
+    pub(super) fn labels(&self, node: u32) -> &[u16] {
+        &self.labels[self.row(node)]
+    }
+
     /// Returns the edges of a node, each as its target and its label.
     pub(super) fn edges(&self, node: u32) -> impl Iterator<Item = (u32, u16)> + '_ {
-        self.row(node).map(|at| (self.targets[at], self.labels[at]))
+        self.targets(node).iter().copied().zip(self.labels(node).iter().copied())
     }
 
     /// Returns a topological order of the nodes, over the edges whose labels are in the mask (Kahn 1962). Nodes on

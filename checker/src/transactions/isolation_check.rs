@@ -5,6 +5,7 @@
 
 use std::{mem, slice};
 
+use super::cycles::ScopeComponents;
 use super::dependencies::Dependencies;
 use super::event_search::{Answer, EventSearch};
 use super::explain_edges::EdgeExplainer;
@@ -84,8 +85,9 @@ impl IsolationCheck<'_> {
             self.levels.mark_violated(*anomaly);
         }
         let may_abort = |node: u32| node < self.history.count() && !self.history.is_committed(node);
-        let is_open = cycles::mark_violated_levels(&graph, &mut self.levels, may_abort);
-        self.decide_weaker_levels(&graph, is_open);
+        let components = ScopeComponents::new(&graph);
+        let is_open = cycles::mark_violated_levels(&components, &mut self.levels, may_abort);
+        self.decide_weaker_levels(&components, is_open);
         for scope in cycles::SCOPES.into_iter().rev().filter(|scope| *scope <= widest) {
             self.find_serial_order(&graph, scope);
             self.find_snapshot_order(scope);
@@ -93,7 +95,7 @@ impl IsolationCheck<'_> {
         if self.levels.status_of(self.level) == LevelStatus::Violated {
             self.bounds.progress.inspect(|progress| progress.violate());
         }
-        let violations = self.violations(&graph);
+        let violations = self.violations(&components);
         self.outcome(violations)
     }
 
@@ -224,7 +226,7 @@ impl IsolationCheck<'_> {
 
     /// Decides the levels that require no serial order. Such a level holds if the version order of all keys is known,
     /// and the graph has no cycle that the level forbids. `is_open` says that read uncommitted stays undecided.
-    fn decide_weaker_levels(&mut self, graph: &Subgraph, is_open: bool) {
+    fn decide_weaker_levels(&mut self, components: &ScopeComponents, is_open: bool) {
         let Dependencies { anomalies, unknown_order, .. } = &self.dependencies;
         let unreliable = [Anomaly::Internal, Anomaly::IncompatibleOrder];
         if unknown_order.is_some()
@@ -235,7 +237,7 @@ impl IsolationCheck<'_> {
         }
         let is_unknown =
             |levels: &LevelStatuses, level: IsolationLevel| levels.status(level) == LevelStatus::Unknown;
-        if is_unknown(&self.levels, IsolationLevel::SnapshotIsolation) && self.can_order_writes(graph) {
+        if is_unknown(&self.levels, IsolationLevel::SnapshotIsolation) && self.can_order_writes(components) {
             self.levels.mark_held(IsolationLevel::SnapshotIsolation.into());
         }
         for level in
@@ -249,12 +251,11 @@ impl IsolationCheck<'_> {
 
     /// Returns true if no two unordered writes of one key belong to transactions on one cycle. Then every order of the
     /// strongly connected components gives them a version order.
-    fn can_order_writes(&self, graph: &Subgraph) -> bool {
-        let mut component_of = vec![0usize; graph.graph.nodes() as usize];
-        let components = graph.components(cycles::labels_of_scope(CycleScope::Dependencies));
-        for (number, component) in (1..).zip(components) {
-            for node in component.original {
-                component_of[node as usize] = number;
+    fn can_order_writes(&self, components: &ScopeComponents) -> bool {
+        let mut component_of = vec![0usize; self.dependencies.nodes as usize];
+        for (number, component) in (1..).zip(components.get(CycleScope::Dependencies)) {
+            for node in &component.original {
+                component_of[*node as usize] = number;
             }
         }
         let writes = self.dependencies.unordered_writes.iter();
@@ -268,7 +269,7 @@ impl IsolationCheck<'_> {
     }
 
     /// Explains the anomalies that violate the requested level.
-    fn violations(&self, graph: &Subgraph) -> Vec<Violation> {
+    fn violations(&self, components: &ScopeComponents) -> Vec<Violation> {
         let (history, level) = (self.history, self.level);
         if self.levels.status_of(level) != LevelStatus::Violated {
             return Vec::new();
@@ -283,8 +284,8 @@ impl IsolationCheck<'_> {
             .map(|(_, violation)| violation.clone())
             .collect();
         let mut found: Vec<(Anomaly, Vec<TransactionEdge>)> = Vec::new();
-        for component in graph.components(cycles::labels_of_scope(level.scope())) {
-            found.extend(cycles::find_witness(&component, history.count(), level, self.stop));
+        for component in components.get(level.scope()) {
+            found.extend(cycles::find_witness(component, history.count(), level, self.stop));
             if found.len() == CYCLES_MAX {
                 break;
             }

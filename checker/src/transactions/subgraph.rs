@@ -1,26 +1,23 @@
 //! Parts of a dependency graph, and its strongly connected components, which hold all cycles.
 
-use super::graph::{DependencyGraph, EdgeList};
-use crate::sort::SharedSort;
-
-/// The number of a node that the search for components has not reached.
-const UNREACHED: u32 = u32::MAX;
-/// The number of a node whose component is complete. It is greater than the numbers of all other reached nodes.
-const COMPLETE: u32 = u32::MAX - 1;
+use super::components::strongly_connected;
+use super::graph::DependencyGraph;
 
 /// A part of a dependency graph, with its nodes numbered from 0.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Subgraph {
     pub(super) graph: DependencyGraph,
     /// For each node, its number in the whole graph, in ascending order.
     pub(super) original: Vec<u32>,
+    /// True if each node is known to reach all others.
+    is_component: bool,
 }
 
 impl Subgraph {
     /// Wraps a whole graph, so that every node keeps its number.
     pub(super) fn whole(graph: DependencyGraph) -> Self {
         let original = (0..graph.nodes()).collect();
-        Self { graph, original }
+        Self { graph, original, is_component: false }
     }
 
     /// Returns one subgraph for each of several disjoint sets of nodes, which are in ascending order. It has the edges
@@ -33,79 +30,38 @@ impl Subgraph {
                 places[*node as usize] = (part, number);
             }
         }
-        let subgraph = |nodes: &Vec<u32>| {
-            let mut edges = EdgeList::default();
-            for from in nodes {
-                let (part, from_number) = places[*from as usize];
-                for (to, label) in self.graph.edges(*from).filter(|(_, label)| label & mask != 0) {
-                    let (to_part, to_number) = places[to as usize];
-                    if to_part == part {
-                        edges.push(from_number, to_number, label);
-                    }
-                }
-            }
-            Self {
-                graph: DependencyGraph::new(nodes.len(), &edges),
+        let mut subgraphs = Vec::with_capacity(parts.len());
+        for (part, nodes) in (0u32..).zip(parts) {
+            let number = |node: u32| {
+                let (part_of_node, number) = places[node as usize];
+                (part_of_node == part).then_some(number)
+            };
+            subgraphs.push(Self {
+                graph: self.graph.restricted(nodes, mask, number),
                 original: nodes.iter().map(|node| self.original[*node as usize]).collect(),
-            }
-        };
-        parts.iter().map(subgraph).collect()
+                is_component: false,
+            });
+        }
+        subgraphs
     }
 
     /// Returns the strongly connected components of more than one node, over the edges whose labels are in the mask, in
     /// the order of their first nodes. Every cycle lies in one of them.
-    ///
-    /// The algorithm is Tarjan's (1972), without recursion: paths may have millions of nodes.
     pub(super) fn components(&self, mask: u16) -> Vec<Self> {
-        let edges = |node: u32| self.graph.edges(node).filter(move |(_, label)| label & mask != 0);
-        // For each node, the lowest number of a node on the path that it is known to lead to.
-        let mut lowest = vec![UNREACHED; self.graph.nodes() as usize];
-        // The path from the first node to the current one, each with its number and its edges that are left.
-        let mut path = Vec::new();
-        // The reached nodes whose components are not complete, in the order of their numbers.
-        let mut open: Vec<u32> = Vec::new();
-        let (mut reached, mut components) = (0, Vec::new());
-        for start in 0..self.graph.nodes() {
-            let mut next = Some(start).filter(|start| lowest[*start as usize] == UNREACHED);
-            loop {
-                if let Some(node) = next.take() {
-                    lowest[node as usize] = reached;
-                    path.push((node, reached, edges(node)));
-                    open.push(node);
-                    reached += 1;
-                }
-                let Some((node, number, edges)) = path.last_mut() else { break };
-                let (node, number) = (*node as usize, *number);
-                if let Some((to, _)) = edges.next() {
-                    match lowest[to as usize] {
-                        UNREACHED => next = Some(to),
-                        other => lowest[node] = lowest[node].min(other),
-                    }
-                    continue;
-                }
-                path.pop();
-                if lowest[node] == number {
-                    let first = open.iter().rposition(|open| *open as usize == node).expect("it is open");
-                    if open.len() - first > 1 {
-                        let mut component = open[first..].to_vec();
-                        component.sort_unstable();
-                        components.push(component);
-                    }
-                    open.drain(first..).for_each(|node| lowest[node as usize] = COMPLETE);
-                }
-                if let Some((before, ..)) = path.last() {
-                    lowest[*before as usize] = lowest[*before as usize].min(lowest[node]);
-                }
-            }
+        if self.is_component && self.graph.has_only(mask) {
+            return vec![self.clone()];
         }
-        components.sort_shared();
-        self.split(&components, mask)
+        let mut components = self.split(&strongly_connected(&self.graph, mask), mask);
+        for component in &mut components {
+            component.is_component = true;
+        }
+        components
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::graph::label;
+    use super::super::graph::{EdgeList, label};
     use super::*;
 
     fn components(nodes: u32, edges: &[(u32, u32)], mask: u16) -> Vec<Subgraph> {

@@ -1,0 +1,180 @@
+//! Finds the strongly connected components of a dependency graph with petgraph, whose traits are implemented on the compact graph.
+//!
+//! The algorithm is Kosaraju's. Petgraph also has Tarjan's, which needs no reversed edges, but that one recurses along paths, and
+//! a path may have millions of nodes.
+
+use std::iter::{Copied, Zip};
+use std::mem;
+use std::ops::Range;
+use std::slice::Iter;
+
+use petgraph::Direction;
+use petgraph::algo::kosaraju_scc;
+use petgraph::visit::{
+    GraphBase, IntoNeighbors, IntoNeighborsDirected, IntoNodeIdentifiers, VisitMap, Visitable,
+};
+
+use super::graph::DependencyGraph;
+use crate::sort::SharedSort;
+
+/// Returns the strongly connected components of more than one node, over the edges whose labels are in the mask. The nodes of a
+/// component are in ascending order, and the components are in the order of their first nodes.
+pub(super) fn strongly_connected(graph: &DependencyGraph, mask: u16) -> Vec<Vec<u32>> {
+    let reversed = graph.reversed(mask);
+    let mut components = kosaraju_scc(&MaskedGraph { forward: graph, reversed: &reversed, mask });
+    components.retain(|nodes| nodes.len() > 1);
+    for nodes in &mut components {
+        nodes.sort_unstable();
+    }
+    components.sort_shared_by_key(|nodes| nodes[0]);
+    components
+}
+
+/// The edges of a graph whose labels are in a mask, in both directions.
+struct MaskedGraph<'g> {
+    forward: &'g DependencyGraph,
+    reversed: &'g DependencyGraph,
+    mask: u16,
+}
+
+/// The nodes to which the edges of one node lead, if their labels are in a mask.
+struct Neighbors<'g> {
+    edges: Zip<Copied<Iter<'g, u32>>, Copied<Iter<'g, u16>>>,
+    mask: u16,
+}
+
+impl Iterator for Neighbors<'_> {
+    type Item = u32;
+
+    fn next(&mut self) -> Option<u32> {
+        self.edges.find(|(_, label)| label & self.mask != 0).map(|(target, _)| target)
+    }
+}
+
+/// For each node, true if a traversal has visited it.
+struct VisitedNodes(Vec<bool>);
+
+impl VisitMap<u32> for VisitedNodes {
+    fn visit(&mut self, node: u32) -> bool {
+        !mem::replace(&mut self.0[node as usize], true)
+    }
+
+    fn is_visited(&self, node: &u32) -> bool {
+        self.0[*node as usize]
+    }
+}
+
+impl GraphBase for MaskedGraph<'_> {
+    type EdgeId = (u32, u32);
+    type NodeId = u32;
+}
+
+impl IntoNodeIdentifiers for &MaskedGraph<'_> {
+    type NodeIdentifiers = Range<u32>;
+
+    fn node_identifiers(self) -> Range<u32> {
+        0..self.forward.nodes()
+    }
+}
+
+impl<'g> IntoNeighbors for &MaskedGraph<'g> {
+    type Neighbors = Neighbors<'g>;
+
+    fn neighbors(self, node: u32) -> Neighbors<'g> {
+        self.neighbors_directed(node, Direction::Outgoing)
+    }
+}
+
+impl<'g> IntoNeighborsDirected for &MaskedGraph<'g> {
+    type NeighborsDirected = Neighbors<'g>;
+
+    fn neighbors_directed(self, node: u32, direction: Direction) -> Neighbors<'g> {
+        let graph = match direction {
+            Direction::Outgoing => self.forward,
+            Direction::Incoming => self.reversed,
+        };
+        let edges = graph.targets(node).iter().copied().zip(graph.labels(node).iter().copied());
+        Neighbors { edges, mask: self.mask }
+    }
+}
+
+impl Visitable for MaskedGraph<'_> {
+    type Map = VisitedNodes;
+
+    fn reset_map(&self, visited: &mut VisitedNodes) {
+        visited.0.fill(false);
+    }
+
+    fn visit_map(&self) -> VisitedNodes {
+        #[cfg(test)]
+        tests::TRAVERSALS.set(tests::TRAVERSALS.get() + 1);
+        VisitedNodes(vec![false; self.forward.nodes() as usize])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::super::graph::{EdgeList, label};
+    use super::super::{Datatype, IsolationLevel, MicroOperation, Transaction, TransactionHistory, check};
+    use super::*;
+    use crate::{Bounds, Completion, ProcessId, Value};
+
+    thread_local! {
+        /// The number of maps of visited nodes that petgraph's traversals have asked for.
+        pub(super) static TRAVERSALS: Cell<usize> = const { Cell::new(0) };
+    }
+
+    #[test]
+    fn cycles_of_transactions_are_found_through_petgraph() {
+        let mut history = TransactionHistory::builder(Datatype::ListAppend);
+        for (process, read, written) in [(0, "x", "y"), (1, "y", "x")] {
+            let micro_operations =
+                vec![MicroOperation::read(read, Value::list([1])), MicroOperation::append(written, 1)];
+            let (process, completion) = (ProcessId(process), Completion::Ok(()));
+            let transaction =
+                Transaction { process, micro_operations, invoked: 0, returned: Some(9), completion };
+            history.push(&transaction).unwrap();
+        }
+        let history = history.build().unwrap();
+        // A commit order decides the first level, and the graph of all dependencies the second.
+        for level in [IsolationLevel::ReadCommitted, IsolationLevel::StrictSerializable] {
+            TRAVERSALS.set(0);
+            let violations = check(&history, level, &Bounds::default()).outcome.violations;
+            assert_eq!((violations[0].kind.as_str(), violations[0].edges.len()), ("G1c", 2));
+            assert!(TRAVERSALS.get() > 0, "the cycle at {level} was found without petgraph");
+        }
+    }
+
+    #[test]
+    fn components_are_the_nodes_that_reach_each_other_in_all_small_graphs() {
+        const NODES: u32 = 4;
+        let pairs: Vec<(u32, u32)> =
+            (0..NODES * NODES).map(|at| (at / NODES, at % NODES)).filter(|(from, to)| from != to).collect();
+        for chosen in 0..1_u32 << pairs.len() {
+            let mut edges = EdgeList::default();
+            // For each node, one bit for each node that it reaches.
+            let mut reached: Vec<u32> = (0..NODES).map(|node| 1 << node).collect();
+            for (at, (from, to)) in pairs.iter().enumerate() {
+                let is_chosen = chosen >> at & 1 == 1;
+                edges.push(*from, *to, if is_chosen { label::WW } else { label::RW });
+                reached[*from as usize] |= u32::from(is_chosen) << to;
+            }
+            for via in 0..NODES as usize {
+                let further = reached[via];
+                reached.iter_mut().filter(|bits| **bits >> via & 1 == 1).for_each(|bits| *bits |= further);
+            }
+            let component = |node: u32| -> Vec<u32> {
+                (0..NODES).filter(|other| reached[*other as usize] == reached[node as usize]).collect()
+            };
+            let expected: Vec<Vec<u32>> = (0..NODES)
+                .filter(|node| component(*node)[0] == *node)
+                .map(component)
+                .filter(|nodes| nodes.len() > 1)
+                .collect();
+            let graph = DependencyGraph::new(NODES as usize, &edges);
+            assert_eq!(strongly_connected(&graph, label::WW), expected, "{chosen:b}");
+        }
+    }
+}
