@@ -238,6 +238,30 @@ fn a_report_is_written_for_any_model() {
 }
 
 #[test]
+fn the_precedence_graph_of_a_violation_is_written_as_dot() {
+    let folder = folder();
+    put(&folder, "stale.tsv", "0\t0\t10\tw\tx\t1\n0\t20\t30\tw\tx\t2\n1\t40\t50\tr\tx\t1\n");
+    put(&folder, "valid.tsv", VALID);
+    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).expect("a text");
+    let said = terminal(&folder, &["check", "stale.tsv", "--dot", "graph.dot"]);
+    assert!(said.ends_with("  graph:     graph.dot\nexit 1"), "{said}");
+    let graph = read("graph.dot");
+    assert!(
+        graph.starts_with("digraph {") && graph.contains("1 -> 2 [") && graph.contains("2 -> 1 ["),
+        "{graph}"
+    );
+
+    let said = terminal(&folder, &["check", "valid.tsv", "--dot", "graph.dot"]);
+    assert!(said.ends_with("graph.dot (empty, because no violation was found)\nexit 0"), "{said}");
+    assert!(!read("graph.dot").contains("->"), "the graph of the earlier history is gone");
+
+    let said = terminal(&folder, &["check", "valid.tsv", "stale.tsv", "--dot", "graph.dot"]);
+    assert!(said.contains("--dot needs a single history") && said.ends_with("exit 2"), "{said}");
+    assert!(terminal(&folder, &["check", "valid.tsv", "--dot", "valid.tsv"]).ends_with("exit 2"));
+    assert_eq!(read("valid.tsv"), VALID, "the history is not replaced");
+}
+
+#[test]
 fn a_failed_cas_is_evidence_if_the_history_says_so() {
     let folder = folder();
     put(

@@ -25,6 +25,7 @@ mod initial_values;
 mod models;
 mod oracle;
 mod other_specifications;
+mod precedence_graphs;
 mod rows;
 mod techniques;
 mod threads;

@@ -1,11 +1,13 @@
 //! Renders a violation as text: a drawing of its operations, then the argument, in which they are called A, B, C.
 //!
 //! The text has at most [`WIDTH`] columns. It contains nothing that the violation does not. Operations are in the
-//! order of their invocations. The drawing shows the order of events, not their times.
+//! order of their invocations. The drawing shows the order of events, not their times. [`PrecedenceGraph`] has the same
+//! operations as a graph.
 
 mod differences;
 mod lanes;
 mod letters;
+mod precedence;
 
 use crate::hash::HashMap;
 use crate::history::{Completion, History, OpId, Operation, ProcessId};
@@ -14,6 +16,7 @@ use crate::spec::Spec;
 use crate::verdict::{Edge, EdgeKind, Violation};
 
 use letters::Letters;
+pub use precedence::PrecedenceGraph;
 
 /// The largest width of a rendering in columns.
 pub const WIDTH: usize = 100;

@@ -15,8 +15,11 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use squall_checker::format::{Columns, Format, Limits, read_with_columns};
-use squall_checker::judge::{CertifiedVerdict, FailedCas, JudgeOptions, Model, judge_at_level};
+use squall_checker::judge::{
+    CertifiedVerdict, FailedCas, JudgeOptions, Model, RecordingVerdict, judge_at_level,
+};
 use squall_checker::kv::InitialValues;
+use squall_checker::render::PrecedenceGraph;
 use squall_checker::transactions::ConsistencyLevel;
 use squall_checker::{Bounds, Verdict, model_program};
 
@@ -93,8 +96,11 @@ pub(super) struct CheckCommand {
     /// Show the report in the browser
     #[arg(long, requires = "report")]
     open: bool,
+    /// Write the precedence graph of the first violation in DOT, which Graphviz draws; only for a single history
+    #[arg(long, value_name = "FILE")]
+    dot: Option<PathBuf>,
     /// Convert a single history instead of checking it: jsonl, edn or tsv, or a file with one of these extensions
-    #[arg(long, value_name = "FORMAT", conflicts_with_all = ["report", "certificate", "verify"])]
+    #[arg(long, value_name = "FORMAT", conflicts_with_all = ["report", "dot", "certificate", "verify"])]
     convert: Option<PathBuf>,
     /// With --convert, the file to which the history is written in the new format [default: stdout]
     #[arg(long = "output", short, value_name = "FILE", requires = "convert")]
@@ -182,6 +188,17 @@ fn ensure_kept(source: &HistorySource, output: &Path) -> Result<(), StoreError> 
     )
 }
 
+/// Writes the precedence graph of the first violation. Without a violation the graph is empty, so that no old one stays.
+fn write_graph(console: &Console, path: &Path, judged: &RecordingVerdict<'_>) -> anyhow::Result<()> {
+    let (graph, remark) = match judged.outcome.violations.first() {
+        Some(violation) => (PrecedenceGraph::new(violation, &|id| judged.history.lane(id)), ""),
+        None => (PrecedenceGraph::empty(), " (empty, because no violation was found)"),
+    };
+    write_file(path, graph.to_dot().as_bytes())?;
+    console.say(format!("  graph:     {}{remark}", path.display()));
+    Ok(())
+}
+
 impl CheckCommand {
     pub(super) fn execute(self) -> anyhow::Result<Exit> {
         let console = self.output.console();
@@ -200,9 +217,12 @@ impl CheckCommand {
             }
         }
         let count = sources.len();
-        for (flag, file) in
-            [("--report", &self.report), ("--certificate", &self.certificate), ("--convert", &self.convert)]
-        {
+        for (flag, file) in [
+            ("--report", &self.report),
+            ("--dot", &self.dot),
+            ("--certificate", &self.certificate),
+            ("--convert", &self.convert),
+        ] {
             anyhow::ensure!(
                 file.is_none() || count <= 1,
                 "{flag} needs a single history, but {count} were found; give one of them"
@@ -212,7 +232,7 @@ impl CheckCommand {
             self.report_limit(&console, &mut watchdog.state(), &limit)?;
         }
         if let Some(source) = sources.first() {
-            let mut outputs = [&self.report, &self.certificate].into_iter().flatten();
+            let mut outputs = [&self.report, &self.dot, &self.certificate].into_iter().flatten();
             outputs.try_for_each(|output| ensure_kept(source, output))?;
         }
         let several = count > 1 || self.paths.iter().any(|path| path.is_dir());
@@ -328,6 +348,9 @@ impl CheckCommand {
             write_file(path, history_page(&recorded, &judged).as_bytes())?;
             console.say(format!("  report:    {}", path.display()));
             OpenFlag { open: self.open }.show(path);
+        }
+        if let Some(path) = &self.dot {
+            write_graph(console, path, &judged)?;
         }
         if let Some(path) = &self.certificate {
             let certified = CertifiedVerdict::new(&recorded, &options, &judged).at_level(self.level);
