@@ -25,7 +25,7 @@ mod writers;
 
 pub use catalog::Format;
 pub(crate) use compact::rows::{Rows, RowsByKey};
-pub(crate) use documents::{DOCUMENT, ETCD_REQUEST, read_documents};
+pub(crate) use documents::{ETCD_REQUEST, read_documents};
 pub use encoding::to_utf8;
 pub(crate) use error::shortened;
 pub use error::{FormatError, UnknownName};
@@ -38,6 +38,7 @@ pub use raw::{
     Ending, EventPlace, FailureDetails, InvalidOperation, RawOperation, RecordedSpec, TRANSACTION, Time,
 };
 pub use readers::cobra::{CobraError, cobra_to_text, is_cobra_log};
+pub(crate) use recording::RecordedValues;
 pub use recording::Recording;
 use source::Source;
 pub use surroundings::{FaultEvent, Surroundings};

@@ -25,7 +25,17 @@ pub struct Recording<'a> {
     format: Format,
     content: Content<'a>,
     fault_events: usize,
+    pub(crate) values: RecordedValues,
     pub(crate) remarks: Remarks,
+}
+
+/// The form of the inputs and outputs of recorded operations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RecordedValues {
+    /// The reader has converted them to numbers, texts and lists.
+    Parsed,
+    /// Each is a text that holds a JSON document as it was recorded. An output is nil if none was recorded.
+    Documents,
 }
 
 /// A reader's omissions, assumptions and observations.
@@ -56,7 +66,14 @@ impl<'a> Recording<'a> {
         operations: Vec<RawOperation>,
         fault_events: usize,
     ) -> Self {
-        Self { source, format, content: Content::Raw(operations), fault_events, remarks: Remarks::default() }
+        Self {
+            source,
+            format,
+            content: Content::Raw(operations),
+            fault_events,
+            values: RecordedValues::Parsed,
+            remarks: Remarks::default(),
+        }
     }
 
     /// Builds a recording from the rows of a table.

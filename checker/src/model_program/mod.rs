@@ -16,7 +16,7 @@ use std::sync::Arc;
 use serde_json::json;
 
 use crate::format::{
-    DOCUMENT, Ending, EventPlace, FormatError, InvalidOperation, Limits, RawOperation, Recording,
+    Ending, EventPlace, FormatError, InvalidOperation, Limits, RawOperation, RecordedValues, Recording,
     read_documents, read_with_columns,
 };
 use crate::history::{History, OpId, Operation, op_id};
@@ -162,7 +162,7 @@ pub fn check_key_value(
 
 /// Returns the input and the output of a recorded operation, as a question has them.
 fn recorded_call(recording: &Recording<'_>, raw: &RawOperation) -> Result<String, InvalidOperation> {
-    if let (DOCUMENT, Some(Value::Text(input))) = (&*raw.function, &raw.input) {
+    if let (RecordedValues::Documents, Some(Value::Text(input))) = (recording.values, &raw.input) {
         let output = if let Some(Value::Text(output)) = &raw.output { Some(&**output) } else { None };
         return Ok(call_text(input, output));
     }

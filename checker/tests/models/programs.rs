@@ -108,6 +108,17 @@ fn inputs_and_outputs_pass_untouched() {
 }
 
 #[test]
+fn a_function_of_a_user_may_be_named_document() {
+    let text = r#"{"process":0,"type":"invoke","f":"document","value":"a b"}
+{"process":0,"type":"ok","f":"document","value":"a b"}"#;
+    let renamed: Vec<String> = calls("h.jsonl", &text.replace("document", "note"))
+        .iter()
+        .map(|call| call.replace("note", "document"))
+        .collect();
+    assert_eq!(calls("h.jsonl", text), renamed);
+}
+
+#[test]
 fn nonsense_is_an_error_and_no_verdict() {
     let text = br#"[{"Input":null,"Call":0,"Output":1,"Return":1}]"#;
     let judged = |prefix: &'static str, answer: &'static str| {

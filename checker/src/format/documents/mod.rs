@@ -12,7 +12,7 @@ use crate::format::catalog::Format;
 use crate::format::error::FormatError;
 use crate::format::limits::Limits;
 use crate::format::raw::{Ending, EventPlace, RawOperation};
-use crate::format::recording::Recording;
+use crate::format::recording::{RecordedValues, Recording};
 use crate::format::source::Source;
 use crate::hash::HashMap;
 use crate::history::{OpId, ProcessId};
@@ -20,9 +20,9 @@ use crate::json_text::fields;
 use entries::{Document, documents};
 use meaning::Meaning;
 
-/// The function of an operation whose input and output are JSON texts.
-pub(crate) const DOCUMENT: &str = "document";
-/// The same in a report of etcd's robustness tests.
+/// The function of an operation that only a model program interprets.
+const DOCUMENT: &str = "document";
+/// The only function of the model `etcd`. A converted report has it too.
 pub(crate) const ETCD_REQUEST: &str = "etcd-request";
 
 /// The number of bytes by which documents are recognized.
@@ -55,12 +55,13 @@ pub(super) fn read_known(
             let ending = if has_failed { Ending::Info } else { Ending::Ok };
             Meaning { ending, ..Meaning::untouched(ETCD_REQUEST, document) }
         });
-        return Ok(Some(recording(source, &documents, meanings.collect())));
+        return Ok(Some(recording(source, &documents, meanings.collect(), RecordedValues::Documents)));
     }
     let Some(Ok(documents)) = sample.contains("\"version\"").then(|| documents(source)) else {
         return Ok(None);
     };
-    Ok(versions::meanings(&documents).map(|meanings| recording(source, &documents, meanings)))
+    Ok(versions::meanings(&documents)
+        .map(|meanings| recording(source, &documents, meanings, RecordedValues::Parsed)))
 }
 
 /// Reads Porcupine's operations or events, whatever their inputs and outputs are. `None` if the text has another format.
@@ -76,12 +77,17 @@ pub(crate) fn read_documents<'a>(
     }
     let documents = documents(source)?;
     let meanings = documents.iter().map(|document| Meaning::untouched(DOCUMENT, document)).collect();
-    Ok(Some(recording(source, &documents, meanings)))
+    Ok(Some(recording(source, &documents, meanings, RecordedValues::Documents)))
 }
 
 /// Builds a recording from documents in the order of their calls. An operation that overlaps another one of its client gets a new
 /// client, because the times decide.
-fn recording<'a>(source: Source<'a>, documents: &[Document<'a>], meanings: Vec<Meaning>) -> Recording<'a> {
+fn recording<'a>(
+    source: Source<'a>,
+    documents: &[Document<'a>],
+    meanings: Vec<Meaning>,
+    values: RecordedValues,
+) -> Recording<'a> {
     let mut unused = documents.iter().map(|document| u64::from(document.client)).max().unwrap_or(0);
     let (mut busy_until, mut names) = (HashMap::default(), HashMap::default());
     let operation = |(document, meaning): (&Document<'_>, Meaning)| {
@@ -107,12 +113,10 @@ fn recording<'a>(source: Source<'a>, documents: &[Document<'a>], meanings: Vec<M
             completion: returned.map(|_| place),
         }
     };
-    Recording::from_operations(
-        source,
-        Format::PORCUPINE,
-        documents.iter().zip(meanings).map(operation).collect(),
-        0,
-    )
+    let operations = documents.iter().zip(meanings).map(operation).collect();
+    let mut recording = Recording::from_operations(source, Format::PORCUPINE, operations, 0);
+    recording.values = values;
+    recording
 }
 
 impl Recording<'_> {

@@ -37,7 +37,7 @@ pub(crate) const ETCD: ModelDefinition = ModelDefinition {
     aliases: &["etcd-robustness"],
     description: "the reports of etcd's robustness tests: revisions, ranges, transactions, leases and compactions",
     functions: &[ETCD_REQUEST],
-    recognizes: |usage| usage.functions.contains_key(ETCD_REQUEST),
+    recognizes: |_| true,
     read: |recorded, _| Ok(Arc::new(EtcdHistory(convert(recorded, |_, raw| report::read(raw))?))),
 };
 
