@@ -25,7 +25,8 @@
 //!
 //! The four session guarantees are those of Terry and others ("Session Guarantees for Weakly Consistent Replicated Data", PDIS
 //! 1994), on top of read committed. Read atomic is from Bailis and others ("Scalable Atomic Visibility with RAMP Transactions",
-//! SIGMOD 2014). [`ConsistencyLevel`] has these levels and the further ones that Elle names.
+//! SIGMOD 2014). [`ConsistencyLevel`] has these levels and the further ones that Elle names. An [`IsolationLevel`] names one of
+//! those in the table, and converts to it.
 
 mod level;
 mod statuses;
@@ -99,64 +100,12 @@ impl IsolationLevel {
 
     /// Returns the level's name, as printed and as read from the command line.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::ReadUncommitted => "read-uncommitted",
-            Self::ReadCommitted => "read-committed",
-            Self::MonotonicReads => "monotonic-reads",
-            Self::MonotonicWrites => "monotonic-writes",
-            Self::ReadYourWrites => "read-your-writes",
-            Self::WritesFollowReads => "writes-follow-reads",
-            Self::BiswasEneaReadCommitted => "biswas-enea-read-committed",
-            Self::ReadAtomic => "read-atomic",
-            Self::BiswasEneaReadAtomic => "biswas-enea-read-atomic",
-            Self::Causal => "causal",
-            Self::SnapshotIsolation => "snapshot-isolation",
-            Self::RepeatableRead => "repeatable-read",
-            Self::Serializable => "serializable",
-            Self::StrongSessionSerializable => "strong-session-serializable",
-            Self::StrictSerializable => "strict-serializable",
-        }
+        ConsistencyLevel::from(self).name()
     }
 
     /// Returns a description of the level in one line, with the source of its definition.
     pub fn description(self) -> &'static str {
-        match self {
-            Self::ReadUncommitted => "the writes of two transactions are never interleaved (Adya, PL-1)",
-            Self::ReadCommitted => {
-                "reads observe committed values, and no two transactions depend on each other (Adya, PL-2)"
-            }
-            Self::MonotonicReads => "read committed, and what a process observes of a key never goes back",
-            Self::MonotonicWrites => "read committed, and the writes of a process keep their order",
-            Self::ReadYourWrites => "read committed, and a process observes its own writes",
-            Self::WritesFollowReads => {
-                "read committed, and the writes of a process are ordered after the writes that it has read"
-            }
-            Self::BiswasEneaReadCommitted => {
-                "read committed as Biswas and Enea define it: what was observed once is not missed later"
-            }
-            Self::ReadAtomic => {
-                "a transaction observes its own writes, and all or nothing of others (Bailis and others)"
-            }
-            Self::BiswasEneaReadAtomic => {
-                "read atomic as Biswas and Enea define it: also observes earlier transactions of the process"
-            }
-            Self::Causal => {
-                "a transaction observes all that led to it, over processes and reads (Biswas and Enea)"
-            }
-            Self::SnapshotIsolation => {
-                "reads come from one snapshot, and of two concurrent writes to a key one aborts (Adya)"
-            }
-            Self::RepeatableRead => {
-                "no transaction overwrites what another one has read and still uses (Adya, PL-2.99)"
-            }
-            Self::Serializable => "a serial order explains all reads (Adya, PL-3)",
-            Self::StrongSessionSerializable => {
-                "a serial order that keeps the order of each process; also called sequential (Lamport)"
-            }
-            Self::StrictSerializable => {
-                "a serial order that keeps real time; for single objects: linearizable"
-            }
-        }
+        ConsistencyLevel::from(self).description()
     }
 
     /// Returns true if a commit order decides the level: an order of the transactions that says which versions a read may
@@ -204,13 +153,8 @@ impl FromStr for IsolationLevel {
     type Err = UnknownName;
 
     fn from_str(name: &str) -> Result<Self, UnknownName> {
-        let level = name
-            .parse()
-            .ok()
-            .filter(|level: &ConsistencyLevel| ConsistencyLevel::from(level.base()) == *level);
-        level
-            .map(ConsistencyLevel::base)
-            .ok_or_else(|| UnknownName::new("level", name, &Self::ALL.map(Self::name)))
+        let level = name.parse().ok().and_then(ConsistencyLevel::isolation_level);
+        level.ok_or_else(|| UnknownName::new("level", name, &Self::ALL.map(Self::name)))
     }
 }
 

@@ -1,8 +1,8 @@
-//! Every level that a history can be checked against: those of [`IsolationLevel`], and the further ones that Elle names.
+//! Every level that a history can be checked against, in one table. The closed enum [`IsolationLevel`] names the first ones.
 //!
-//! A further level is of one of two kinds. A *strong* level is an [`IsolationLevel`] that also keeps session order or
-//! real-time order; it is decided exactly. A *bracketed* level lies between two levels that are decided: it holds if the
-//! stronger one does, and it is violated if the weaker one is or if an anomaly is found that it forbids.
+//! An *exact* level is decided: it has the rules of its base, and its scope says whether it also keeps session order or real-time
+//! order. A *bracketed* level lies between two exact levels: it holds if the stronger one does, and it is violated if the weaker
+//! one is or if an anomaly is found that it forbids.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,8 +12,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::CycleScope::{Dependencies, RealTimeOrder, SessionOrder};
 use super::IsolationLevel::{
-    Causal, ReadAtomic, ReadCommitted, ReadUncommitted, Serializable, SnapshotIsolation, StrictSerializable,
-    StrongSessionSerializable,
+    BiswasEneaReadAtomic, BiswasEneaReadCommitted, Causal, MonotonicReads, MonotonicWrites, ReadAtomic,
+    ReadCommitted, ReadUncommitted, ReadYourWrites, RepeatableRead, Serializable, SnapshotIsolation,
+    StrictSerializable, StrongSessionSerializable, WritesFollowReads,
 };
 use super::{Anomaly, CycleScope, IsolationLevel};
 use crate::quote::UnknownName;
@@ -29,24 +30,33 @@ use crate::quote::UnknownName;
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ConsistencyLevel(usize);
 
-/// The definition of a level that is no [`IsolationLevel`].
-struct FurtherLevel {
+/// The definition of a level.
+struct LevelDefinition {
     name: &'static str,
     description: &'static str,
-    /// The level that this one adds to.
+    /// The rules that reads and writes must follow. Other fields may add to them.
     base: IsolationLevel,
+    /// The kinds of edges that count in the cycles which the level forbids.
     scope: CycleScope,
-    /// For a bracketed level, the level that proves it, and the anomalies that it forbids beyond its base.
-    bracket: Option<(IsolationLevel, &'static [Anomaly])>,
+    /// `None` for an exact level.
+    bracket: Option<Bracket>,
 }
 
-const fn strong(
+/// The facts by which a bracketed level is decided, beside its base.
+struct Bracket {
+    /// The stronger level that proves it.
+    proof: IsolationLevel,
+    /// The anomalies that it forbids beyond its base.
+    forbids: &'static [Anomaly],
+}
+
+const fn exact(
     name: &'static str,
     base: IsolationLevel,
     scope: CycleScope,
     description: &'static str,
-) -> FurtherLevel {
-    FurtherLevel { name, description, base, scope, bracket: None }
+) -> LevelDefinition {
+    LevelDefinition { name, description, base, scope, bracket: None }
 }
 
 const fn bracketed(
@@ -54,8 +64,14 @@ const fn bracketed(
     (base, proof): (IsolationLevel, IsolationLevel),
     forbids: &'static [Anomaly],
     description: &'static str,
-) -> FurtherLevel {
-    FurtherLevel { name, description, base, scope: Dependencies, bracket: Some((proof, forbids)) }
+) -> LevelDefinition {
+    LevelDefinition {
+        name,
+        description,
+        base,
+        scope: Dependencies,
+        bracket: Some(Bracket { proof, forbids }),
+    }
 }
 
 const LOST_UPDATE: &[Anomaly] = &[Anomaly::LostUpdate];
@@ -63,19 +79,50 @@ const G_SINGLE: &[Anomaly] = &[Anomaly::LostUpdate, Anomaly::GSingle(Dependencie
 const COMMITTED_TO_SNAPSHOT: (IsolationLevel, IsolationLevel) = (ReadCommitted, SnapshotIsolation);
 const ATOMIC_TO_SNAPSHOT: (IsolationLevel, IsolationLevel) = (ReadAtomic, SnapshotIsolation);
 
+/// All levels. The first ones are those of [`IsolationLevel::ALL`], in the same order.
 #[rustfmt::skip]
-static FURTHER: [FurtherLevel; 17] = [
-    strong("strong-session-snapshot-isolation", SnapshotIsolation, SessionOrder,
+static DEFINITIONS: [LevelDefinition; 32] = [
+    exact("read-uncommitted", ReadUncommitted, Dependencies,
+        "the writes of two transactions are never interleaved (Adya, PL-1)"),
+    exact("read-committed", ReadCommitted, Dependencies,
+        "reads observe committed values, and no two transactions depend on each other (Adya, PL-2)"),
+    exact("monotonic-reads", MonotonicReads, Dependencies,
+        "read committed, and what a process observes of a key never goes back"),
+    exact("monotonic-writes", MonotonicWrites, Dependencies,
+        "read committed, and the writes of a process keep their order"),
+    exact("read-your-writes", ReadYourWrites, Dependencies,
+        "read committed, and a process observes its own writes"),
+    exact("writes-follow-reads", WritesFollowReads, Dependencies,
+        "read committed, and the writes of a process are ordered after the writes that it has read"),
+    exact("biswas-enea-read-committed", BiswasEneaReadCommitted, Dependencies,
+        "read committed as Biswas and Enea define it: what was observed once is not missed later"),
+    exact("read-atomic", ReadAtomic, Dependencies,
+        "a transaction observes its own writes, and all or nothing of others (Bailis and others)"),
+    exact("biswas-enea-read-atomic", BiswasEneaReadAtomic, Dependencies,
+        "read atomic as Biswas and Enea define it: also observes earlier transactions of the process"),
+    exact("causal", Causal, Dependencies,
+        "a transaction observes all that led to it, over processes and reads (Biswas and Enea)"),
+    exact("snapshot-isolation", SnapshotIsolation, Dependencies,
+        "reads come from one snapshot, and of two concurrent writes to a key one aborts (Adya)"),
+    exact("repeatable-read", RepeatableRead, Dependencies,
+        "no transaction overwrites what another one has read and still uses (Adya, PL-2.99)"),
+    exact("serializable", Serializable, Dependencies,
+        "a serial order explains all reads (Adya, PL-3)"),
+    exact("strong-session-serializable", StrongSessionSerializable, SessionOrder,
+        "a serial order that keeps the order of each process; also called sequential (Lamport)"),
+    exact("strict-serializable", StrictSerializable, RealTimeOrder,
+        "a serial order that keeps real time; for single objects: linearizable"),
+    exact("strong-session-snapshot-isolation", SnapshotIsolation, SessionOrder,
         "snapshot isolation in which a snapshot has all earlier transactions of its process (Daudjee and Salem)"),
-    strong("strong-snapshot-isolation", SnapshotIsolation, RealTimeOrder,
+    exact("strong-snapshot-isolation", SnapshotIsolation, RealTimeOrder,
         "snapshot isolation in which a snapshot has all transactions that had finished (Daudjee and Salem)"),
-    strong("strong-session-read-committed", ReadCommitted, SessionOrder,
+    exact("strong-session-read-committed", ReadCommitted, SessionOrder,
         "read committed, and no write or observed write contradicts the order of a process (Elle)"),
-    strong("strong-read-committed", ReadCommitted, RealTimeOrder,
+    exact("strong-read-committed", ReadCommitted, RealTimeOrder,
         "read committed, and no write or observed write contradicts real time (Elle)"),
-    strong("strong-session-read-uncommitted", ReadUncommitted, SessionOrder,
+    exact("strong-session-read-uncommitted", ReadUncommitted, SessionOrder,
         "read uncommitted, and no write contradicts the order of a process (Elle)"),
-    strong("strong-read-uncommitted", ReadUncommitted, RealTimeOrder,
+    exact("strong-read-uncommitted", ReadUncommitted, RealTimeOrder,
         "read uncommitted, and no write contradicts real time (Elle)"),
     bracketed("monotonic-atomic-view", (ReadCommitted, ReadAtomic), &[],
         "between read-committed and read-atomic (Bailis and others); may be unknown"),
@@ -143,7 +190,7 @@ impl ConsistencyLevel {
     /// Snapshot isolation in which each snapshot has all transactions that finished before its transaction began.
     pub const STRONG_SNAPSHOT_ISOLATION: Self = Self(CLASSIC + 1);
 
-    pub(super) const COUNT: usize = CLASSIC + FURTHER.len();
+    pub(super) const COUNT: usize = DEFINITIONS.len();
 
     /// Returns all levels.
     pub fn all() -> impl Iterator<Item = Self> + Clone {
@@ -154,23 +201,28 @@ impl ConsistencyLevel {
         self.0
     }
 
-    fn further(self) -> Option<&'static FurtherLevel> {
-        self.0.checked_sub(CLASSIC).map(|index| &FURTHER[index])
+    fn definition(self) -> &'static LevelDefinition {
+        &DEFINITIONS[self.0]
     }
 
     /// Returns the level's name, as printed and as read from the command line.
     pub fn name(self) -> &'static str {
-        self.further().map_or_else(|| self.base().name(), |further| further.name)
+        self.definition().name
     }
 
     /// Returns a description of the level in one line, with the source of its definition.
     pub fn description(self) -> &'static str {
-        self.further().map_or_else(|| self.base().description(), |further| further.description)
+        self.definition().description
     }
 
     /// Returns the [`IsolationLevel`] that this level is, or that it adds to.
     pub fn base(self) -> IsolationLevel {
-        self.further().map_or_else(|| IsolationLevel::ALL[self.0], |further| further.base)
+        self.definition().base
+    }
+
+    /// Returns the [`IsolationLevel`] that this level is. `None` if that enum does not have it.
+    pub(crate) fn isolation_level(self) -> Option<IsolationLevel> {
+        IsolationLevel::ALL.get(self.0).copied()
     }
 
     /// Returns true if every history of this level also has the level `weaker`, as far as checks rely on it. A level
@@ -180,40 +232,32 @@ impl ConsistencyLevel {
     }
 
     fn entails(self, weaker: Self) -> bool {
-        match weaker.further() {
-            Some(FurtherLevel { bracket: Some((proof, _)), .. }) => {
-                self == weaker || self.base().implies(*proof)
-            }
-            Some(strong) => self.base().implies(strong.base) && self.scope() >= strong.scope,
-            None => {
-                let is_causal = self.base() == SnapshotIsolation && self.scope() >= SessionOrder;
-                self.base().implies(weaker.base()) || (is_causal && Causal.implies(weaker.base()))
-            }
+        if let Some(bracket) = &weaker.definition().bracket {
+            return self == weaker || self.base().implies(bracket.proof);
         }
+        // Snapshots that keep session order are causal, which snapshot isolation alone is not.
+        let is_causal = self.base() == SnapshotIsolation && self.scope() >= SessionOrder;
+        let has_rules = self.base().implies(weaker.base()) || (is_causal && Causal.implies(weaker.base()));
+        has_rules && self.scope() >= weaker.scope()
     }
 
     /// Returns true if a history with this anomaly violates the level.
     pub fn forbids(self, anomaly: Anomaly) -> bool {
-        let bracket = self.further().and_then(|further| further.bracket);
+        let bracket = self.definition().bracket.as_ref();
         let weakest = anomaly.without_scope().forbidden_by();
         anomaly.scope() <= self.scope()
             && (weakest.iter().any(|weakest| self.implies((*weakest).into()))
-                || bracket.is_some_and(|(_, forbids)| forbids.contains(&anomaly)))
+                || bracket.is_some_and(|bracket| bracket.forbids.contains(&anomaly)))
     }
 
     /// Returns the kinds of edges that count in the cycles which the level forbids.
     pub(crate) fn scope(self) -> CycleScope {
-        match (self.further(), self.base()) {
-            (Some(further), _) => further.scope,
-            (None, StrictSerializable) => RealTimeOrder,
-            (None, StrongSessionSerializable) => SessionOrder,
-            (None, _) => Dependencies,
-        }
+        self.definition().scope
     }
 
     /// Returns the stronger level that proves a bracketed level. `None` for a level that is decided exactly.
     pub(crate) fn proven_by(self) -> Option<Self> {
-        self.further()?.bracket.map(|(proof, _)| proof.into())
+        self.definition().bracket.as_ref().map(|bracket| bracket.proof.into())
     }
 
     /// Returns serializability with the order of a scope.
@@ -282,5 +326,22 @@ impl Serialize for ConsistencyLevel {
 impl<'de> Deserialize<'de> for ConsistencyLevel {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_isolation_level_converts_to_its_row_of_the_table() {
+        for released in IsolationLevel::ALL {
+            let level = ConsistencyLevel::from(released);
+            assert_eq!((level.base(), level.isolation_level()), (released, Some(released)));
+            assert_eq!(serde_json::to_value(released).unwrap(), level.name());
+            for weaker in IsolationLevel::ALL {
+                assert_eq!(level.implies(weaker.into()), released.implies(weaker), "{released}, {weaker}");
+            }
+        }
     }
 }

@@ -66,7 +66,7 @@ impl LevelStatuses {
     /// Returns the strongest levels that hold or the weakest that are violated, among all of [`IsolationLevel`] and `also`.
     fn extremes(&self, status: LevelStatus, also: Option<ConsistencyLevel>) -> Vec<ConsistencyLevel> {
         let is_candidate =
-            |level: &ConsistencyLevel| ConsistencyLevel::from(level.base()) == *level || also == Some(*level);
+            |level: &ConsistencyLevel| level.isolation_level().is_some() || also == Some(*level);
         let all: Vec<ConsistencyLevel> = ConsistencyLevel::all()
             .filter(is_candidate)
             .filter(|level| self.status_of(*level) == status)

@@ -13,7 +13,7 @@ use super::tokenizer::Tokenizer;
 use crate::format::{FormatError, InvalidOperation, Recording};
 use crate::hash::HashSet;
 use crate::history::{Completion, History, OpId, Operation};
-use crate::isolation::IsolationLevel;
+use crate::isolation::{ConsistencyLevel, IsolationLevel};
 use crate::kv::{KvOp, KvRet, KvSpec};
 use crate::model::{JudgeOptions, ModelHistory};
 use crate::phrases::brief;
@@ -23,18 +23,18 @@ use crate::transactions::recorded::JudgedTransactions;
 use crate::transactions::{Datatype, MicroOperation, Transaction, TransactionHistory};
 use crate::value::Value;
 
-/// Reads a history that is judged at the level of the options.
-pub(super) fn read<'a>(
+/// Reads a history that is judged at a level below linearizability.
+pub(crate) fn read<'a>(
     recorded: &Recording<'a>,
     options: &JudgeOptions,
+    level: ConsistencyLevel,
 ) -> Result<ModelHistory<'a>, FormatError> {
     let history = key_value_history(recorded, options)?;
     let initial = options.initial.clone().unwrap_or_default();
     let spec = KvSpec { initial, ..spec_of(&history) };
-    let level = options.level;
-    let is_sequential = level == IsolationLevel::StrongSessionSerializable;
+    let is_sequential = level == IsolationLevel::StrongSessionSerializable.into();
     match single_steps(&spec, &history, is_sequential) {
-        Ok(history) => Ok(Arc::new(JudgedTransactions { history, level: level.into() })),
+        Ok(history) => Ok(Arc::new(JudgedTransactions::new(history, level, recorded))),
         Err(_) if is_sequential => Ok(sequential::judged(spec, history)),
         Err((id, cause)) => {
             let message = format!("the level {level} cannot be judged: {cause}");
