@@ -18,7 +18,7 @@ const LAYERS: [(&str, &[&str]); 10] = [
             "certificate ending kv",
             "verdict",
             "cycle spec",
-            "numbered",
+            "numbered operation_list",
             "check format phrases recheck search verify",
             "isolation render rounds shrink",
             "explain judged_history",

@@ -82,7 +82,20 @@ impl<O, R> Operation<O, R> {
     pub fn precedes(&self, other: &Self) -> bool {
         self.returned.is_some_and(|returned| returned < other.invoked)
     }
+
+    /// Returns the parts of the operation whose types do not depend on a specification.
+    pub(crate) fn outline(&self) -> Outline {
+        let completion = match self.completion {
+            Completion::Ok(_) => Completion::Ok(()),
+            Completion::Fail => Completion::Fail,
+            Completion::Info => Completion::Info,
+        };
+        Outline { process: self.process, op: (), invoked: self.invoked, returned: self.returned, completion }
+    }
 }
+
+/// The process, the stamps and the ending of an operation, without its arguments and its return value.
+pub(crate) type Outline = Operation<(), ()>;
 
 /// An operation with its id.
 pub type Indexed<'h, O, R> = (OpId, &'h Operation<O, R>);
@@ -312,6 +325,26 @@ impl<O, R> History<O, R> {
 
 fn add_to_partition<'h>(partitions: &mut Partitions<'h>, name: Option<Cow<'h, str>>, id: OpId) {
     partitions.entry(name.unwrap_or_default()).or_default().push(id);
+}
+
+/// Returns reduced operations without their ids.
+pub(crate) fn without_ids<O, R>(operations: &[Reduced<O, R>]) -> Vec<&Operation<O, R>> {
+    operations.iter().map(|(_, operation)| operation).collect()
+}
+
+/// Returns copies of the reduced operations for which `stays` returns true. It is compiled once for all reductions.
+#[inline(never)]
+pub(crate) fn retained<O: Clone, R: Clone>(
+    operations: &[Reduced<O, R>],
+    stays: &mut dyn FnMut(OpId, &Operation<O, R>) -> bool,
+) -> Vec<Reduced<O, R>> {
+    let mut left = Vec::new();
+    for (id, operation) in operations {
+        if stays(*id, operation) {
+            left.push((*id, operation.clone()));
+        }
+    }
+    left
 }
 
 /// Returns the id of the operation at an index.

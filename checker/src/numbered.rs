@@ -4,14 +4,11 @@
 //! and not again for every specification.
 
 use crate::hash::IndexSet;
-use crate::history::{Completion, Operation};
+use crate::history::{Operation, Outline};
 use crate::spec::{Call, Effect, Pruning, Spec, initial_state};
 
 /// Tables above this capacity are dropped after a partition instead of cleared.
 pub(crate) const KEPT_CAPACITY_MAX: usize = 1 << 14;
-
-/// The process, the stamps and the ending of an operation, without its arguments and its return value.
-pub(crate) type Outline = Operation<(), ()>;
 
 /// The way in which an operation uses the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,14 +108,7 @@ impl<S: Spec> NumberedOperations for TypedOperations<'_, '_, '_, '_, S> {
     }
 
     fn outline(&self, operation: u32) -> Outline {
-        let Operation { process, invoked, returned, ref completion, .. } =
-            *self.operations[operation as usize];
-        let completion = match completion {
-            Completion::Ok(_) => Completion::Ok(()),
-            Completion::Fail => Completion::Fail,
-            Completion::Info => Completion::Info,
-        };
-        Outline { process, op: (), invoked, returned, completion }
+        self.operations[operation as usize].outline()
     }
 
     fn access(&self, operation: u32) -> Access {

@@ -1,6 +1,7 @@
 //! The phrases that all explanations share: operations, precedence edges, and the steps of an argument.
 
 use crate::history::{Indexed, OpId, Operation, ProcessId};
+use crate::operation_list::OperationList;
 use crate::spec::Spec;
 use crate::verdict::{Edge, EdgeKind, Violation};
 
@@ -60,17 +61,17 @@ pub(crate) const IMPOSSIBLE: &str = "the history is impossible once ";
 
 /// Adds the step that a history is impossible since the return at `stamp`, if that is the return of one of the
 /// operations.
-pub(crate) fn impossible_since<S: Spec>(
-    spec: &S,
-    violation: &mut Violation,
-    operations: &[Indexed<'_, S::Op, S::Ret>],
-    stamp: u64,
-) {
-    let named = || operations.iter().filter(|(id, _)| violation.operations.binary_search(id).is_ok());
-    if let Some(last) = named().rfind(|(_, operation)| operation.returned == Some(stamp)) {
-        let words = by_of(spec, *last, named().map(|(_, operation)| *operation));
-        violation.steps.push(format!("{IMPOSSIBLE}{words} has returned, whatever follows"));
+pub(crate) fn impossible_since(violation: &mut Violation, operations: &dyn OperationList, stamp: u64) {
+    let named: Vec<usize> = violation.operations.iter().filter_map(|id| operations.position(*id)).collect();
+    let Some(last) = named.iter().rfind(|at| operations.outline(**at).returned == Some(stamp)) else {
+        return;
+    };
+    let by = |at: usize| by_process(&operations.describe(at), operations.outline(at).process);
+    let mut words = by(*last);
+    if named.iter().any(|at| at != last && by(*at) == words) {
+        words = format!("{} {words}", operations.id(*last));
     }
+    violation.steps.push(format!("{IMPOSSIBLE}{words} has returned, whatever follows"));
 }
 
 /// Describes an operation like [`by`], with its id if another of the operations has the same description.

@@ -5,12 +5,12 @@
 
 use crate::check::Check;
 use crate::hash::HashSet;
-use crate::history::{History, OpId, Operation};
+use crate::history::{History, OpId, Outline};
 use crate::linearizable::Linearizable;
 use crate::phrases::{asked_by, brief, by};
 use crate::sort::sorted;
 use crate::spec::Spec;
-use crate::verdict::{Bounds, CheckOutcome, Violation};
+use crate::verdict::{Bounds, CheckOutcome, LegalStep, Violation};
 
 /// The number of legal steps that an explanation shows.
 const STEPS_SHOWN: usize = 4;
@@ -26,38 +26,66 @@ pub(crate) fn check<S: Spec>(
     objection: Reason<'_, S>,
 ) -> CheckOutcome {
     let mut outcome = Linearizable.check(spec, history, bounds);
+    let objection = |order: &[LegalStep], stuck: OpId| {
+        let op = &history.get(stuck).op;
+        let mut state = spec.init_for(op);
+        for step in order {
+            let operation = history.get(step.operation);
+            if !spec.advance(&mut state, &operation.op, operation.ret()) {
+                return None;
+            }
+        }
+        objection(&state, op)
+    };
+    let operations = DescribedHistory {
+        outline: &|id| history.get(id).outline(),
+        by: &|id| by(spec, history.get(id)),
+        asked_by: &|id| asked_by(spec, history.get(id)),
+        objection: &objection,
+    };
+    explain_by_last_steps(&operations, &mut outcome);
+    outcome
+}
+
+/// The operations of a history without the types of its specification.
+struct DescribedHistory<'h> {
+    outline: &'h dyn Fn(OpId) -> Outline,
+    /// See [`by`].
+    by: &'h dyn Fn(OpId) -> String,
+    /// See [`asked_by`].
+    asked_by: &'h dyn Fn(OpId) -> String,
+    objection: Objection<'h>,
+}
+
+/// Returns the reason why an operation is not legal after an order, if the specification has one.
+type Objection<'h> = &'h dyn Fn(&[LegalStep], OpId) -> Option<String>;
+
+fn explain_by_last_steps(operations: &DescribedHistory<'_>, outcome: &mut CheckOutcome) {
     for violation in outcome.violations.iter_mut().filter(|violation| violation.kind == "not-linearizable") {
         // Without an order, several operations are those of a partition that is not explained.
         let is_explained = violation.steps.len() > 1 || violation.operations.len() == 1;
-        let Some(stuck) = stuck(history, violation).filter(|_| is_explained) else { continue };
+        let Some(stuck) = stuck(operations, violation).filter(|_| is_explained) else { continue };
         if violation.longest_order.len() > STEPS_SHOWN {
-            shorten(spec, history, violation, stuck);
+            shorten(operations, violation, stuck);
         }
-        let Operation { op, .. } = history.get(stuck);
-        let mut state = spec.init_for(op);
-        let is_replayed = violation.longest_order.iter().all(|step| {
-            let operation = history.get(step.operation);
-            spec.advance(&mut state, &operation.op, operation.ret())
-        });
-        if let Some(reason) = is_replayed.then(|| objection(&state, op)).flatten() {
+        if let Some(reason) = (operations.objection)(&violation.longest_order, stuck) {
             violation.message += &format!(": {}", brief(&reason));
         }
         violation.longest_order.drain(..violation.longest_order.len().saturating_sub(STEPS_SHOWN));
     }
-    outcome
 }
 
 /// Returns the operation of a violation that returns first among those that its longest order lacks.
-fn stuck<O, R>(history: &History<O, R>, violation: &Violation) -> Option<OpId> {
+fn stuck(operations: &DescribedHistory<'_>, violation: &Violation) -> Option<OpId> {
     let placed: HashSet<OpId> = violation.longest_order.iter().map(|step| step.operation).collect();
     let left = violation.operations.iter().filter(|id| !placed.contains(id));
-    left.filter_map(|id| Some((history.get(*id).returned?, *id))).min().map(|(_, id)| id)
+    left.filter_map(|id| Some(((operations.outline)(*id).returned?, *id))).min().map(|(_, id)| id)
 }
 
 /// Replaces the argument of a violation by the end of its longest order.
-fn shorten<S: Spec>(spec: &S, history: &History<S::Op, S::Ret>, violation: &mut Violation, stuck: OpId) {
+fn shorten(operations: &DescribedHistory<'_>, violation: &mut Violation, stuck: OpId) {
     let (hidden, shown) = violation.longest_order.split_at(violation.longest_order.len() - STEPS_SHOWN);
-    let words = |id: OpId| by(spec, history.get(id));
+    let words = operations.by;
     let (begin, end) = (brief(&hidden[hidden.len() - 1].state), brief(&shown[STEPS_SHOWN - 1].state));
     violation.message = format!(
         "no order is possible: {} does not fit when the state is {end}, where the longest legal order ends",
@@ -66,11 +94,12 @@ fn shorten<S: Spec>(spec: &S, history: &History<S::Op, S::Ret>, violation: &mut 
     violation.steps =
         vec![format!("after step {} of the longest legal order, the state is {begin}", hidden.len())];
     // The counterexample ends when the last operation returns, so it does not know the results of those in flight.
-    let step = |id: OpId, state: &str| match history.get(id) {
-        operation if operation.returned > history.get(stuck).returned => {
-            format!("{}, still in flight: the state is {}", asked_by(spec, operation), brief(state))
+    let step = |id: OpId, state: &str| {
+        if (operations.outline)(id).returned > (operations.outline)(stuck).returned {
+            format!("{}, still in flight: the state is {}", (operations.asked_by)(id), brief(state))
+        } else {
+            format!("{}: the state is {}", words(id), brief(state))
         }
-        _ => format!("{}: the state is {}", words(id), brief(state)),
     };
     violation.steps.extend(shown.iter().map(|shown| step(shown.operation, &shown.state)));
     violation.steps.push(format!("{} does not fit: the state is {end}", words(stuck)));

@@ -72,6 +72,11 @@ impl Violation {
 
 /// Renders a violation as text, see [`Violation::render`]. Calls `lane` for the parts of each operation.
 pub fn render(violation: &Violation, lane: impl Fn(OpId) -> Lane) -> String {
+    render_lanes(violation, &lane)
+}
+
+/// Does the work of [`render`], and is compiled once for all its callers.
+fn render_lanes(violation: &Violation, lane: &dyn Fn(OpId) -> Lane) -> String {
     let violation = &without_control_characters(violation);
     let escaped_lane = |id: &OpId| {
         let lane = lane(*id);

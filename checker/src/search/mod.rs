@@ -122,13 +122,6 @@ impl<'s, S: Spec> Search<'s, S> {
         self.numbered.steps
     }
 
-    /// Returns the stamp of the first return that no order reached, after a search found a partition illegal. It is a
-    /// guess at the return since which the partition is illegal. The true one may be later, because looking ahead
-    /// gives up early.
-    pub(crate) fn impossible_since(&self) -> u64 {
-        self.numbered.impossible_since
-    }
-
     /// Looks for a linearization of one partition, whose operations are in the order of their invocations. Failed
     /// operations and unobserved indeterminate ones are left out.
     pub fn decide(&mut self, operations: &[&Operation<S::Op, S::Ret>], bounds: &Bounds<'_>) -> Decision {
@@ -147,6 +140,27 @@ impl<'s, S: Spec> Search<'s, S> {
 }
 
 impl NumberedSearch {
+    /// See [`Search::decide`].
+    pub(crate) fn decide(
+        &mut self,
+        operations: &mut dyn NumberedOperations,
+        bounds: &Bounds<'_>,
+    ) -> Decision {
+        self.run(operations, bounds, Techniques::ALL, usize::MAX)
+    }
+
+    /// See [`Search::steps`].
+    pub(crate) fn steps(&self) -> u64 {
+        self.steps
+    }
+
+    /// Returns the stamp of the first return that no order reached, after a search found a partition illegal. It is a
+    /// guess at the return since which the partition is illegal. The true one may be later, because looking ahead
+    /// gives up early.
+    pub(crate) fn impossible_since(&self) -> u64 {
+        self.impossible_since
+    }
+
     /// See [`Search::longest_legal_order`].
     pub(crate) fn longest_legal_order(
         &mut self,

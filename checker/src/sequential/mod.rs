@@ -29,6 +29,7 @@ use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, LegalStep, PartitionOutcome, StopSignal, Verdict, Violation};
 
 use search::{SequentialOrder, SequentialSearch};
+use verify::UntypedHistory;
 
 /// The name of this check in a [`CheckOutcome`].
 const NAME: &str = "sequential";
@@ -66,7 +67,8 @@ pub(crate) fn check<S: Spec>(
     let known = if is_vacuous { Some(Vec::new()) } else { find_linearization(spec, history, bounds) };
     let stop = StopSignal::new(bounds);
     // Operations that touch may be in the wrong order in a linearization of several keys.
-    let known = known.filter(|order| verify::replay(spec, history, order, &stop).is_ok());
+    let known =
+        known.filter(|order| verify::replay(UntypedHistory::new(spec, history), order, &stop).is_ok());
     let partitions = || history.partitions(|op| spec.partition(op));
     let operations: Vec<_> = history.operations().iter().collect();
     conclude(&mut StateTable::new(spec).number(&operations), &partitions, known, is_vacuous, bounds)

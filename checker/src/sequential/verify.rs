@@ -3,50 +3,63 @@
 
 use crate::certificate::Proof;
 use crate::hash::{HashMap, HashSet};
-use crate::history::{Completion, History, OpId, ProcessId};
+use crate::history::{Completion, History, OpId, Outline, Partitions, ProcessId, op_id};
 use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, StopSignal, Verdict};
-use crate::verify::{NotProven, POSITIONS_MAX, follows_from_parts};
+use crate::verify::{NotProven, POSITIONS_MAX, Transitions, follows_from_parts, transitions};
 
 /// The largest product of the number of positions and the number of operations. It bounds time and memory.
 const PLACES_MAX: usize = 100_000_000;
 
-/// The states of all partitions that were used.
-#[derive(Debug)]
-struct PartitionStates<'s, S: Spec> {
-    spec: &'s S,
-    states: HashMap<String, S::State>,
+/// A history without the types of its specification.
+pub(super) struct UntypedHistory<'h> {
+    transitions: Box<dyn Transitions + 'h>,
+    operations: Vec<Outline>,
+    /// For each operation, the number of its partition.
+    partitions: Vec<usize>,
+    /// The first operation of each partition.
+    firsts: Vec<usize>,
+    /// For each operation, the one that its process had completed before it.
+    previous: Vec<Option<OpId>>,
 }
 
-impl<'s, S: Spec> PartitionStates<'s, S> {
-    fn new(spec: &'s S) -> Self {
-        Self { spec, states: HashMap::default() }
+impl<'h> UntypedHistory<'h> {
+    pub(super) fn new<S: Spec>(spec: &'h S, history: &'h History<S::Op, S::Ret>) -> Self {
+        let transitions = transitions(spec, history.operations().iter().collect());
+        Self::from_transitions(Box::new(transitions), &history.partitions(|op| spec.partition(op)))
     }
 
-    /// Returns the state of the partition to which an operation belongs.
-    fn of(&mut self, op: &S::Op) -> &mut S::State {
-        let partition = self.spec.partition(op).unwrap_or_default().into_owned();
-        self.states.entry(partition).or_insert_with(|| self.spec.init_for(op))
-    }
-}
-
-/// For each operation, the one that its process had completed before it.
-fn previous_completed<O, R>(history: &History<O, R>) -> Vec<Option<OpId>> {
-    let mut latest: HashMap<ProcessId, OpId> = HashMap::default();
-    let previous = history.iter().map(|(id, operation)| {
-        let before = latest.get(&operation.process).copied();
-        if operation.ret().is_some() {
-            latest.insert(operation.process, id);
+    fn from_transitions(transitions: Box<dyn Transitions + 'h>, names: &Partitions<'_>) -> Self {
+        let operations = transitions.outlines();
+        let (mut partitions, mut firsts) = (vec![0; operations.len()], Vec::new());
+        for ids in names.values() {
+            ids.iter().for_each(|id| partitions[id.index()] = firsts.len());
+            firsts.push(ids[0].index());
         }
-        before
-    });
-    previous.collect()
+        let mut latest: HashMap<ProcessId, OpId> = HashMap::default();
+        let mut previous = Vec::with_capacity(operations.len());
+        for (index, operation) in operations.iter().enumerate() {
+            previous.push(latest.get(&operation.process).copied());
+            if operation.ret().is_some() {
+                latest.insert(operation.process, op_id(index));
+            }
+        }
+        Self { transitions, operations, partitions, firsts, previous }
+    }
 }
 
 /// Verifies that the verdict on a history is proven by its certificate.
 pub(super) fn verify<S: Spec>(
     spec: &S,
     history: &History<S::Op, S::Ret>,
+    outcome: &CheckOutcome,
+    bounds: &Bounds<'_>,
+) -> Result<(), NotProven> {
+    verify_outcome(UntypedHistory::new(spec, history), outcome, bounds)
+}
+
+fn verify_outcome(
+    history: UntypedHistory<'_>,
     outcome: &CheckOutcome,
     bounds: &Bounds<'_>,
 ) -> Result<(), NotProven> {
@@ -58,83 +71,76 @@ pub(super) fn verify<S: Spec>(
     match (whole.verdict, whole.certificate.as_ref().map(|certificate| &certificate.proof)) {
         (Verdict::Unknown, _) => Ok(()),
         (_, None) => Err(NotProven::NoCertificates("a bound was reached before the proof was found")),
-        (Verdict::Valid | Verdict::Vacuous, Some(Proof::Order(order))) => replay(spec, history, order, &stop),
+        (Verdict::Valid | Verdict::Vacuous, Some(Proof::Order(order))) => replay(history, order, &stop),
         (Verdict::Invalid, Some(Proof::Reductions(reductions))) if reductions.is_empty() => {
-            try_all_orders(spec, history, &stop)
+            try_all_orders(history, &stop)
         }
         (verdict, Some(_)) => unsupported(Some(verdict)),
     }
 }
 
 /// Checks that an order is legal, keeps the order of each process, and has every completed operation once.
-pub(super) fn replay<S: Spec>(
-    spec: &S,
-    history: &History<S::Op, S::Ret>,
+pub(super) fn replay(
+    history: UntypedHistory<'_>,
     order: &[OpId],
     stop: &StopSignal<'_>,
 ) -> Result<(), NotProven> {
-    let previous = previous_completed(history);
-    let mut placed = vec![false; history.len()];
-    let mut states = PartitionStates::new(spec);
+    let UntypedHistory { mut transitions, operations, partitions, firsts, previous } = history;
+    let mut placed = vec![false; operations.len()];
+    for first in firsts {
+        transitions.begin_partition(first);
+    }
     for id in order {
         if stop.is_set_after(1) {
             return Err(NotProven::Stopped);
         }
-        let operation = history.operations().get(id.index()).ok_or(NotProven::Misplaced(*id))?;
+        let operation = operations.get(id.index()).ok_or(NotProven::Misplaced(*id))?;
         if operation.completion == Completion::Fail || std::mem::replace(&mut placed[id.index()], true) {
             return Err(NotProven::Misplaced(*id));
         }
         if let Some(before) = previous[id.index()].filter(|before| !placed[before.index()]) {
             return Err(NotProven::RealTime(before));
         }
-        let state = states.of(&operation.op);
-        if !spec.advance(state, &operation.op, operation.ret()) {
-            return Err(NotProven::Illegal { operation: *id, state: spec.describe_state(state) });
-        }
+        transitions
+            .advance(partitions[id.index()], id.index())
+            .map_err(|state| NotProven::Illegal { operation: *id, state })?;
     }
-    let missing = history.iter().find(|(id, operation)| operation.ret().is_some() && !placed[id.index()]);
-    missing.map_or(Ok(()), |(id, _)| Err(NotProven::Missing(id)))
+    let missing = (0..operations.len()).find(|at| operations[*at].ret().is_some() && !placed[*at]);
+    missing.map_or(Ok(()), |at| Err(NotProven::Missing(op_id(at))))
 }
 
 /// Checks that no order of the operations is legal and keeps the order of each process.
-fn try_all_orders<S: Spec>(
-    spec: &S,
-    history: &History<S::Op, S::Ret>,
-    stop: &StopSignal<'_>,
-) -> Result<(), NotProven> {
-    let previous = previous_completed(history);
-    let names = history.partitions(|op| spec.partition(op));
-    let mut partitions = vec![0; history.len()];
-    for (number, ids) in names.values().enumerate() {
-        ids.iter().for_each(|id| partitions[id.index()] = number);
-    }
-    let initial: Vec<S::State> = names.values().map(|ids| spec.init_for(&history.get(ids[0]).op)).collect();
-    let mut visited: HashSet<(Vec<bool>, Vec<S::State>)> = HashSet::default();
-    let mut open = vec![(vec![false; history.len()], initial)];
+fn try_all_orders(history: UntypedHistory<'_>, stop: &StopSignal<'_>) -> Result<(), NotProven> {
+    let UntypedHistory { mut transitions, operations, partitions, firsts, previous } = history;
+    let initial: Vec<usize> = firsts.iter().map(|first| transitions.initial_state(*first)).collect();
+    let mut visited: HashSet<(Vec<bool>, Vec<usize>)> = HashSet::default();
+    let mut open = vec![(vec![false; operations.len()], initial)];
     while let Some((placed, states)) = open.pop() {
-        if stop.is_set_after(history.len()) {
+        if stop.is_set_after(operations.len()) {
             return Err(NotProven::Stopped);
         }
-        let is_left = |id: OpId| !placed[id.index()];
-        if !history.iter().any(|(id, operation)| operation.ret().is_some() && is_left(id)) {
+        let left = || operations.iter().enumerate().filter(|(at, _)| !placed[*at]);
+        if !left().any(|(_, operation)| operation.ret().is_some()) {
             return Err(NotProven::Possible);
         }
-        for (id, operation) in history.iter().filter(|(id, _)| is_left(*id)) {
-            if operation.completion == Completion::Fail || previous[id.index()].is_some_and(is_left) {
+        for (at, operation) in left() {
+            if operation.completion == Completion::Fail
+                || previous[at].is_some_and(|before| !placed[before.index()])
+            {
                 continue;
             }
-            let partition = partitions[id.index()];
-            if let Some(next) = spec.step(&states[partition], &operation.op, operation.ret()) {
+            let partition = partitions[at];
+            if let Some(next) = transitions.step(states[partition], at) {
                 let (mut placed, mut states) = (placed.clone(), states.clone());
-                placed[id.index()] = true;
+                placed[at] = true;
                 states[partition] = next;
                 if visited.insert((placed.clone(), states.clone())) {
                     open.push((placed, states));
                 }
             }
         }
-        if visited.len() > POSITIONS_MAX || visited.len() * history.len() > PLACES_MAX {
-            return Err(NotProven::TooLarge { operations: history.len(), positions_max: POSITIONS_MAX });
+        if visited.len() > POSITIONS_MAX || visited.len() * operations.len() > PLACES_MAX {
+            return Err(NotProven::TooLarge { operations: operations.len(), positions_max: POSITIONS_MAX });
         }
     }
     Ok(())

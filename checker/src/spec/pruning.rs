@@ -5,7 +5,7 @@
 
 use super::Spec;
 use crate::certificate::Reduction;
-use crate::history::{OpId, Operation, Reduced};
+use crate::history::{OpId, Operation, Reduced, retained, without_ids};
 use crate::value::Value;
 
 /// An operation and its return value; `None` if the operation is indeterminate.
@@ -106,10 +106,6 @@ pub fn without_unobserved<S: Spec + ?Sized>(
     operations: &[Reduced<S::Op, S::Ret>],
     kept: &[OpId],
 ) -> Vec<Reduced<S::Op, S::Ret>> {
-    let bare: Vec<_> = operations.iter().map(|(_, operation)| operation).collect();
-    let mut unobserved = pruning.unobserved(&bare).into_iter();
-    let stays = |(id, _): &&Reduced<S::Op, S::Ret>| {
-        !unobserved.next().unwrap_or(false) || kept.binary_search(id).is_ok()
-    };
-    operations.iter().filter(stays).cloned().collect()
+    let mut unobserved = pruning.unobserved(&without_ids(operations)).into_iter();
+    retained(operations, &mut |id, _| !unobserved.next().unwrap_or(false) || kept.binary_search(&id).is_ok())
 }

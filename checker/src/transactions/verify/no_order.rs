@@ -10,7 +10,7 @@ use crate::history::{Completion, OpId, Operation, ProcessId};
 use crate::isolation::{ConsistencyLevel, CycleScope, IsolationLevel};
 use crate::spec::Spec;
 use crate::verdict::StopSignal;
-use crate::verify::{NotProven, ReducedOperation, try_all_orders};
+use crate::verify::{NotProven, ReducedOperation, refute};
 
 /// The largest number of values in all states that are tried. It bounds the memory.
 const VALUES_MAX: usize = 32_000_000;
@@ -62,7 +62,7 @@ pub(in super::super) fn no_order(
         operations.extend(parts.iter().map(|part| execution.operation(*id, *part)));
     }
     let positions_max = positions_max.min(VALUES_MAX / (steps.len() + kept.len()).max(1));
-    try_all_orders(&execution, &operations, positions_max, stop)
+    refute(&execution, &operations, positions_max, stop)
 }
 
 /// The part of a transaction that has one place in an order.

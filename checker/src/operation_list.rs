@@ -1,0 +1,58 @@
+//! The operations of a partition without their types, for code that shrinks and explains.
+//!
+//! That code is large and rarely runs, so it is compiled once, and not again for every specification.
+
+use crate::history::{Indexed, OpId, Outline};
+use crate::spec::Spec;
+
+/// Operations in the order of their invocations, which is that of their ids. Methods take an operation by its index.
+pub(crate) trait OperationList {
+    fn count(&self) -> usize;
+    fn id(&self, at: usize) -> OpId;
+    fn outline(&self, at: usize) -> Outline;
+    /// See [`Spec::describe`].
+    fn describe(&self, at: usize) -> String;
+
+    fn ids(&self) -> Vec<OpId> {
+        (0..self.count()).map(|at| self.id(at)).collect()
+    }
+
+    /// Returns the index of an operation. `None` if the list does not have it.
+    fn position(&self, id: OpId) -> Option<usize> {
+        let (mut low, mut high) = (0, self.count());
+        while low < high {
+            let middle = usize::midpoint(low, high);
+            if self.id(middle) < id {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        (low < self.count() && self.id(low) == id).then_some(low)
+    }
+}
+
+/// Operations with their ids and their specification.
+pub(crate) struct TypedList<'l, S: Spec> {
+    pub(crate) spec: &'l S,
+    pub(crate) operations: &'l [Indexed<'l, S::Op, S::Ret>],
+}
+
+impl<S: Spec> OperationList for TypedList<'_, S> {
+    fn count(&self) -> usize {
+        self.operations.len()
+    }
+
+    fn id(&self, at: usize) -> OpId {
+        self.operations[at].0
+    }
+
+    fn outline(&self, at: usize) -> Outline {
+        self.operations[at].1.outline()
+    }
+
+    fn describe(&self, at: usize) -> String {
+        let operation = self.operations[at].1;
+        self.spec.describe(&operation.op, operation.ret())
+    }
+}
