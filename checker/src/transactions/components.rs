@@ -1,11 +1,11 @@
 //! Finds the strongly connected components of a dependency graph with petgraph, whose traits are implemented on the compact graph.
 //!
 //! The algorithm is Kosaraju's. Petgraph also has Tarjan's, which needs no reversed edges, but that one recurses along paths, and
-//! a path may have millions of nodes.
+//! a path may have millions of nodes. Most nodes of a history are far from any cycle, so petgraph gets only those near one.
 
+use std::collections::VecDeque;
 use std::iter::{Copied, Zip};
 use std::mem;
-use std::ops::Range;
 use std::slice::Iter;
 
 use petgraph::Direction;
@@ -20,8 +20,19 @@ use crate::sort::SharedSort;
 /// Returns the strongly connected components of more than one node, over the edges whose labels are in the mask. The nodes of a
 /// component are in ascending order, and the components are in the order of their first nodes.
 pub(super) fn strongly_connected(graph: &DependencyGraph, mask: u16) -> Vec<Vec<u32>> {
-    let reversed = graph.reversed(mask);
-    let mut components = kosaraju_scc(&MaskedGraph { forward: graph, reversed: &reversed, mask });
+    let is_left_out = far_from_cycles(graph, mask);
+    let nodes: Vec<u32> = (0..graph.nodes()).filter(|node| !is_left_out[*node as usize]).collect();
+    if nodes.is_empty() {
+        return Vec::new();
+    }
+    let reversed = graph.reversed(&nodes, mask);
+    let mut components = kosaraju_scc(&MaskedGraph {
+        forward: graph,
+        reversed: &reversed,
+        mask,
+        nodes: &nodes,
+        is_left_out: &is_left_out,
+    });
     components.retain(|nodes| nodes.len() > 1);
     for nodes in &mut components {
         nodes.sort_unstable();
@@ -30,11 +41,49 @@ pub(super) fn strongly_connected(graph: &DependencyGraph, mask: u16) -> Vec<Vec<
     components
 }
 
-/// The edges of a graph whose labels are in a mask, in both directions.
+/// Marks nodes that lie on no cycle. Some others may lie on none either.
+///
+/// The nodes are sorted topologically. Where a cycle blocks that, the first node that is left is taken anyway, and its
+/// remaining edges lead backward in the order. A node on a cycle lies between the two ends of such an edge.
+fn far_from_cycles(graph: &DependencyGraph, mask: u16) -> Vec<bool> {
+    // For each node, the number of its edges from nodes that have no place yet; 0 once it was taken.
+    let mut waiting = graph.incoming(mask);
+    let mut ready: VecDeque<u32> = (0..graph.nodes()).filter(|node| waiting[*node as usize] == 0).collect();
+    let mut is_far = vec![false; waiting.len()];
+    // The number of backward edges that have begun and not ended.
+    let mut backward = 0;
+    for first in 0..=graph.nodes() {
+        while let Some(node) = ready.pop_front() {
+            is_far[node as usize] = backward == 0;
+            for (target, _) in graph.edges(node).filter(|(_, label)| label & mask != 0) {
+                match &mut waiting[target as usize] {
+                    0 => backward -= 1,
+                    left => {
+                        *left -= 1;
+                        if *left == 0 {
+                            ready.push_back(target);
+                        }
+                    }
+                }
+            }
+        }
+        if let Some(left) = waiting.get_mut(first as usize).filter(|left| **left > 0) {
+            backward += mem::take(left);
+            ready.push_back(first);
+        }
+    }
+    assert_eq!(backward, 0, "every node has its place");
+    is_far
+}
+
+/// Some nodes of a graph with the edges whose labels are in a mask, in both directions.
 struct MaskedGraph<'g> {
     forward: &'g DependencyGraph,
     reversed: &'g DependencyGraph,
     mask: u16,
+    nodes: &'g [u32],
+    /// For each node of the whole graph, true if it is not among `nodes`. It counts as visited, so no traversal enters it.
+    is_left_out: &'g [bool],
 }
 
 /// The nodes to which the edges of one node lead, if their labels are in a mask.
@@ -69,11 +118,11 @@ impl GraphBase for MaskedGraph<'_> {
     type NodeId = u32;
 }
 
-impl IntoNodeIdentifiers for &MaskedGraph<'_> {
-    type NodeIdentifiers = Range<u32>;
+impl<'g> IntoNodeIdentifiers for &MaskedGraph<'g> {
+    type NodeIdentifiers = Copied<Iter<'g, u32>>;
 
-    fn node_identifiers(self) -> Range<u32> {
-        0..self.forward.nodes()
+    fn node_identifiers(self) -> Self::NodeIdentifiers {
+        self.nodes.iter().copied()
     }
 }
 
@@ -88,6 +137,7 @@ impl<'g> IntoNeighbors for &MaskedGraph<'g> {
 impl<'g> IntoNeighborsDirected for &MaskedGraph<'g> {
     type NeighborsDirected = Neighbors<'g>;
 
+    #[inline]
     fn neighbors_directed(self, node: u32, direction: Direction) -> Neighbors<'g> {
         let graph = match direction {
             Direction::Outgoing => self.forward,
@@ -102,13 +152,13 @@ impl Visitable for MaskedGraph<'_> {
     type Map = VisitedNodes;
 
     fn reset_map(&self, visited: &mut VisitedNodes) {
-        visited.0.fill(false);
+        visited.0.copy_from_slice(self.is_left_out);
     }
 
     fn visit_map(&self) -> VisitedNodes {
         #[cfg(test)]
         tests::TRAVERSALS.set(tests::TRAVERSALS.get() + 1);
-        VisitedNodes(vec![false; self.forward.nodes() as usize])
+        VisitedNodes(self.is_left_out.to_vec())
     }
 }
 
@@ -145,6 +195,16 @@ mod tests {
             assert_eq!((violations[0].kind.as_str(), violations[0].edges.len()), ("G1c", 2));
             assert!(TRAVERSALS.get() > 0, "the cycle at {level} was found without petgraph");
         }
+    }
+
+    #[test]
+    fn the_nodes_between_two_cycles_are_left_out() {
+        let mut edges = EdgeList::default();
+        for (from, to) in (0..7).map(|node| (node, node + 1)).chain([(2, 1), (6, 5)]) {
+            edges.push(from, to, label::WW);
+        }
+        let is_far = far_from_cycles(&DependencyGraph::new(8, &edges), label::WW);
+        assert_eq!(is_far, [true, false, false, true, true, false, false, true]);
     }
 
     #[test]

@@ -81,12 +81,14 @@ impl DependencyGraph {
         Self { offsets, targets, labels }
     }
 
-    /// Returns the graph of the edges whose labels are in the mask, each in the opposite direction.
-    pub(super) fn reversed(&self, mask: u16) -> Self {
+    /// Returns the graph of the edges that leave some nodes and whose labels are in the mask, each in the opposite direction.
+    pub(super) fn reversed(&self, nodes: &[u32], mask: u16) -> Self {
         // The offset of a node begins at the end of its row, and moves to the start as the row is filled.
         let mut offsets = vec![0u32; self.offsets.len()];
-        for (target, label) in self.targets.iter().zip(&self.labels) {
-            offsets[*target as usize] += u32::from(label & mask != 0);
+        for from in nodes {
+            for (to, label) in self.edges(*from) {
+                offsets[to as usize] += u32::from(label & mask != 0);
+            }
         }
         let mut count = 0;
         for offset in &mut offsets {
@@ -94,11 +96,11 @@ impl DependencyGraph {
             *offset = count;
         }
         let (mut targets, mut labels) = (vec![0u32; count as usize], vec![0u16; count as usize]);
-        for from in 0..self.nodes() {
-            for (to, label) in self.edges(from).filter(|(_, label)| label & mask != 0) {
+        for from in nodes {
+            for (to, label) in self.edges(*from).filter(|(_, label)| label & mask != 0) {
                 let at = &mut offsets[to as usize];
                 *at -= 1;
-                (targets[*at as usize], labels[*at as usize]) = (from, label);
+                (targets[*at as usize], labels[*at as usize]) = (*from, label);
             }
         }
         Self { offsets, targets, labels }
@@ -147,18 +149,25 @@ impl DependencyGraph {
     }
 
     /// Returns the edges of a node, each as its target and its label.
+    #[inline]
     pub(super) fn edges(&self, node: u32) -> impl Iterator<Item = (u32, u16)> + '_ {
         self.targets(node).iter().copied().zip(self.labels(node).iter().copied())
+    }
+
+    /// Returns for each node the number of edges that lead to it and whose labels are in the mask.
+    pub(super) fn incoming(&self, mask: u16) -> Vec<u32> {
+        let mut incoming = vec![0u32; self.nodes() as usize];
+        for (target, label) in self.targets.iter().zip(&self.labels) {
+            incoming[*target as usize] += u32::from(label & mask != 0);
+        }
+        incoming
     }
 
     /// Returns a topological order of the nodes, over the edges whose labels are in the mask (Kahn 1962). Nodes on
     /// cycles, and nodes that a cycle leads to, are missing.
     pub(super) fn topological_order(&self, mask: u16) -> Vec<u32> {
         let nodes = self.nodes();
-        let mut incoming = vec![0u32; nodes as usize];
-        for (target, label) in self.targets.iter().zip(&self.labels) {
-            incoming[*target as usize] += u32::from(label & mask != 0);
-        }
+        let mut incoming = self.incoming(mask);
         let mut order = Vec::with_capacity(nodes as usize);
         order.extend((0..nodes).filter(|node| incoming[*node as usize] == 0));
         let mut at = 0;
