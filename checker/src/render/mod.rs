@@ -1,11 +1,13 @@
 //! Renders a violation as text: a drawing of its operations, then the argument, in which they are called A, B, C.
 //!
 //! The text has at most [`WIDTH`] columns. It contains nothing that the violation does not. Operations are in the
-//! order of their invocations. The drawing shows the order of events, not their times.
+//! order of their invocations. The drawing shows the order of events, not their times. [`PrecedenceGraph`] has the same
+//! operations as a graph.
 
 mod differences;
 mod lanes;
 mod letters;
+mod precedence;
 
 use crate::hash::HashMap;
 use crate::history::{Completion, History, OpId, Operation, ProcessId};
@@ -14,6 +16,7 @@ use crate::spec::Spec;
 use crate::verdict::{Edge, EdgeKind, Violation};
 
 use letters::Letters;
+pub use precedence::PrecedenceGraph;
 
 /// The largest width of a rendering in columns.
 pub const WIDTH: usize = 100;
@@ -69,6 +72,11 @@ impl Violation {
 
 /// Renders a violation as text, see [`Violation::render`]. Calls `lane` for the parts of each operation.
 pub fn render(violation: &Violation, lane: impl Fn(OpId) -> Lane) -> String {
+    render_lanes(violation, &lane)
+}
+
+/// Does the work of [`render`], and is compiled once for all its callers.
+fn render_lanes(violation: &Violation, lane: &dyn Fn(OpId) -> Lane) -> String {
     let violation = &without_control_characters(violation);
     let escaped_lane = |id: &OpId| {
         let lane = lane(*id);
