@@ -16,8 +16,11 @@ pub mod decide;
 pub mod key_value;
 pub mod log;
 mod lost_writes;
+#[cfg(feature = "maelstrom")]
 pub mod maelstrom;
 pub mod mutex;
+#[doc(hidden)]
+pub mod network_shape;
 mod none;
 #[doc(hidden)]
 pub mod planted_transactions;
@@ -42,6 +45,7 @@ pub use custom::{CustomWorkload, custom};
 pub use decide::Decide;
 pub use key_value::{Flavour, KeyValue, append, get_put, kv, register};
 pub use log::{LogWorkload, log};
+#[cfg(feature = "maelstrom")]
 pub use maelstrom::{MaelstromTest, MaelstromWorkload};
 pub use mutex::{MutexWorkload, mutex};
 pub use none::{NoWorkload, none};

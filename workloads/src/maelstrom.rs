@@ -7,7 +7,6 @@
 
 mod checks;
 mod kafka;
-mod network;
 mod pace;
 mod test;
 
@@ -26,7 +25,7 @@ use crate::script::{Keys, drawn_scripts, element, weighted};
 use crate::workload::{ClientScript, Encoded, IssueContext, ScriptSize, ScriptedStep, Workload};
 
 #[doc(hidden)]
-pub use network::{Latency, Topology};
+pub use crate::network_shape::{Latency, Topology};
 #[doc(hidden)]
 pub use pace::Pace;
 pub use test::MaelstromTest;

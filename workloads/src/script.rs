@@ -124,6 +124,7 @@ impl Keys {
     }
 
     /// Returns the numbers of all keys in use.
+    #[cfg(feature = "maelstrom")]
     pub(crate) fn numbers(self, now_ms: u64) -> impl Iterator<Item = u64> {
         (0..self.0).map(move |slot| self.number(slot, now_ms))
     }

@@ -65,7 +65,10 @@ impl Topic {
         match self {
             Self::Modes => MODES.iter().map(|(_, name, about)| (*name, *about)).collect(),
             Self::Workloads => built_in_workloads().iter().map(|(_, name, about)| (*name, *about)).collect(),
-            Self::Faults => nemesis::list(),
+            Self::Faults => {
+                let of_servers = ServerFault::one_of_each().map(|fault| (fault.name(), fault.summary()));
+                nemesis::list().into_iter().chain(of_servers).collect()
+            }
             Self::Bugs => Bug::ALL.iter().map(|bug| (bug.name(), bug.summary())).collect(),
             Self::Models => Model::all().iter().map(|model| (model.name(), model.description())).collect(),
             Self::Formats => Format::ALL.iter().map(|format| (format.name(), format.description())).collect(),

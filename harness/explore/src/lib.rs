@@ -18,6 +18,7 @@
 #![forbid(unsafe_code)]
 
 mod allowed;
+#[cfg(feature = "built-in")]
 mod built_in;
 mod dead_messages;
 mod differences;
@@ -35,6 +36,7 @@ mod trail;
 mod walk;
 
 pub use allowed::{Allowed, Object};
+#[cfg(feature = "built-in")]
 pub use built_in::{ClusterExplorer, ClusterFact, ClusterSettings, ClusterStart, Goal, OPEN_OPERATIONS_MAX};
 pub use explorer::{Action, Counterexample, Explorer};
 pub use hosted::{

@@ -13,11 +13,13 @@ impl Invocation {
     }
 
     /// Returns the invocation of programs that these options of squall name.
+    #[cfg(feature = "programs")]
     pub(crate) fn by_options(options: String) -> Self {
         Self(Some(OwnSystem::Programs(options)))
     }
 
     /// Returns the test or the options that name the system, if it needs a name.
+    #[cfg(feature = "programs")]
     pub(crate) fn own_system(&self) -> Option<&OwnSystem> {
         self.0.as_ref()
     }

@@ -12,27 +12,38 @@ pub mod determinism;
 #[doc(hidden)]
 pub mod experiment;
 pub mod explore;
+#[cfg(feature = "programs")]
 #[doc(hidden)]
 pub mod figures;
+#[cfg(feature = "soaks")]
 #[doc(hidden)]
 pub mod guided;
 #[doc(hidden)]
 pub mod invocation;
+#[cfg(feature = "programs")]
 #[doc(hidden)]
 pub mod model_program;
+#[cfg(feature = "soaks")]
 #[doc(hidden)]
 pub mod mutants;
 #[doc(hidden)]
 pub mod pipeline;
+#[cfg(feature = "programs")]
 pub mod programs;
 pub mod replay;
 #[doc(hidden)]
 pub mod report;
 #[doc(hidden)]
+pub mod seed_text;
+#[doc(hidden)]
 pub mod shrink;
+#[cfg(feature = "soaks")]
 #[doc(hidden)]
 pub mod soak;
 #[doc(hidden)]
 pub mod store;
 #[doc(hidden)]
 pub mod story;
+
+#[doc(hidden)]
+pub mod workers;

@@ -39,6 +39,7 @@ pub mod nemesis {
     }
 }
 
+#[cfg(feature = "built-in")]
 pub mod node {
     pub use crate::built_in::{AfterReply as Next, RequestMapping as Served};
     pub use squall_engine::built_in::*;
@@ -55,10 +56,10 @@ pub mod sim {
 }
 
 pub mod trial {
-    pub use crate::soak::parse_seed;
     pub use crate::trial::{InvalidPlan as Unfit, RunPhase as Phase, SystemUnderTest as Subject};
     pub use crate::{Trial, trial};
     pub use squall_engine::trial::*;
+    pub use squall_pipeline::seed_text::parse_seed;
     #[deprecated(note = "renamed to `RunOptions`")]
     pub type Manner = crate::trial::RunOptions;
     #[deprecated(note = "renamed to `RunConfig`")]

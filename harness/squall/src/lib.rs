@@ -187,16 +187,23 @@ pub mod prelude;
 #[doc(hidden)]
 pub mod testing;
 
+#[cfg(feature = "cli")]
 #[doc(hidden)]
 pub use squall_cli as cli;
+#[cfg(feature = "programs")]
+pub use squall_pipeline::programs;
 #[doc(hidden)]
-pub use squall_pipeline::{determinism, experiment, guided, mutants, report, shrink, soak, store, story};
-pub use squall_pipeline::{explore, programs, replay};
+pub use squall_pipeline::{determinism, experiment, report, shrink, store, story};
+pub use squall_pipeline::{explore, replay};
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub use squall_pipeline::{guided, mutants, soak};
 
 pub use squall_checker as checker;
 pub use squall_host as host;
 pub use squall_workloads as workloads;
 
+#[cfg(feature = "built-in")]
 pub use squall_engine::built_in::{paxos, primary_backup, sharded, single};
 pub use squall_engine::driven;
 pub use squall_engine::driven::{DrivenNode, driven};
@@ -208,5 +215,8 @@ pub use testing::{Trial, trial};
 // These are the engine's modules `nemesis`, `sim` and `trial`, and `built_in` under its released name `node`.
 #[doc(hidden)]
 pub use compat::*;
+#[cfg(feature = "built-in")]
 #[doc(hidden)]
-pub use squall_engine::{built_in, rand, system};
+pub use squall_engine::built_in;
+#[doc(hidden)]
+pub use squall_engine::{rand, system};

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use squall_model::node::{Micros, NodeId};
-use squall_workloads::{Decide, Workload, maelstrom};
+use squall_workloads::{Decide, Workload, network_shape};
 
 use crate::sim::{Latency, ServerMachines, World, WorldConfig};
 use crate::trial::RunningCluster;
@@ -26,7 +26,7 @@ pub struct Driven<N: DrivenNode> {
     nodes: u32,
     tick: Micros,
     has_ordered_links: bool,
-    server_latency: Option<maelstrom::Latency>,
+    server_latency: Option<network_shape::Latency>,
     service: Service,
     machines: Option<Arc<dyn ServerMachines>>,
     start: StartNode<N>,
@@ -82,7 +82,7 @@ impl<N: DrivenNode> Driven<N> {
     /// Sets the latency between two nodes. `None` leaves that of the plan, which clients keep in any case.
     #[doc(hidden)]
     #[must_use]
-    pub fn server_latency(self, server_latency: Option<maelstrom::Latency>) -> Self {
+    pub fn server_latency(self, server_latency: Option<network_shape::Latency>) -> Self {
         Self { server_latency, ..self }
     }
 

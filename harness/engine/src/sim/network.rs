@@ -5,7 +5,7 @@
 //! number within that millisecond): without one message, the others arrive as before.
 
 use squall_workloads::decide::{Decide, Draw};
-use squall_workloads::maelstrom;
+use squall_workloads::network_shape;
 
 use crate::nemesis::{Endpoint, FaultId, LinkEffect};
 
@@ -109,7 +109,7 @@ pub(crate) struct Network {
     links: Vec<Link>,
     latency: Latency,
     /// The latency between two servers, if it is another one than that of clients.
-    pub(crate) server_latency: Option<maelstrom::Latency>,
+    pub(crate) server_latency: Option<network_shape::Latency>,
 }
 
 impl Network {

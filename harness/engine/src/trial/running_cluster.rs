@@ -72,6 +72,7 @@ impl<C: ClientOfServers> RunningCluster<C> {
     }
 
     /// Returns the number of servers.
+    #[cfg(feature = "built-in")]
     pub(crate) fn servers(&self) -> usize {
         self.names.len()
     }

@@ -11,9 +11,12 @@ mod system;
 
 use std::ops::RangeInclusive;
 
+#[cfg(feature = "built-in")]
 use squall_model::explored::Explored;
 use squall_model::node::{Micros, Node, NodeId};
-use squall_model::running::{Envelope, RunningNode};
+use squall_model::running::Envelope;
+#[cfg(feature = "built-in")]
+use squall_model::running::RunningNode;
 use squall_model::vec_map::{VecMap, VecSet};
 
 use crate::model::{Choice, Input, Model, Start, Step};
@@ -93,6 +96,7 @@ impl<T: System> Hosted<T> {
     }
 
     /// Lets schedules begin with servers and clients that are running. A client with an armed timer waits for an answer.
+    #[cfg(feature = "built-in")]
     pub(crate) fn resume(
         system: T,
         faults: FaultKinds,
@@ -127,6 +131,7 @@ impl<T: System> Hosted<T> {
     }
 
     /// Sets the messages that were sent before the first world. They are under way, or lost.
+    #[cfg(feature = "built-in")]
     pub(crate) fn with_messages(mut self, messages: Vec<Envelope<MessageOf<T>>>, are_lost: bool) -> Self {
         *if are_lost { &mut self.lost } else { &mut self.start.messages } = messages;
         self

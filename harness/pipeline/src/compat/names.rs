@@ -9,6 +9,7 @@ pub(crate) mod in_determinism {
     pub use crate::determinism::rerun as again;
 }
 
+#[cfg(feature = "soaks")]
 pub(crate) mod in_guided {
     #[deprecated(note = "renamed to `GuidedSearch`")]
     pub type Guided = crate::guided::GuidedSearch;
@@ -35,6 +36,7 @@ pub(crate) mod in_shrink {
     pub type Size = crate::shrink::PlanSize;
 }
 
+#[cfg(feature = "soaks")]
 pub(crate) mod in_soak {
     pub use crate::experiment::{
         ClusterWorkload, Experiment, ExperimentError, MODES, PlanText, SCENARIOS, Scenario, UnknownName,
@@ -74,15 +76,22 @@ pub(crate) mod in_soak {
 }
 
 pub(crate) mod in_store {
-    pub use crate::report::{history_page, report_data, report_page};
+    #[cfg(feature = "formats")]
+    pub use crate::report::history_page;
+    pub use crate::report::{report_data, report_page};
+    #[cfg(feature = "soaks")]
     pub use crate::store::RemoteError as DepotError;
     pub use squall_engine::trial::record::{FaultCounts, RunLine, SCHEMA, ViolationLine};
+    #[cfg(feature = "soaks")]
     #[deprecated(note = "renamed to `RemoteStore`")]
     pub type Depot = crate::store::RemoteStore;
+    #[cfg(feature = "soaks")]
     #[deprecated(note = "renamed to `SoakUpload`")]
     pub type SoakCopy = crate::store::SoakUpload;
+    #[cfg(feature = "soaks")]
     #[deprecated(note = "renamed to `DownloadedSoaks`")]
     pub type Fetched = crate::store::DownloadedSoaks;
+    #[cfg(feature = "soaks")]
     #[deprecated(note = "renamed to `MergedFolder`")]
     pub type MergedSoak = crate::store::MergedFolder;
 }

@@ -120,6 +120,7 @@ impl TestedSystem {
     }
 
     /// Returns this system as one whose programs run in real time, or not.
+    #[cfg(feature = "programs")]
     pub(crate) fn in_real_time(self, is_in_real_time: bool) -> Self {
         Self { is_in_real_time, ..self }
     }

@@ -10,7 +10,8 @@ use squall_explore::Story;
 
 use crate::clocks::{thread_cpu_time, thread_cpu_us_since};
 
-use super::{ExploreSettings, Exploring, Origin, OriginError, SmallCluster};
+use super::search::Exploring;
+use super::{ExploreSettings, Origin, OriginError, SmallCluster};
 
 /// A cluster that takes part in every hunt.
 struct Setup {

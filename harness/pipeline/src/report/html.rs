@@ -5,13 +5,12 @@
 
 use std::io::Write as _;
 
-use askama::Template;
 use base64::Engine as _;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use hmac_sha256::Hash;
 use serde::Serialize;
-use squall_checker::{Verdict, Violation};
+use squall_checker::Violation;
 
 use squall_engine::trial::Story;
 
@@ -42,22 +41,35 @@ const SCRIPT: &str = concat!(
     include_str!("page/report.js"),
 );
 
-#[derive(Template)]
-#[template(path = "report.html", config = "src/report/askama.toml")]
-struct ReportPage<'a> {
-    verdict: Verdict,
-    script_hash: &'a str,
-    style_hash: &'a str,
-    style: &'a str,
-    script: &'a str,
-    data: &'a str,
-    /// True if the page explains a violation.
-    has_violation: bool,
-    has_operations: bool,
-    /// True if the page says how the failure came about.
-    has_story: bool,
-    has_picture: bool,
-    figures: Option<String>,
+/// A part of the page that only some reports have.
+struct Section<'a> {
+    /// The anchors in the section, each with the text of its link.
+    links: &'a [(&'a str, &'a str)],
+    markup: &'a str,
+}
+
+/// Returns the sections for which a report has data. `figures` is the markup of the graded figures.
+fn sections<'a>(data: &ReportData, figures: Option<&'a str>) -> Vec<Section<'a>> {
+    let story = Section { links: &[("story", "How it came about")], markup: include_str!("page/story.html") };
+    let picture =
+        Section { links: &[("happened", "What happened")], markup: include_str!("page/picture.html") };
+    let why = Section { links: &[("why", "Why it is wrong")], markup: include_str!("page/why.html") };
+    let operations = Section {
+        links: &[
+            ("timeline", "Timeline"),
+            ("operations", "Operations"),
+            ("latency", "Latency and throughput"),
+        ],
+        markup: include_str!("page/operations.html"),
+    };
+    let all = [
+        data.story.is_some().then_some(story),
+        data.picture.is_some().then_some(picture),
+        (!data.violations.is_empty()).then_some(why),
+        (!data.operations.is_empty()).then_some(operations),
+        figures.map(|markup| Section { links: &[("figures", "Graded figures")], markup }),
+    ];
+    all.into_iter().flatten().collect()
 }
 
 /// The JSON data that the page embeds: a [`ReportData`] with its large parts packed.
@@ -147,20 +159,22 @@ pub(super) fn render_with_figures(data: &ReportData, figures: Option<String>) ->
         statistics: &data.statistics,
     };
     let style = [STYLE, include_str!("page/picture.css")].concat();
-    let page = ReportPage {
-        verdict: data.meta.verdict,
-        script_hash: &hash(SCRIPT),
-        style_hash: &hash(&style),
-        style: &style,
-        script: SCRIPT,
-        data: &json_block(&embedded),
-        has_violation: !data.violations.is_empty(),
-        has_operations: !data.operations.is_empty(),
-        has_story: data.story.is_some(),
-        has_picture: data.picture.is_some(),
-        figures,
-    };
-    page.render().expect("a template writes to memory")
+    let sections = sections(data, figures.as_deref());
+    let link = |(anchor, text): &(&str, &str)| format!("    <a href=\"#{anchor}\">{text}</a>\n");
+    // Every trial links this page, so it needs no template engine. Nothing here is a user's text but `data`, which is escaped.
+    let page = format!(
+        include_str!("page/report.html"),
+        verdict = data.meta.verdict,
+        script_hash = hash(SCRIPT),
+        style_hash = hash(&style),
+        style = style,
+        script = SCRIPT,
+        data = json_block(&embedded),
+        links = sections.iter().flat_map(|section| section.links).map(link).collect::<String>(),
+        sections =
+            sections.iter().map(|section| format!("{}\n", section.markup.trim_end())).collect::<String>()
+    );
+    page.trim_end().into()
 }
 
 /// Returns the page of a run with a link to its shrunk run. The run is stored first, so that nothing is lost if shrinking is killed.

@@ -3,25 +3,34 @@
 //! [`render`] is a pure function of [`ReportData`]: the same data gives the same bytes. Values of a run reach the page only
 //! as JSON data, and from there as text, never as markup. The caller writes the files.
 
+#[cfg(feature = "soaks")]
 mod bugs;
 mod columns;
 pub mod data;
+#[cfg(feature = "programs")]
 mod figures;
 mod heading;
+#[cfg(feature = "formats")]
 mod history_data;
 mod html;
+#[cfg(feature = "soaks")]
 mod mutants;
 mod perfetto;
 mod picture;
+#[cfg(feature = "formats")]
 mod recorded_faults;
 mod run_data;
+#[cfg(feature = "soaks")]
 pub mod soak;
 
 pub use crate::compat::runs::{report_data, report_page};
+#[cfg(feature = "soaks")]
 pub use bugs::bugs_page;
 pub use data::ReportData;
+#[cfg(feature = "formats")]
 pub use history_data::history_page;
 pub use html::{link_to_shrunk_run, render};
+#[cfg(feature = "soaks")]
 pub use mutants::mutants_page;
 pub use perfetto::perfetto;
 pub use run_data::{Shrinking, page_data, run_page};

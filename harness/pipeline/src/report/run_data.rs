@@ -8,7 +8,6 @@ use serde_json::Value;
 use squall_checker::{OpId, ProcessId, Violation};
 use squall_model::breach::breach_name;
 
-use crate::figures::figures;
 use crate::shrink::PlanSize;
 use crate::story::{attempts, fault_in_words, shown_detail, with_clients};
 use squall_engine::facts::ServerEvent;
@@ -21,7 +20,7 @@ use super::data::{
     CheckSummary, FaultSpan, MessageCount, Meta, NodeMark, OperationOutcome, PhaseSpan, ReportData,
     ReportOperation, ReportTime, SCHEMA, Statistics,
 };
-use super::figures::section;
+
 use super::html::render_with_figures;
 use super::picture::picture;
 
@@ -52,7 +51,11 @@ pub fn run_page(
         Shrinking::Original => data.meta.has_shrunk_run = true,
         Shrinking::Result(size) => data.meta.shrunk_from = Some(size),
     }
-    let figures = figures(&plan.config, outcome).map(|figures| section(&figures, outcome));
+    #[cfg(feature = "programs")]
+    let figures = crate::figures::figures(&plan.config, outcome)
+        .map(|figures| super::figures::section(&figures, outcome));
+    #[cfg(not(feature = "programs"))]
+    let figures = None;
     render_with_figures(&data, figures)
 }
 

@@ -20,7 +20,6 @@ mod seed_line;
 mod seeds;
 mod speed;
 mod statistics;
-mod workers;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,6 +29,10 @@ use crate::story::find_story;
 use squall_engine::trial::record::RunLine;
 use squall_engine::trial::{RunResult, RunSpec};
 
+pub use crate::seed_text::{parse_seed, parse_seeds};
+pub use crate::workers::{
+    JOBS_MAX, in_parallel, in_parallel_until, map_in_parallel, panic_message, processors,
+};
 pub use campaign::{ALL, Campaign, CampaignExperiment};
 pub use config::SoakConfig;
 pub use coverage::CoverageTable;
@@ -42,11 +45,9 @@ pub use merge::{common_config, config_of, merge_for};
 pub use reached_events::ReachedEvents;
 pub use recovery::RecoveryLine;
 pub use seed_line::SeedLine;
-pub use seeds::parse_seeds;
-pub use seeds::{FinishedSeeds, Seeds, Shard, parse_seed};
+pub use seeds::{FinishedSeeds, Seeds, Shard};
 pub use speed::{SimulatorSpeed, SimulatorsDiffer, measure_simulators};
 pub use statistics::{ConfigurationLine, FailureLine, SoakSummary, SoakTally, VerdictCounts};
-pub use workers::{in_parallel, in_parallel_until, map_in_parallel, panic_message};
 
 #[doc(hidden)]
 pub use crate::compat::names::in_soak::*;
@@ -54,14 +55,6 @@ pub use crate::compat::names::in_soak::*;
 pub use crate::compat::soaks::{SeedReport, run_seeds};
 #[doc(hidden)]
 pub use crate::experiment::ClusterPlan;
-
-/// The largest number of worker threads that a command accepts.
-pub const JOBS_MAX: usize = 256;
-
-/// Returns the number of threads that this machine can run at the same time.
-pub fn processors() -> usize {
-    std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get).min(JOBS_MAX)
-}
 
 /// The seeds of a soak, their experiments, and the number of threads.
 #[derive(Debug)]

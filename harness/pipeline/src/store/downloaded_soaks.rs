@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::Store;
-use super::error::RemoteError;
+use super::remote_error::RemoteError;
 use super::remote_store::RemoteStore;
 use super::unfinished::Unfinished;
 

@@ -120,3 +120,17 @@ pub(super) fn sync_folder(path: &Path) -> Result<(), StoreError> {
 pub(super) fn sync_folder(_path: &Path) -> Result<(), StoreError> {
     Ok(())
 }
+
+/// Lists the folders directly below a folder, in the order of their names. Links are left out.
+pub(super) fn folders(parent: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    let refused = || StoreError::refused("list", parent);
+    let mut found = Vec::new();
+    for entry in fs::read_dir(parent).map_err(refused())? {
+        let entry = entry.map_err(refused())?;
+        if entry.file_type().map_err(refused())?.is_dir() {
+            found.push(entry.path());
+        }
+    }
+    found.sort();
+    Ok(found)
+}

@@ -5,18 +5,27 @@
 
 mod below;
 mod build;
+#[cfg(feature = "soaks")]
 mod downloaded_soaks;
 mod error;
 mod files;
+#[cfg(feature = "soaks")]
 mod lines;
+#[cfg(feature = "soaks")]
 mod merged_folder;
 #[cfg(feature = "object-store")]
 mod object_store_client;
 mod plan_file;
 mod recording;
+#[cfg(feature = "soaks")]
+mod remote_error;
+#[cfg(feature = "soaks")]
 mod remote_store;
 mod run_folder;
+#[cfg(feature = "soaks")]
 mod soak_folder;
+#[cfg(feature = "soaks")]
+mod soaks;
 mod sources;
 mod unfinished;
 
@@ -27,18 +36,24 @@ use std::path::{Path, PathBuf};
 pub use below::below;
 pub use build::build_id;
 pub use build::{files_id, have_other_files};
+#[cfg(feature = "soaks")]
 pub use downloaded_soaks::DownloadedSoaks;
-pub use error::{RemoteError, StoreError};
+pub use error::StoreError;
 pub use files::{append_file, ensure_different, write_file};
-use files::{create_folder, sync_folder};
+use files::{create_folder, folders, sync_folder};
+#[cfg(feature = "soaks")]
 pub use merged_folder::{MergedFolder, SoakSource};
 pub use plan_file::spec_text;
 pub(crate) use plan_file::text_of_schema;
 pub use recording::{Recording, read_recording};
+#[cfg(feature = "soaks")]
+pub use remote_error::RemoteError;
+#[cfg(feature = "soaks")]
 pub use remote_store::{RemoteStore, SoakUpload};
 pub use run_folder::RunFiles;
 pub use run_folder::RunPlace;
-use soak_folder::folders;
+
+#[cfg(feature = "soaks")]
 pub use soak_folder::{SoakFolder, SoakPages, read_failures};
 pub use sources::{SourceFiles, read_sources, write_sources};
 #[cfg(unix)]
@@ -88,75 +103,6 @@ impl Store {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             read => write_file(&path, change(&read.map_err(StoreError::refused("read", &path))?).as_bytes()),
         }
-    }
-
-    /// Locks the choice between resuming a soak and beginning one, until the result is dropped.
-    ///
-    /// Without it, two processes that start at the same time would both find no soak to resume, and run the same one.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the folder of the results cannot be locked.
-    #[cfg(unix)]
-    pub fn lock_choice(&self) -> Result<fs::File, StoreError> {
-        let locked = fs::File::open(&self.root).and_then(|folder| folder.lock().map(|()| folder));
-        locked.map_err(StoreError::refused("lock", &self.root))
-    }
-
-    /// Does nothing: folders cannot be locked on this platform.
-    #[cfg(not(unix))]
-    #[expect(clippy::unnecessary_wraps, reason = "fails on other platforms")]
-    pub fn lock_choice(&self) -> Result<(), StoreError> {
-        Ok(())
-    }
-
-    /// Creates the folder of a new soak and writes its configuration. `config` is the text of `soak.json`.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the folder cannot be created.
-    pub fn begin_soak(&self, stamp: &str, config: &str) -> Result<SoakFolder, StoreError> {
-        let folder = SoakFolder::begin(&self.root, &format!("soak-{stamp}"), config)?;
-        self.point_latest_at(folder.path())?;
-        Ok(folder)
-    }
-
-    /// Opens the newest soak with the same text of `soak.json` that has not ended.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the results cannot be read, or another process runs the soak.
-    pub fn resume_soak(&self, config: &str) -> Result<Option<SoakFolder>, StoreError> {
-        let folder = SoakFolder::resume(&self.root, config)?;
-        if let Some(folder) = &folder {
-            self.point_latest_at(folder.path())?;
-        }
-        Ok(folder)
-    }
-
-    /// Downloads a soak with this configuration that has not ended, so that it can be resumed. Does nothing if there is
-    /// none, or its folder exists already.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the remote store refuses or the folder cannot be written.
-    pub fn download_soak(&self, remote: &RemoteStore, config: &str) -> Result<(), RemoteError> {
-        if let Some(name) = remote.unfinished(config)?.filter(|name| !self.root.join(name).exists()) {
-            remote.download(&name, &self.root)?;
-        }
-        Ok(())
-    }
-
-    /// Returns a path below the results that a merged soak can use, because it does not exist yet.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if every numbered name exists already.
-    pub fn merged_folder(&self, stamp: &str) -> Result<PathBuf, StoreError> {
-        let name = format!("merged-{stamp}");
-        let free = (1..=NAMES_MAX).map(|attempt| self.root.join(numbered(&name, attempt)));
-        let free = free.into_iter().find(|path| !path.exists());
-        free.ok_or_else(|| StoreError::NamesTaken { path: self.root.join(&name), tried: NAMES_MAX })
     }
 
     /// Saves a plan as `<folder>/<name>.json`, for regression tests. A different plan of the same name is never replaced.

@@ -14,8 +14,9 @@ use std::path::{Path, PathBuf};
 use siphasher::sip::SipHasher13;
 
 use super::below::below;
-use super::error::{RemoteError, StoreError};
+use super::error::StoreError;
 use super::files::{create_folder, file_name, files_below, write_new};
+use super::remote_error::RemoteError;
 use super::soak_folder::{CONFIG, LINES, SUMMARY, read_failures};
 use super::unfinished::Unfinished;
 

@@ -13,6 +13,7 @@ use super::below::below;
 use super::error::StoreError;
 use super::files::{sync_folder, write_new};
 use super::recording::{HISTORY, RESULT, TRACE, packed_result};
+#[cfg(feature = "soaks")]
 use super::soak_folder::{FAILURES, SoakFolder, read_record};
 use super::{Store, create_named_folder};
 
@@ -46,6 +47,7 @@ pub enum RunPlace<'a> {
     Results(&'a Store),
     /// The failure of a soak with this name. If it exists, it is kept: it belongs to the same run, and the soak was killed
     /// before it could write the line of the seed.
+    #[cfg(feature = "soaks")]
     Soak(&'a SoakFolder, &'a str),
     /// The folder `shrunk` in this folder of the original run.
     Shrunk(&'a Path),
@@ -72,6 +74,7 @@ impl RunPlace<'_> {
                 store.point_latest_at(&folder)?;
                 Ok((folder, record))
             }
+            #[cfg(feature = "soaks")]
             Self::Soak(soak, name) => match soak.failure(name)? {
                 Some(folder) => read_record(&folder).map(|record| (folder, record)),
                 None => create(&soak.path().join(FAILURES), name),

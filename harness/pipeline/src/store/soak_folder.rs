@@ -14,7 +14,7 @@ use squall_engine::trial::record::RunRecord;
 use super::below::{below, read_below};
 use super::create_named_folder;
 use super::error::StoreError;
-use super::files::{file_name, sync_folder, write_file, write_new};
+use super::files::{file_name, folders, sync_folder, write_file, write_new};
 use super::lines::{LinesEnd, read_lines};
 
 /// The name of the file with the configuration.
@@ -172,20 +172,6 @@ fn open_lines(folder: &Path) -> Result<File, StoreError> {
 pub(super) fn read_record(folder: &Path) -> Result<RunRecord, StoreError> {
     let bytes = read_below(folder, "run.json")?;
     serde_json::from_slice(&bytes).map_err(StoreError::malformed(&folder.join("run.json")))
-}
-
-/// Lists the folders directly below a folder, in the order of their names. Links are left out.
-pub(super) fn folders(parent: &Path) -> Result<Vec<PathBuf>, StoreError> {
-    let refused = || StoreError::refused("list", parent);
-    let mut found = Vec::new();
-    for entry in fs::read_dir(parent).map_err(refused())? {
-        let entry = entry.map_err(refused())?;
-        if entry.file_type().map_err(refused())?.is_dir() {
-            found.push(entry.path());
-        }
-    }
-    found.sort();
-    Ok(found)
 }
 
 /// Removes the incomplete runs that a killed process left in the folder of a soak.

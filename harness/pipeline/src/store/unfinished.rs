@@ -76,6 +76,7 @@ impl Unfinished {
     }
 
     /// Moves the folder to its final path and deletes the folder that is there. One of the two is always there.
+    #[cfg(feature = "soaks")]
     pub(super) fn replace(self, target: &Path) -> Result<(), StoreError> {
         #[cfg(target_os = "linux")]
         {

@@ -18,9 +18,9 @@ use squall_pipeline::experiment::{ExperimentError, TestedSystem};
 use squall_pipeline::pipeline::{FinishedRun, ShrinkBudget};
 use squall_pipeline::replay::{self, Comparison};
 use squall_pipeline::shrink::ShrinkLimit;
-use squall_pipeline::soak::{in_parallel, processors};
 use squall_pipeline::store::Store;
 use squall_pipeline::story::run_log;
+use squall_pipeline::workers::{in_parallel, processors};
 
 use super::progress::{Stage, with_progress};
 use super::{Trial, environment};

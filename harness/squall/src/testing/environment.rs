@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use squall_engine::trial::run_summary::shell_quote;
 use squall_pipeline::invocation::PATCHED_VARIABLE;
-use squall_pipeline::soak::{parse_seed, parse_seeds};
+use squall_pipeline::seed_text::{parse_seed, parse_seeds};
 
 /// Returns the command that runs the current test again; outside of tests, the command that runs this program.
 pub(super) fn test_command() -> String {

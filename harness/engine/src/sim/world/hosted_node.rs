@@ -10,6 +10,7 @@ use squall_model::explored::name_of;
 use squall_model::node::{
     Effects, Input, Micros, Node, NodeId, Output, Stored, SyncRequest, TimerChange, Write,
 };
+#[cfg(feature = "built-in")]
 use squall_model::running::RunningNode;
 use squall_workloads::Decide;
 
@@ -310,6 +311,7 @@ impl<N: HostableNode> HostedNode<N> {
     }
 
     /// Returns a copy of the node whose timers count from `now`; `None` while it is down or has work left.
+    #[cfg(feature = "built-in")]
     pub(crate) fn copy(&self, now: Micros) -> Option<RunningNode<N>>
     where
         N: Clone,

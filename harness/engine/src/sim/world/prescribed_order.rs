@@ -3,7 +3,9 @@
 use std::rc::Rc;
 
 use squall_model::node::{Input, Micros};
-use squall_model::running::{Envelope, RunningNode};
+use squall_model::running::Envelope;
+#[cfg(feature = "built-in")]
+use squall_model::running::RunningNode;
 
 use super::frame::{Frame, Packet};
 use super::schedule::WorldAction;
@@ -67,6 +69,7 @@ impl<N: Server> World<N> {
 impl<N: Server<Client: Clone, Monitors: Clone> + Clone> World<N> {
     /// Copies the cluster, without the history of its clients. Returns `None` if no schedule has begun, or a server still has
     /// work left.
+    #[cfg(feature = "built-in")]
     pub(crate) fn copy(&self) -> Option<WorldCopy<N>> {
         let began = self.planned.as_ref()?.began;
         Some(WorldCopy {
@@ -79,6 +82,7 @@ impl<N: Server<Client: Clone, Monitors: Clone> + Clone> World<N> {
 }
 
 /// A simulated world as a schedule has left it.
+#[cfg(feature = "built-in")]
 pub(crate) struct WorldCopy<N: Server> {
     pub(crate) servers: Vec<RunningNode<N>>,
     pub(crate) clients: Vec<RunningNode<N::Client>>,

@@ -42,6 +42,7 @@ impl<T: Copy + Eq> Timers<T> {
     }
 
     /// Iterates over the armed timers, each with the time at which it fires.
+    #[cfg(feature = "built-in")]
     pub(crate) fn armed(&self) -> impl Iterator<Item = (T, Micros)> {
         self.states.iter().filter_map(|state| Some((state.timer, state.armed?.position.due)))
     }

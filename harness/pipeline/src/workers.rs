@@ -89,6 +89,14 @@ pub fn panic_message(panic: &(dyn Any + Send)) -> String {
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no message".into())
 }
 
+/// The largest number of worker threads that a command accepts.
+pub const JOBS_MAX: usize = 256;
+
+/// Returns the number of threads that this machine can run at the same time.
+pub fn processors() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get).min(JOBS_MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::AtomicU32;
