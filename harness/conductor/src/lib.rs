@@ -31,7 +31,8 @@
 //!   repeat, and [`Program::was_interrupted`] says so.
 //! - Simulated time passes only while the program waits, apart from a little for each look at a clock.
 //!
-//! This crate knows nothing of networks, faults and histories.
+//! This crate carries out the faults of one machine: those of its disk, and stalls of its threads. Its caller decides when they
+//! happen, and carries the traffic between machines. The crate knows nothing of plans, workloads and histories.
 //!
 //! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
@@ -41,8 +42,9 @@ mod machine_faults;
 mod writers;
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-#[path = "linux/mod.rs"]
-mod platform;
+mod linux;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+use linux as platform;
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 #[path = "other_platforms.rs"]

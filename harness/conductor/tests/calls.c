@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/aio_abi.h>
+#include <linux/futex.h>
 #include <mqueue.h>
 #include <poll.h>
 #include <pthread.h>
@@ -19,6 +20,7 @@
 #include <sys/mman.h>
 #include <sys/msg.h>
 #include <sys/ptrace.h>
+#include <sys/resource.h>
 #include <sys/sem.h>
 #include <sys/sendfile.h>
 #include <sys/signalfd.h>
@@ -223,13 +225,47 @@ static void closing_all(void) {
     SHOW(syscall(436, ends[0], ~0U, 0)), SHOW(fcntl(ends[1], F_GETFD)), SHOW(fcntl(high, F_GETFD));
     execlp("date", "date", "+runs", NULL);
 }
+static void bad_addresses(void) {
+    void *bad = (void *)8, *last = (void *)-8;
+    int word = 0, timer, random = open("/dev/urandom", O_RDONLY), file = open("file", O_RDWR | O_CREAT, 0600);
+    struct itimerspec setting = {0};
+    sigset_t set = block(SIGALRM);
+    SHOW(syscall(SYS_clock_gettime, CLOCK_MONOTONIC, bad));
+    SHOW(syscall(SYS_gettimeofday, bad, 0));
+    SHOW(syscall(SYS_gettimeofday, 0, 0));
+    SHOW(syscall(SYS_time, bad));
+    SHOW(syscall(SYS_nanosleep, bad, 0));
+    SHOW(syscall(SYS_futex, bad, FUTEX_WAIT_PRIVATE, 0, &SOON));
+    SHOW(syscall(SYS_futex, &word, FUTEX_WAIT_PRIVATE, 0, bad));
+    SHOW(syscall(SYS_futex, bad, FUTEX_CMP_REQUEUE_PRIVATE, 1, 1, &word, 0));
+    SHOW(syscall(SYS_futex, &word, FUTEX_WAKE_OP_PRIVATE, 1, 1, bad, 0));
+    SHOW(syscall(SYS_getrandom, bad, 8, 0));
+    SHOW(read(random, bad, 8));
+    SHOW(read(open("/proc/uptime", O_RDONLY), bad, 8));
+    SHOW(writev(file, bad, 1));
+    SHOW(open(bad, O_WRONLY | O_CREAT, 0600));
+    SHOW(rename("file", bad));
+    SHOW(poll(bad, 1, 5));
+    SHOW(select(1, bad, 0, 0, &(struct timeval){0, 5000}));
+    SHOW(syscall(SYS_ppoll, 0, 0, bad, 0, 8));
+    SHOW(syscall(SYS_rt_sigtimedwait, &set, 0, bad, 8));
+    SHOW(syscall(SYS_setitimer, ITIMER_REAL, last, 0));
+    SHOW(syscall(SYS_getitimer, ITIMER_REAL, bad));
+    SHOW(syscall(SYS_timer_create, CLOCK_MONOTONIC, bad, &timer));
+    SHOW(syscall(SYS_timer_create, CLOCK_MONOTONIC, 0, &timer));
+    SHOW(syscall(SYS_timer_settime, timer, 0, &setting, last));
+    SHOW(syscall(SYS_io_submit, 0, 2, last));
+    SHOW(syscall(SYS_getrusage, RUSAGE_SELF, bad));
+    SHOW(syscall(SYS_sysinfo, bad));
+    SHOW(syscall(SYS_getcpu, bad, 0, 0));
+}
 
 #define CASE(name) {#name, name}
 static const struct { const char *name; void (*run)(void); } CASES[] = {
     CASE(long_writes), CASE(long_output), CASE(splices), CASE(socket_timeouts), CASE(whole_reads), CASE(polls), CASE(locks), CASE(fifos),
     CASE(system_v), CASE(shared_futex), CASE(inherited_priority), CASE(interruptions), CASE(awaited_signals), CASE(kills),
     CASE(executions), CASE(posix_timers), CASE(timer_descriptors), CASE(asynchronous_io), CASE(busy_waiting), CASE(restricted_paths),
-    CASE(closing_all),
+    CASE(closing_all), CASE(bad_addresses),
 };
 
 int main(int count, char **words) {

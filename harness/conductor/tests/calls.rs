@@ -1,18 +1,20 @@
 //! System calls in simulated time, compared with the kernel: each case of `calls.c` runs natively and simulated.
 
+mod common;
+
 use std::path::{Path, PathBuf};
 use std::process::Command as Process;
 
-use squall_conductor::{Command, End, Program, self_check};
+use squall_conductor::{Command, End, Program};
+
+use common::can_run;
 
 /// The simulated time after which a case counts as stuck.
 const CASE_NS_MAX: u64 = 5_000_000_000;
 
 /// Compiles the cases into a directory. Returns nothing if programs cannot be simulated here, and says so.
 fn compile(directory: &Path) -> Option<PathBuf> {
-    if let Err(reason) = self_check() {
-        assert!(std::env::var_os("CI").is_none(), "{reason}");
-        println!("skipped: {reason}");
+    if !can_run() {
         return None;
     }
     let (source, program) = (concat!(env!("CARGO_MANIFEST_DIR"), "/tests/calls.c"), directory.join("calls"));

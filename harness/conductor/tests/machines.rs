@@ -1,26 +1,20 @@
 //! Sealed machines: what gets in and out of them, and what a power loss leaves of their disks.
 
+mod common;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
 use squall_conductor::{
-    Command, DATA_DIRECTORY, EPOCH_S, End, HostFiles, Program, SealedMachine, Tearing, WaitReason, self_check,
+    Command, DATA_DIRECTORY, EPOCH_S, End, HostFiles, Program, SealedMachine, Tearing, WaitReason,
 };
+
+use common::can_run;
 
 const MS: u64 = 1_000_000;
 /// The number of power losses in which each possible state of a file must occur.
 const LOSSES: u64 = 40;
-
-/// Returns true if programs can be simulated here; prints the reason if not.
-fn can_run() -> bool {
-    let result = self_check();
-    if let Err(reason) = &result {
-        assert!(std::env::var_os("CI").is_none(), "{reason}");
-        println!("skipped: {reason}");
-    }
-    result.is_ok()
-}
 
 fn shell(script: &str) -> Command {
     Command::new("/bin/sh").arg("-ec").arg(script).env("PATH", "/usr/bin:/bin").folder(DATA_DIRECTORY)

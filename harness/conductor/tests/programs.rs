@@ -3,6 +3,8 @@
 #![expect(clippy::disallowed_methods, reason = "the software under test reads wall clocks")]
 #![expect(clippy::disallowed_types, reason = "the software under test iterates over hash maps")]
 
+mod common;
+
 use std::collections::HashMap;
 use std::io::{BufRead, Write};
 use std::path::Path;
@@ -10,20 +12,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use squall_conductor::{Command, EPOCH_S, End, LaunchError, Program, SyncedFiles, self_check};
+use squall_conductor::{Command, EPOCH_S, End, LaunchError, Program, SyncedFiles};
+
+use common::can_run;
 
 const MS: u64 = 1_000_000;
 const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
-
-/// Returns true if programs can be traced here; prints the reason if not.
-fn can_run() -> bool {
-    let result = self_check();
-    if let Err(reason) = &result {
-        assert!(std::env::var_os("CI").is_none(), "{reason}");
-        println!("skipped: {reason}");
-    }
-    result.is_ok()
-}
 
 /// Lets a program run until it ends or waits for input only, and returns what it wrote and the time then.
 fn run(command: &Command, seed: u64) -> (String, u64, Option<End>) {
@@ -232,7 +226,7 @@ fn nothing_is_left_when_a_program_is_dropped() {
 
 #[test]
 fn a_loss_of_power_leaves_what_was_synced_and_may_leave_more() {
-    if squall_conductor::self_check().is_err() {
+    if !can_run() {
         return;
     }
     let folder = tempfile::tempdir().expect("a folder");

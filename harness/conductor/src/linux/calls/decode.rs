@@ -1,0 +1,381 @@
+//! Turns the number and the six arguments of a system call into a request. The manual of each call gives their order.
+//!
+//! The kernel reads only the lower half of a register for an argument of 32 bits, and so do these functions. They accept all values.
+
+use libc::{c_int, c_long};
+
+use crate::linux::tracing::memory::{Address, Buffer, TimeUnit};
+
+use super::classes::{Class, Handler, classify};
+use super::requests::*;
+
+pub(super) const FUTEX_LOCK_PI2: c_int = 13;
+/// The most descriptors of `poll` and `select` that the conductor reads.
+const DESCRIPTORS_MAX: u64 = 1 << 16;
+/// The longest address of a socket.
+const SOCKET_ADDRESS_BYTES_MAX: u64 = size_of::<libc::sockaddr_storage>() as u64;
+
+type Arguments = [u64; 6];
+
+/// Returns the request of a call.
+pub(super) fn request(number: c_long, arguments: Arguments) -> Request {
+    let handler = match classify(number.cast_unsigned()) {
+        Some((_, Class::Simulated(handler))) => handler,
+        Some((_, Class::Unsupported)) => return Request::Unsupported,
+        _ => return Request::Passing,
+    };
+    let [a, b, c, _, e, _] = arguments;
+    match handler {
+        Handler::Clock => Request::ReadClock(clock_reading(number, arguments)),
+        Handler::Sleep => Request::Sleep(sleep(number, arguments)),
+        Handler::Timer => Request::Timer(timer(number, arguments)),
+        Handler::Random => Request::Random(buffer(a, b)),
+        Handler::Yield => Request::Yield,
+        Handler::Futex => Request::Futex(futex(arguments)),
+        Handler::Exit if number == libc::SYS_exit_group => Request::ExitProcess { code: a as c_int & 0xff },
+        Handler::Exit => Request::ExitThread,
+        Handler::Signal => Request::Signal(signal(number, arguments)),
+        Handler::SignalDescriptor => Request::SignalDescriptor,
+        Handler::Read => Request::Read(transfer(number, arguments)),
+        Handler::Write => Request::Write(transfer(number, arguments)),
+        Handler::Splice => Request::Splice(splice(number, arguments)),
+        Handler::Poll => Request::Poll(poll(number, arguments)),
+        Handler::Wait => Request::Wait(awaited(number, arguments)),
+        Handler::Socket => Request::Socket(socket(number, arguments)),
+        Handler::Close => Request::CloseRange(CloseRange {
+            first: a as u32,
+            last: b as u32,
+            only_marks: c as u32 & libc::CLOSE_RANGE_CLOEXEC != 0,
+        }),
+        Handler::Open => Request::File(FileRequest::Open(open(number, arguments))),
+        Handler::Name => Request::File(FileRequest::ChangeName(name_change(number, arguments))),
+        Handler::Length => Request::File(FileRequest::Resize(resize(number, arguments))),
+        Handler::FileTimes => Request::File(file_times(number, arguments)),
+        Handler::Map => Request::File(FileRequest::Map {
+            descriptor: e as c_int,
+            is_writable: c as c_int & libc::PROT_WRITE != 0,
+        }),
+        Handler::Submit => Request::File(FileRequest::Submit { requests: Address(c), count: b }),
+        Handler::Sync => Request::File(FileRequest::Sync(sync(number, arguments))),
+        Handler::Resources => Request::Resources(resource(number, arguments)),
+    }
+}
+
+fn not_decoded(number: c_long) -> ! {
+    unreachable!("the table gives the system call {number} a handler that does not decode it")
+}
+
+fn buffer(address: u64, length: u64) -> Buffer {
+    Buffer { address: Address(address), length }
+}
+
+fn socket_address(address: u64, length: u64) -> Buffer {
+    buffer(address, count(length, SOCKET_ADDRESS_BYTES_MAX))
+}
+
+/// Returns a count of 32 bits, but no more than a bound.
+fn count(argument: u64, bound: u64) -> u64 {
+    u64::from(argument as u32).min(bound)
+}
+
+fn path_at(directory: u64, text: u64) -> PathArgument {
+    PathArgument { directory: directory as c_int, text: Address(text) }
+}
+
+fn path(text: u64) -> PathArgument {
+    PathArgument { directory: libc::AT_FDCWD, text: Address(text) }
+}
+
+fn clock_reading(number: c_long, [a, b, ..]: Arguments) -> ClockReading {
+    match number {
+        libc::SYS_clock_gettime => ClockReading::Nanoseconds { clock: a as c_int, place: Address(b) },
+        libc::SYS_gettimeofday => ClockReading::Microseconds { place: Address(a) },
+        libc::SYS_time => ClockReading::Seconds { place: Address(a) },
+        _ => not_decoded(number),
+    }
+}
+
+fn sleep(number: c_long, [a, b, c, d, ..]: Arguments) -> Sleep {
+    match number {
+        libc::SYS_nanosleep => Sleep { time: Address(a), until: None, rest: Address(b) },
+        libc::SYS_clock_nanosleep if b as c_int & libc::TIMER_ABSTIME != 0 => {
+            Sleep { time: Address(c), until: Some(a as c_int), rest: Address::NULL }
+        }
+        libc::SYS_clock_nanosleep => Sleep { time: Address(c), until: None, rest: Address(d) },
+        _ => not_decoded(number),
+    }
+}
+
+fn timer(number: c_long, [a, b, c, d, ..]: Arguments) -> TimerRequest {
+    let id = a as c_int;
+    let interval_timer = if id == libc::ITIMER_REAL { TimerName::Alarm } else { TimerName::CpuTime };
+    let get = |timer| TimerRequest::Get { timer, place: Address(b) };
+    let set = |timer| TimerRequest::Set {
+        timer,
+        setting: Address(c),
+        old_place: Address(d),
+        is_absolute: b as c_int & libc::TIMER_ABSTIME != 0,
+    };
+    match number {
+        libc::SYS_alarm => TimerRequest::Alarm { seconds: a as u32 },
+        libc::SYS_getitimer => get(interval_timer),
+        libc::SYS_setitimer => TimerRequest::Set {
+            timer: interval_timer,
+            setting: Address(b),
+            old_place: Address(c),
+            is_absolute: false,
+        },
+        libc::SYS_timer_create => {
+            TimerRequest::Create { clock: a as c_int, event: Address(b), id_place: Address(c) }
+        }
+        libc::SYS_timer_gettime => get(TimerName::Posix(id)),
+        libc::SYS_timer_settime => set(TimerName::Posix(id)),
+        libc::SYS_timer_getoverrun => TimerRequest::GetOverrun { id },
+        libc::SYS_timer_delete => TimerRequest::Delete { id },
+        libc::SYS_timerfd_gettime => get(TimerName::Descriptor(id)),
+        libc::SYS_timerfd_settime => set(TimerName::Descriptor(id)),
+        _ => not_decoded(number),
+    }
+}
+
+/// The names of the arguments are those of futex(2). Some operations pass a second count in place of the timeout.
+fn futex([word, flags, value, time, second, value3]: Arguments) -> Futex {
+    let flags = flags as c_int;
+    let value = value as u32;
+    let value2 = time as u32;
+    let value3 = value3 as u32;
+    let time = Address(time);
+    let clock =
+        if flags & libc::FUTEX_CLOCK_REALTIME == 0 { libc::CLOCK_MONOTONIC } else { libc::CLOCK_REALTIME };
+    let wait = |bits, timeout| FutexOperation::Wait {
+        expected: value,
+        bits,
+        timeout: if time.is_null() { Timeout::Never } else { timeout },
+    };
+    let requeue = |expected| FutexOperation::Requeue {
+        woken_max: value,
+        moved_max: value2,
+        target: Address(second),
+        expected,
+    };
+    let operation = match flags & !(libc::FUTEX_PRIVATE_FLAG | libc::FUTEX_CLOCK_REALTIME) {
+        libc::FUTEX_WAIT => wait(u32::MAX, Timeout::After { time, unit: TimeUnit::Nanoseconds }),
+        libc::FUTEX_WAIT_BITSET => wait(value3, Timeout::At { time, clock }),
+        libc::FUTEX_WAKE => FutexOperation::Wake { count: value, bits: None },
+        libc::FUTEX_WAKE_BITSET => FutexOperation::Wake { count: value, bits: Some(value3) },
+        libc::FUTEX_REQUEUE => requeue(None),
+        libc::FUTEX_CMP_REQUEUE => requeue(Some(value3)),
+        libc::FUTEX_WAKE_OP => FutexOperation::ChangeAndWake {
+            count: value,
+            second: Address(second),
+            second_count: value2,
+            encoded: value3,
+        },
+        libc::FUTEX_LOCK_PI | FUTEX_LOCK_PI2 => FutexOperation::LockWithPriority,
+        libc::FUTEX_WAIT_REQUEUE_PI => FutexOperation::WaitRequeueWithPriority,
+        _ => FutexOperation::Other,
+    };
+    Futex { word: Address(word), is_private: flags & libc::FUTEX_PRIVATE_FLAG != 0, operation }
+}
+
+fn signal(number: c_long, [a, b, c, ..]: Arguments) -> Signal {
+    let (receiver, signal) = match number {
+        libc::SYS_kill | libc::SYS_rt_sigqueueinfo => (Receiver::Process(a as c_int), b),
+        libc::SYS_tkill => (Receiver::Thread(a as c_int), b),
+        libc::SYS_tgkill | libc::SYS_rt_tgsigqueueinfo => (Receiver::Thread(b as c_int), c),
+        libc::SYS_pidfd_send_signal => (Receiver::Unknown, b),
+        _ => not_decoded(number),
+    };
+    Signal { receiver, number: signal as c_int }
+}
+
+fn transfer(number: c_long, [a, b, c, d, e, f]: Arguments) -> Transfer {
+    let plain = Transfer {
+        descriptor: a as c_int,
+        data: Data::Buffer(buffer(b, c)),
+        offset: None,
+        message_flags: 0,
+        file_flags: 0,
+        receiver: None,
+    };
+    let vector = Transfer { data: Data::Vector { pieces: Address(b), count: count(c, PIECES_MAX) }, ..plain };
+    let offset = (d != u64::MAX).then_some(d);
+    match number {
+        libc::SYS_read | libc::SYS_write => plain,
+        libc::SYS_pread64 | libc::SYS_pwrite64 => Transfer { offset, ..plain },
+        libc::SYS_readv | libc::SYS_writev => vector,
+        libc::SYS_preadv | libc::SYS_pwritev => Transfer { offset, ..vector },
+        libc::SYS_preadv2 | libc::SYS_pwritev2 => Transfer { offset, file_flags: f as c_int, ..vector },
+        libc::SYS_recvfrom => Transfer { message_flags: d as c_int, ..plain },
+        libc::SYS_sendto => {
+            Transfer { message_flags: d as c_int, receiver: (e != 0).then(|| socket_address(e, f)), ..plain }
+        }
+        libc::SYS_recvmsg | libc::SYS_sendmsg => {
+            Transfer { data: Data::Message(Address(b)), message_flags: c as c_int, ..plain }
+        }
+        libc::SYS_recvmmsg | libc::SYS_sendmmsg => {
+            let has_timeout = number == libc::SYS_recvmmsg && e != 0;
+            let data = Data::Messages { first: Address(b), count: count(c, PIECES_MAX), has_timeout };
+            Transfer { data, message_flags: d as c_int, ..plain }
+        }
+        libc::SYS_accept | libc::SYS_accept4 => Transfer { data: Data::Connection, ..plain },
+        _ => not_decoded(number),
+    }
+}
+
+fn splice(number: c_long, [a, b, c, d, _, f]: Arguments) -> Splice {
+    let (from, to, flags) = match number {
+        libc::SYS_sendfile => (b, Some(a), 0),
+        libc::SYS_tee => (a, Some(b), d),
+        libc::SYS_vmsplice => (a, None, d),
+        libc::SYS_splice | libc::SYS_copy_file_range => (a, Some(c), f),
+        _ => not_decoded(number),
+    };
+    Splice {
+        from: from as c_int,
+        to: to.map(|to| to as c_int),
+        may_wait: flags as u32 & libc::SPLICE_F_NONBLOCK == 0,
+    }
+}
+
+fn poll(number: c_long, [a, b, c, d, e, f]: Arguments) -> Poll {
+    let descriptors = match number {
+        libc::SYS_poll | libc::SYS_ppoll => {
+            Polled::Entries { first: Address(a), count: count(b, DESCRIPTORS_MAX) }
+        }
+        libc::SYS_select | libc::SYS_pselect6 => Polled::Sets {
+            count: count(a, DESCRIPTORS_MAX),
+            readable: Address(b),
+            writable: Address(c),
+            exceptional: Address(d),
+        },
+        libc::SYS_epoll_wait | libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2 => Polled::Epoll(a as c_int),
+        _ => not_decoded(number),
+    };
+    let mask = match number {
+        libc::SYS_ppoll if d != 0 => SignalMask::Changed,
+        libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2 if e != 0 => SignalMask::Changed,
+        libc::SYS_pselect6 if f != 0 => SignalMask::Behind(Address(f)),
+        _ => SignalMask::Unchanged,
+    };
+    Poll { descriptors, mask }
+}
+
+fn awaited(number: c_long, [_, _, _, d, ..]: Arguments) -> Awaited {
+    match number {
+        libc::SYS_pause | libc::SYS_rt_sigsuspend | libc::SYS_rt_sigtimedwait => Awaited::Signal,
+        libc::SYS_wait4 => Awaited::Child { usage_place: Address(d) },
+        libc::SYS_waitid => Awaited::Child { usage_place: Address::NULL },
+        _ => Awaited::Other,
+    }
+}
+
+fn socket(number: c_long, [a, b, c, ..]: Arguments) -> SocketRequest {
+    let operation = match number {
+        libc::SYS_bind => SocketOperation::Bind(socket_address(b, c)),
+        libc::SYS_listen => SocketOperation::Listen,
+        libc::SYS_connect => SocketOperation::Connect(socket_address(b, c)),
+        _ => not_decoded(number),
+    };
+    SocketRequest { descriptor: a as c_int, operation }
+}
+
+fn open(number: c_long, [a, b, c, ..]: Arguments) -> Open {
+    match number {
+        libc::SYS_open => Open { path: path(a), flags: OpenFlags::Given(b as c_int) },
+        libc::SYS_creat => {
+            Open { path: path(a), flags: OpenFlags::Given(libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC) }
+        }
+        libc::SYS_openat => Open { path: path_at(a, b), flags: OpenFlags::Given(c as c_int) },
+        libc::SYS_openat2 => Open { path: path_at(a, b), flags: OpenFlags::Behind(Address(c)) },
+        _ => not_decoded(number),
+    }
+}
+
+fn name_change(number: c_long, [a, b, c, d, ..]: Arguments) -> NameChange {
+    match number {
+        libc::SYS_mkdir | libc::SYS_mknod => NameChange::Create(path(a)),
+        libc::SYS_mkdirat | libc::SYS_mknodat => NameChange::Create(path_at(a, b)),
+        libc::SYS_symlink => NameChange::Create(path(b)),
+        libc::SYS_symlinkat => NameChange::Create(path_at(b, c)),
+        libc::SYS_link => NameChange::Link(path(b)),
+        libc::SYS_linkat => NameChange::Link(path_at(c, d)),
+        libc::SYS_unlink | libc::SYS_rmdir => NameChange::Remove(path(a)),
+        libc::SYS_unlinkat => NameChange::Remove(path_at(a, b)),
+        libc::SYS_rename => NameChange::Rename { from: path(a), to: path(b) },
+        libc::SYS_renameat | libc::SYS_renameat2 => {
+            NameChange::Rename { from: path_at(a, b), to: path_at(c, d) }
+        }
+        _ => not_decoded(number),
+    }
+}
+
+fn resize(number: c_long, [a, b, c, d, ..]: Arguments) -> Resize {
+    match number {
+        libc::SYS_truncate => Resize::Path(path(a)),
+        libc::SYS_ftruncate => Resize::Descriptor(a as c_int),
+        libc::SYS_fallocate => {
+            Resize::Allocate { descriptor: a as c_int, mode: b as c_int, end: c.saturating_add(d) }
+        }
+        _ => not_decoded(number),
+    }
+}
+
+fn file_times(number: c_long, [a, b, c, _, e, _]: Arguments) -> FileRequest {
+    let set = |path, times, may_have_marks| {
+        FileRequest::SetTimes(SetTimes { path, times: Address(times), may_have_marks })
+    };
+    match number {
+        libc::SYS_stat | libc::SYS_lstat | libc::SYS_fstat => FileRequest::Describe { place: Address(b) },
+        libc::SYS_newfstatat => FileRequest::Describe { place: Address(c) },
+        libc::SYS_statx => FileRequest::DescribeExtended { place: Address(e) },
+        libc::SYS_utime | libc::SYS_utimes => set(path(a), b, false),
+        libc::SYS_futimesat => set(path_at(a, b), c, false),
+        libc::SYS_utimensat => set(path_at(a, b), c, true),
+        _ => not_decoded(number),
+    }
+}
+
+fn sync(number: c_long, [a, b, c, ..]: Arguments) -> SyncRequest {
+    match number {
+        libc::SYS_sync | libc::SYS_syncfs => SyncRequest::All,
+        libc::SYS_fsync => SyncRequest::File { descriptor: a as c_int, is_data_only: false },
+        libc::SYS_fdatasync => SyncRequest::File { descriptor: a as c_int, is_data_only: true },
+        libc::SYS_sync_file_range => SyncRequest::Range { descriptor: a as c_int },
+        libc::SYS_msync => {
+            SyncRequest::Memory { range: buffer(a, b), waits: c as c_int & libc::MS_SYNC != 0 }
+        }
+        _ => not_decoded(number),
+    }
+}
+
+fn resource(number: c_long, [a, b, c, ..]: Arguments) -> Resource {
+    match number {
+        libc::SYS_getrusage => Resource::Usage(Address(b)),
+        libc::SYS_times => Resource::Times(Address(a)),
+        libc::SYS_sysinfo => Resource::System(Address(a)),
+        libc::SYS_sched_getaffinity => Resource::Affinity(buffer(c, b)),
+        libc::SYS_getcpu => Resource::Processor { cpu_place: Address(a), node_place: Address(b) },
+        libc::SYS_statfs | libc::SYS_fstatfs => Resource::FileSystem(Address(b)),
+        _ => not_decoded(number),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::table::TABLE;
+    use super::{Class, Request, request};
+
+    #[test]
+    fn every_simulated_call_is_decoded_whatever_its_arguments_are() {
+        for (number, name, class) in TABLE {
+            for argument in [0, 1, 1 << 31, 1 << 63, u64::MAX] {
+                let is_decoded = !matches!(
+                    request((*number).into(), [argument; 6]),
+                    Request::Passing | Request::Unsupported
+                );
+                assert_eq!(is_decoded, matches!(class, Class::Simulated(_)), "{name}");
+            }
+        }
+    }
+}

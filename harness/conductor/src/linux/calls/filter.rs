@@ -1,0 +1,119 @@
+//! The filter of system calls, made from their table: which stop the program, which fail at once, and which the kernel executes.
+//!
+//! The kernel remembers the calls that are always allowed, so they cost nothing.
+
+use libc::{c_int, c_long, sock_filter};
+
+use crate::linux::time::page::DESCRIPTOR;
+
+use super::classes::Class;
+use super::table::TABLE;
+
+/// The reason of a stop, which the filter passes to the conductor: a call of another architecture, whose number means another call.
+pub(crate) const FOREIGN: u32 = 1;
+
+/// The calls by which a program could close the descriptor of its time page before another program takes its place.
+const CLOSING: [c_long; 3] = [libc::SYS_close, libc::SYS_fcntl, libc::SYS_ioctl];
+
+/// The simulated calls that stop only if an argument, by its index, has one of some bits.
+const CONDITIONS: &[(c_long, u32, c_int)] = &[
+    (libc::SYS_epoll_wait, 3, !0),
+    (libc::SYS_epoll_pwait, 3, !0),
+    (libc::SYS_mmap, 3, libc::MAP_SHARED),
+    (libc::SYS_open, 1, CHANGING),
+    (libc::SYS_openat, 2, CHANGING),
+];
+/// The flags with which opening a file may change it.
+pub(crate) const CHANGING: c_int = libc::O_CREAT | libc::O_TRUNC | libc::O_TMPFILE & !libc::O_DIRECTORY;
+
+/// The options of sockets that start a timer of the kernel, which runs in real time. Setting one succeeds, and has no effect.
+const TIMED_OPTIONS: [(c_int, c_int); 4] = [
+    (libc::SOL_SOCKET, libc::SO_KEEPALIVE),
+    (libc::IPPROTO_TCP, libc::TCP_CORK),
+    (libc::IPPROTO_TCP, libc::TCP_DEFER_ACCEPT),
+    (libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT),
+];
+
+/// The places of the call's number, of its architecture and of its first argument in the data of a filter.
+const NUMBER: u32 = 0;
+const ARCHITECTURE: u32 = 4;
+const ARGUMENTS: u32 = 16;
+const X86_64: u32 = 0xc000_003e;
+
+const LOAD: u16 = 0x20;
+const JUMP_IF_EQUAL: u16 = 0x15;
+const JUMP_IF_GREATER: u16 = 0x25;
+const JUMP_IF_ANY_BIT: u16 = 0x45;
+const RETURN: u16 = 0x06;
+
+/// Returns the filter as instructions for the kernel.
+pub(crate) fn filter() -> Vec<sock_filter> {
+    let statement = |code, k| sock_filter { code, jt: 0, jf: 0, k };
+    let jump = |code, k, jt, jf| sock_filter { code, jt, jf, k };
+    let mut filter = vec![
+        statement(LOAD, ARCHITECTURE),
+        jump(JUMP_IF_EQUAL, X86_64, 1, 0),
+        statement(RETURN, libc::SECCOMP_RET_TRACE | FOREIGN),
+        statement(LOAD, NUMBER),
+    ];
+    let mut by_argument = |call: c_long, argument: u32, test: u16, value: c_int, action: u32| {
+        filter.extend([
+            jump(JUMP_IF_EQUAL, call as u32, 0, 4),
+            statement(LOAD, ARGUMENTS + 8 * argument),
+            jump(test, value as u32, 0, 1),
+            statement(RETURN, action),
+            statement(RETURN, libc::SECCOMP_RET_ALLOW),
+        ]);
+    };
+    for call in CLOSING {
+        by_argument(call, 0, JUMP_IF_EQUAL, DESCRIPTOR, fail_with(0));
+    }
+    for (call, argument, bits) in CONDITIONS {
+        by_argument(*call, *argument, JUMP_IF_ANY_BIT, *bits, libc::SECCOMP_RET_TRACE);
+    }
+    for (level, name) in TIMED_OPTIONS {
+        filter.extend([
+            jump(JUMP_IF_EQUAL, libc::SYS_setsockopt as u32, 0, 6),
+            statement(LOAD, ARGUMENTS + 8),
+            jump(JUMP_IF_EQUAL, level as u32, 0, 3),
+            statement(LOAD, ARGUMENTS + 16),
+            jump(JUMP_IF_EQUAL, name as u32, 0, 1),
+            statement(RETURN, fail_with(0)),
+            statement(LOAD, NUMBER),
+        ]);
+    }
+    for (last, action) in ranges() {
+        filter.extend([jump(JUMP_IF_GREATER, last, 1, 0), statement(RETURN, action)]);
+    }
+    filter.push(statement(RETURN, fail_with(libc::ENOSYS)));
+    assert!(filter.len() <= libc::BPF_MAXINSNS as usize, "the kernel refuses so long a filter");
+    filter
+}
+
+/// Returns the ranges of numbers that have the same action, each by its last number.
+fn ranges() -> Vec<(u32, u32)> {
+    let mut ranges: Vec<(u32, u32)> = Vec::new();
+    for (number, _, class) in TABLE {
+        let action = match class {
+            Class::Passes => libc::SECCOMP_RET_ALLOW,
+            Class::Simulated(_) | Class::Unsupported => libc::SECCOMP_RET_TRACE,
+            Class::Ignored => fail_with(0),
+            Class::Missing => fail_with(libc::ENOSYS),
+            Class::Forbidden => fail_with(libc::EPERM),
+        };
+        assert!(
+            ranges.last().is_none_or(|(last, _)| last < number),
+            "the table is in the order of the numbers"
+        );
+        if ranges.last().is_some_and(|(last, _)| last + 1 < *number) {
+            ranges.push((number - 1, fail_with(libc::ENOSYS)));
+        }
+        ranges.pop_if(|(_, before)| *before == action);
+        ranges.push((*number, action));
+    }
+    ranges
+}
+
+fn fail_with(error: c_int) -> u32 {
+    libc::SECCOMP_RET_ERRNO | error.cast_unsigned()
+}

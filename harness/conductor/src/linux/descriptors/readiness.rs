@@ -1,0 +1,177 @@
+//! Decides whether a call on descriptors runs now, is attempted, or is parked until they are ready.
+//!
+//! A copy of a descriptor is wrong only where signals matter, because it shows those of the conductor. Such calls are attempted.
+
+use std::fs::File;
+
+use libc::{c_int, c_short};
+
+use crate::linux::calls::requests::{Data, POLL_ENTRY_BYTES, Poll, Polled, SignalMask, Splice, Transfer};
+use crate::linux::threads::blocking::{Attempts, Blocked, Cause};
+use crate::linux::threads::thread::{Handled, Handling, Thread};
+use crate::linux::time::clock::Clock;
+use crate::linux::tracing::copies::{Watched, may_wait, option};
+use crate::linux::tracing::memory::{BadAddress, Memory};
+
+/// The bytes for which a descriptor has room when it is ready for writing. A pipe has room for twice as many.
+const ROOM_BYTES: u64 = 2_048;
+
+/// The knowledge about a program that decides whether copies of its descriptors can be trusted.
+#[derive(Debug, Default)]
+pub(crate) struct Readiness {
+    /// True if the program reads signals from a descriptor.
+    has_signal_descriptor: bool,
+}
+
+impl Readiness {
+    pub(crate) fn note_signal_descriptor(&mut self) {
+        self.has_signal_descriptor = true;
+    }
+
+    /// Handles a call that reads from a descriptor which is no regular file, or accepts a connection.
+    pub(crate) fn read(
+        &self,
+        thread: &Thread,
+        transfer: Transfer,
+        descriptor: File,
+        attempts: &mut Attempts<'_>,
+    ) -> Handled {
+        let flags = transfer.message_flags;
+        if !may_wait(&descriptor, flags) {
+            return Handled::Continues;
+        }
+        let is_whole = if let Data::Messages { has_timeout, .. } = transfer.data {
+            flags & libc::MSG_WAITFORONE == 0 && !has_timeout
+        } else {
+            flags & (libc::MSG_WAITALL | libc::MSG_PEEK) == libc::MSG_WAITALL
+                && option(&descriptor, libc::SO_TYPE)[0] == libc::SOCK_STREAM as u64
+        };
+        let watched = Watched { descriptor, events: libc::POLLIN };
+        if !is_whole && watched.is_ready() {
+            return Handled::Continues;
+        }
+        let blocked = Blocked::on_descriptor(watched, libc::SO_RCVTIMEO, attempts.clock());
+        if is_whole {
+            attempts.first(thread, blocked.until_whole())
+        } else if self.has_signal_descriptor {
+            attempts.first(thread, blocked)
+        } else {
+            blocked.park()
+        }
+    }
+
+    /// Handles a call that waits until one of several descriptors is ready, or a time has passed.
+    pub(crate) fn poll(&self, thread: &Thread, poll: Poll, attempts: &mut Attempts<'_>) -> Handling {
+        let blocked = Blocked::new(thread, Cause::Signal, attempts.clock())?;
+        if blocked.is_late() {
+            return Ok(Handled::Continues);
+        }
+        // The kernel knows the right error for a list that cannot be read.
+        let Ok(wanted) = polled(poll.descriptors, thread.memory()) else { return Ok(Handled::Continues) };
+        let watched = watch(thread, &wanted);
+        let changes_mask = match poll.mask {
+            SignalMask::Unchanged => false,
+            SignalMask::Changed => true,
+            SignalMask::Behind(address) => thread.memory().read_words(address)? != [0],
+        };
+        // The kernel reports a descriptor that is not open. Only the thread itself sees its signals.
+        let needs_attempt = watched.len() < wanted.len() || self.has_signal_descriptor || changes_mask;
+        let is_ready = !needs_attempt && Watched::is_any_ready(&watched);
+        if is_ready && !thread.call.reports_rest() {
+            return Ok(Handled::Continues);
+        }
+        let blocked = blocked.with_cause(Cause::Descriptors(watched));
+        Ok(if needs_attempt || is_ready { attempts.first(thread, blocked) } else { blocked.park() })
+    }
+}
+
+/// Handles a call that writes to a descriptor which is no regular file.
+pub(crate) fn write(
+    thread: &Thread,
+    transfer: Transfer,
+    descriptor: File,
+    attempts: &mut Attempts<'_>,
+) -> Handled {
+    if !may_wait(&descriptor, transfer.message_flags) {
+        return Handled::Continues;
+    }
+    let watched = Watched { descriptor, events: libc::POLLOUT };
+    let is_short = matches!(transfer.data, Data::Buffer(buffer) if buffer.length <= ROOM_BYTES);
+    if is_short && watched.is_ready() {
+        return Handled::Continues;
+    }
+    // A copy does not show the room at the receiver of a datagram.
+    let blocked = Blocked::on_descriptor(watched, libc::SO_SNDTIMEO, attempts.clock())
+        .with_cause(attempts.any_progress());
+    attempts.first(thread, blocked.until_whole())
+}
+
+/// Handles a call of `connect` that the kernel is to execute.
+pub(crate) fn connect(thread: &Thread, socket: File, attempts: &mut Attempts<'_>) -> Handled {
+    if !may_wait(&socket, 0) {
+        return Handled::Continues;
+    }
+    let watched = Watched { descriptor: socket, events: libc::POLLOUT };
+    // A copy does not show the room at a listener of Unix.
+    let blocked = Blocked::on_descriptor(watched, libc::SO_SNDTIMEO, attempts.clock())
+        .with_cause(attempts.any_progress());
+    attempts.first(thread, blocked)
+}
+
+/// Parks a call that moves bytes between two descriptors, unless both are ready. Returns the last of them that is open, which gets
+/// the bytes.
+pub(crate) fn await_both_ends(thread: &Thread, splice: Splice, clock: &Clock) -> Handling<Option<File>> {
+    let mut ends = match splice.to {
+        Some(to) => watch(thread, &[(splice.from, libc::POLLIN), (to, libc::POLLOUT)]),
+        None => watch(thread, &[(splice.from, libc::POLLIN | libc::POLLOUT)]),
+    };
+    if splice.may_wait
+        && let Some(index) = ends.iter().position(|end| may_wait(&end.descriptor, 0) && !end.is_ready())
+    {
+        return Err(Blocked::new(thread, Cause::Descriptors(vec![ends.remove(index)]), clock)?.park());
+    }
+    Ok(ends.pop().map(|end| end.descriptor))
+}
+
+/// Copies those of the descriptors that are open.
+fn watch(thread: &Thread, wanted: &[(c_int, c_short)]) -> Vec<Watched> {
+    let copy = |&(number, events): &(c_int, c_short)| {
+        Some(Watched { descriptor: thread.copy_descriptor(number)?, events })
+    };
+    wanted.iter().filter_map(copy).collect()
+}
+
+/// Returns the descriptors for which a call waits, with their events.
+fn polled(descriptors: Polled, memory: Memory) -> Result<Vec<(c_int, c_short)>, BadAddress> {
+    let mut wanted = Vec::new();
+    match descriptors {
+        Polled::Entries { first, count } => {
+            for entry in memory.read(first, POLL_ENTRY_BYTES as u64 * count)?.chunks_exact(POLL_ENTRY_BYTES) {
+                let descriptor = c_int::from_ne_bytes([entry[0], entry[1], entry[2], entry[3]]);
+                // A negative number marks an entry that is not in use.
+                if descriptor >= 0 {
+                    wanted.push((descriptor, c_short::from_ne_bytes([entry[4], entry[5]])));
+                }
+            }
+        }
+        Polled::Sets { count, readable, writable, exceptional } => {
+            for (address, events) in
+                [(readable, libc::POLLIN), (writable, libc::POLLOUT), (exceptional, libc::POLLPRI)]
+            {
+                if address.is_null() || count == 0 {
+                    continue;
+                }
+                // A set may be shorter than the count says, because Linux stops at the size of the table of descriptors.
+                let set = memory.read_available(address, count.div_ceil(8));
+                if set.is_empty() {
+                    return Err(BadAddress);
+                }
+                let numbers = 0..(count as usize).min(8 * set.len());
+                let members = numbers.filter(|number| set[number / 8] >> (number % 8) & 1 == 1);
+                wanted.extend(members.map(|number| (number as c_int, events)));
+            }
+        }
+        Polled::Epoll(descriptor) => wanted.push((descriptor, libc::POLLIN)),
+    }
+    Ok(wanted)
+}

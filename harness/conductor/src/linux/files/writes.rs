@@ -1,0 +1,242 @@
+//! The calls that write to regular files. The kernel executes them, and the disk notes which bytes are no longer durable.
+//!
+//! A write to a file that was opened with `O_SYNC` or `O_DSYNC` includes a sync of its bytes.
+
+use std::fs::{File, Metadata};
+use std::io::Seek;
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+
+use libc::c_int;
+use squall_durability::WHOLE;
+
+use crate::linux::calls::requests::{Transfer, read_vector};
+use crate::linux::threads::runner::Runner;
+use crate::linux::threads::thread::{Handled, Handling, Thread};
+use crate::linux::time::clock::Clock;
+use crate::linux::tracing::copies::open_flags;
+use crate::linux::tracing::memory::{Address, BadAddress, Buffer, Memory};
+
+use super::follower::DiskFollower;
+
+/// The most bytes that the kernel writes in one call, and the most requests of `io_submit`.
+const WRITTEN_BYTES_MAX: u64 = 1 << 31;
+const REQUESTS_MAX: u64 = 1 << 16;
+/// The operations of `io_submit`.
+const READ: u16 = 0;
+const WRITE: u16 = 1;
+const SYNC: u16 = 2;
+const SYNC_DATA: u16 = 3;
+const WRITE_VECTOR: u16 = 8;
+
+/// A sync that a call includes.
+struct IncludedSync {
+    bytes: Range<u64>,
+    is_data_only: bool,
+}
+
+/// A write to a file of the disk.
+struct FileWrite {
+    bytes: Range<u64>,
+    /// True if the write includes an `fdatasync` of its bytes, and an `fsync`.
+    syncs_data: bool,
+    syncs_all: bool,
+}
+
+impl FileWrite {
+    /// Returns the place of a write that is about to happen, and gives the file its new time. `flags` are those of `pwritev2`.
+    /// `None` if the disk does not follow the file.
+    fn locate(
+        mut file: &File,
+        metadata: &Metadata,
+        offset: Option<u64>,
+        buffers: &[Buffer],
+        flags: c_int,
+        follower: &DiskFollower,
+        clock: &Clock,
+    ) -> Option<Self> {
+        follower.touch(metadata, clock);
+        drop(follower.disk_of(metadata)?);
+        let opened = open_flags(file);
+        let is_appended = opened & libc::O_APPEND != 0 || flags & libc::RWF_APPEND != 0;
+        let start =
+            if is_appended { metadata.len() } else { offset.or_else(|| file.stream_position().ok())? };
+        let length = buffers.iter().map(|buffer| buffer.length).fold(0, u64::saturating_add);
+        let syncs_all = opened & libc::O_SYNC == libc::O_SYNC || flags & libc::RWF_SYNC != 0;
+        let syncs_data = syncs_all || opened & libc::O_DSYNC != 0 || flags & libc::RWF_DSYNC != 0;
+        Some(Self {
+            bytes: start..start.saturating_add(length.min(WRITTEN_BYTES_MAX)),
+            syncs_all,
+            syncs_data,
+        })
+    }
+
+    /// Notes the write on the disk. Returns the sync that it includes.
+    fn note(self, metadata: &Metadata, follower: &DiskFollower) -> Option<IncludedSync> {
+        follower
+            .disk_of(metadata)
+            .expect("a write is located only on the disk")
+            .note_write(metadata.ino(), &self.bytes);
+        self.syncs_data.then_some(IncludedSync { bytes: self.bytes, is_data_only: !self.syncs_all })
+    }
+}
+
+/// Handles a call that writes to a regular file.
+pub(crate) fn write(
+    thread: &mut Thread,
+    transfer: Transfer,
+    file: &File,
+    metadata: &Metadata,
+    follower: &DiskFollower,
+    runner: &mut Runner<'_>,
+) -> Handling {
+    // The kernel knows the right error for a vector that cannot be read.
+    let Ok(buffers) = transfer.data.buffers(thread.memory()) else { return Ok(Handled::Continues) };
+    let Transfer { offset, file_flags, .. } = transfer;
+    let Some(write) =
+        FileWrite::locate(file, metadata, offset, &buffers, file_flags, follower, runner.clock())
+    else {
+        return Ok(Handled::Continues);
+    };
+    if write.bytes.end > metadata.len() {
+        follower.require_room(thread, || Some(metadata.clone()))?;
+    }
+    match write.note(metadata, follower) {
+        Some(sync) => execute_and_sync(thread, file, &sync, follower, runner),
+        None => Ok(Handled::Continues),
+    }
+}
+
+/// Handles a call that copies bytes into a regular file from another descriptor.
+pub(crate) fn copy_into(
+    thread: &mut Thread,
+    file: &File,
+    metadata: &Metadata,
+    follower: &DiskFollower,
+    runner: &mut Runner<'_>,
+) -> Handling {
+    follower.require_room(thread, || Some(metadata.clone()))?;
+    follower.touch(metadata, runner.clock());
+    match follower.disk_of(metadata) {
+        Some(mut disk) => disk.unnoted(metadata.ino()).is_changed_anywhere = true,
+        None => return Ok(Handled::Continues),
+    }
+    if open_flags(file) & libc::O_DSYNC == 0 {
+        return Ok(Handled::Continues);
+    }
+    execute_and_sync(thread, file, &IncludedSync { bytes: WHOLE, is_data_only: false }, follower, runner)
+}
+
+fn execute_and_sync(
+    thread: &mut Thread,
+    file: &File,
+    sync: &IncludedSync,
+    follower: &DiskFollower,
+    runner: &mut Runner<'_>,
+) -> Handling {
+    runner.execute(thread)?;
+    let sync = follower.begin_sync(file, &sync.bytes, sync.is_data_only)?;
+    Ok(sync.map_or(Handled::Continues, Handled::Syncs))
+}
+
+/// Handles a call that maps a file so that writes to the memory change it.
+pub(super) fn map(thread: &Thread, descriptor: c_int, follower: &DiskFollower) -> Handled {
+    if let Some(Ok(file)) = thread.copy_descriptor(descriptor).map(|file| file.metadata())
+        && let Some(mut disk) = follower.disk_of(&file)
+    {
+        disk.unnoted(file.ino()).is_mapped = true;
+    }
+    Handled::Continues
+}
+
+/// A request of `io_submit`: the fields of an `iocb`.
+struct Submission {
+    address: Address,
+    operation: u16,
+    descriptor: c_int,
+    /// The flags of `pwritev2`.
+    flags: c_int,
+    /// The bytes, or the pieces of a vector and their number.
+    data: Buffer,
+    offset: u64,
+}
+
+impl Submission {
+    /// Reads the request whose address stands at `pointer`.
+    fn read(memory: Memory, pointer: Address) -> Result<Self, BadAddress> {
+        let [address] = memory.read_words(pointer)?.map(Address);
+        let [_, key_and_flags, operation_and_descriptor, data, length, offset] =
+            memory.read_words(address)?;
+        Ok(Self {
+            address,
+            operation: operation_and_descriptor as u16,
+            descriptor: (operation_and_descriptor >> 32) as c_int,
+            flags: (key_and_flags >> 32) as c_int,
+            data: Buffer { address: Address(data), length },
+            offset,
+        })
+    }
+
+    fn write_operation(&self, memory: Memory, operation: u16) {
+        // The kernel writes to the request, too, and refuses one for which that fails.
+        let _ = memory.write(self.address.plus(16), &operation.to_ne_bytes());
+    }
+}
+
+/// Handles a call of `io_submit`. Its requests are complete when it returns, so its syncs take no time and never fail.
+pub(super) fn submit(
+    thread: &mut Thread,
+    requests: Address,
+    count: u64,
+    follower: &DiskFollower,
+    runner: &mut Runner<'_>,
+) -> Handling {
+    let memory = thread.memory();
+    let mut syncs = Vec::new();
+    let mut replaced = Vec::new();
+    for index in 0..count.min(REQUESTS_MAX) {
+        // The kernel stops at the same request, and reports it.
+        let Ok(request) = Submission::read(memory, requests.plus(8 * index)) else { break };
+        let Some(file) = thread.copy_descriptor(request.descriptor) else { continue };
+        let Some(metadata) = file.metadata().ok().filter(|file| file.is_file() || file.is_dir()) else {
+            continue;
+        };
+        let buffers = match request.operation {
+            WRITE => vec![request.data],
+            WRITE_VECTOR => match read_vector(memory, request.data.address, request.data.length) {
+                Ok(buffers) => buffers,
+                Err(BadAddress) => break,
+            },
+            SYNC | SYNC_DATA => {
+                let sync = IncludedSync { bytes: WHOLE, is_data_only: request.operation == SYNC_DATA };
+                if metadata.is_file() {
+                    // A thread of the kernel would complete it in real time. A transfer of no bytes has the same result.
+                    let is_read_only = open_flags(&file) & libc::O_ACCMODE == libc::O_RDONLY;
+                    replaced.push((request, if is_read_only { READ } else { WRITE }));
+                }
+                syncs.push((file, sync));
+                continue;
+            }
+            _ => continue,
+        };
+        let Submission { offset, flags, .. } = request;
+        let write =
+            FileWrite::locate(&file, &metadata, Some(offset), &buffers, flags, follower, runner.clock());
+        if let Some(sync) = write.and_then(|write| write.note(&metadata, follower)) {
+            syncs.push((file, sync));
+        }
+    }
+    for (request, empty_transfer) in &replaced {
+        request.write_operation(memory, *empty_transfer);
+    }
+    runner.execute(thread)?;
+    for (request, _) in &replaced {
+        request.write_operation(memory, request.operation);
+    }
+    for (file, sync) in syncs {
+        if let Some(sync) = follower.begin_sync(&file, &sync.bytes, sync.is_data_only)? {
+            follower.finish_sync(sync.infallible());
+        }
+    }
+    Ok(Handled::Continues)
+}

@@ -1,0 +1,97 @@
+//! A program that has just been loaded, before its first instruction: the conductor replaces what the kernel gave it of the
+//! machine's time and randomness.
+
+use std::io;
+use std::sync::OnceLock;
+
+use libc::pid_t;
+
+use crate::linux::random::Random;
+use crate::linux::time::page::{TimePage, replacement};
+use crate::linux::tracing::memory::{Address, BadAddress, Memory};
+use crate::linux::tracing::ptrace;
+
+/// The largest vDSO that is searched for functions, in bytes.
+const VDSO_BYTES_MAX: u64 = 64 << 10;
+/// The number of entries of the auxiliary vector that are searched.
+const AUXILIARY_MAX: u64 = 64;
+/// The type of an ELF section that lists functions.
+const DYNAMIC_SYMBOLS: u32 = 11;
+const SECTION_BYTES: usize = 64;
+const SYMBOL_BYTES: usize = 24;
+
+/// Prepares a program that has just been loaded into a process.
+///
+/// # Errors
+///
+/// The step that the operating system refused.
+pub(crate) fn prepare(process: pid_t, time: &TimePage, random: &mut Random) -> io::Result<()> {
+    time.install(process)?;
+    let memory = Memory::of(process);
+    for (kind, value) in auxiliary_vector(process)? {
+        match kind {
+            libc::AT_SYSINFO_EHDR => {
+                for (offset, code) in replaced_functions(memory, value) {
+                    memory.write_code(value.plus(*offset), code)?;
+                }
+            }
+            libc::AT_RANDOM => {
+                let bytes = [random.next().to_ne_bytes(), random.next().to_ne_bytes()].concat();
+                memory.write(value, &bytes)?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Returns the auxiliary vector, which stands on the stack behind the arguments and the environment.
+fn auxiliary_vector(process: pid_t) -> Result<Vec<(u64, Address)>, BadAddress> {
+    let memory = Memory::of(process);
+    let stack = Address(ptrace::registers(process).rsp);
+    let [arguments] = memory.read_words(stack)?;
+    // The number of arguments comes first. They end with a null pointer, and so does the environment.
+    let mut at = stack.plus(8 * (arguments + 2));
+    while memory.read_words(at)? != [0] {
+        at = at.plus(8);
+    }
+    let mut entries = Vec::new();
+    for index in 0..AUXILIARY_MAX {
+        match memory.read_words(at.plus(8 + 16 * index))? {
+            [libc::AT_NULL, _] => break,
+            [kind, value] => entries.push((kind, Address(value))),
+        }
+    }
+    Ok(entries)
+}
+
+/// Returns the places of the vDSO's functions that are replaced, with their code. They are the same in all processes.
+fn replaced_functions(memory: Memory, vdso: Address) -> &'static [(u64, Vec<u8>)] {
+    static FUNCTIONS: OnceLock<Vec<(u64, Vec<u8>)>> = OnceLock::new();
+    FUNCTIONS.get_or_init(|| {
+        let image = memory.read_available(vdso, VDSO_BYTES_MAX);
+        let replaced = functions(&image).into_iter();
+        replaced.filter_map(|(name, offset)| Some((offset, replacement(&name)?))).collect()
+    })
+}
+
+/// Returns the names and places of the functions that an ELF image exports.
+fn functions(image: &[u8]) -> Vec<(String, u64)> {
+    let bytes = |at: usize, length: usize| image.get(at..at + length).unwrap_or(&[0; 8][..length]);
+    let word = |at| u64::from_le_bytes(bytes(at, 8).try_into().expect("eight bytes"));
+    let half = |at| u32::from_le_bytes(bytes(at, 4).try_into().expect("four bytes"));
+    let place = |at| usize::try_from(word(at)).expect("addresses have 64 bits");
+    let (sections, count) = (place(0x28), half(0x3c) & 0xffff);
+    let section = |index: u32| sections + SECTION_BYTES * index as usize;
+    let Some(symbols) = (0..count).map(section).find(|section| half(section + 4) == DYNAMIC_SYMBOLS) else {
+        return Vec::new();
+    };
+    let names = place(section(half(symbols + 40)) + 24);
+    let symbol = |symbol: usize| {
+        let name = image.get(names + half(symbol) as usize..).unwrap_or_default();
+        let name = name.split(|byte| *byte == 0).next().unwrap_or_default();
+        (String::from_utf8_lossy(name).into_owned(), word(symbol + 8))
+    };
+    let (first, length) = (place(symbols + 24), place(symbols + 32));
+    (first..first + length).step_by(SYMBOL_BYTES).map(symbol).collect()
+}

@@ -1,0 +1,105 @@
+//! The addresses of sockets, in the form that system calls have, and the calls that the conductor makes on a program's socket.
+
+use std::fs::File;
+use std::io;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::os::fd::AsRawFd;
+
+use libc::{c_int, sockaddr, socklen_t};
+
+/// The longest address of a socket.
+const ADDRESS_BYTES_MAX: u64 = 128;
+/// The connections that may wait at every listener. With a full queue, the kernel would try again in real time.
+const BACKLOG: c_int = 4_096;
+/// The most ticks of the conductor that may interrupt a call. A program must never see one.
+const TICKS_MAX: usize = 200;
+
+/// Returns the address of IPv4 or IPv6 that these bytes stand for.
+pub(super) fn internet(bytes: &[u8]) -> Option<SocketAddr> {
+    let [family, _, high, low] = *bytes.first_chunk()?;
+    let ip = match family.into() {
+        libc::AF_INET => IpAddr::from(*bytes[4..].first_chunk::<4>()?),
+        libc::AF_INET6 => Ipv6Addr::from(*bytes.get(8..)?.first_chunk::<16>()?).to_canonical(),
+        _ => return None,
+    };
+    Some(SocketAddr::new(ip, u16::from_be_bytes([high, low])))
+}
+
+/// Returns the path of a Unix socket that these bytes stand for, or its abstract name with the zero before it.
+pub(super) fn unix(bytes: &[u8]) -> Option<&[u8]> {
+    let name = bytes.strip_prefix(&[libc::AF_UNIX as u8, 0])?;
+    if *name.first()? == 0 { Some(name) } else { name.split(|byte| *byte == 0).next() }
+}
+
+/// Returns the bytes of an address.
+pub(super) fn bytes_of(address: SocketAddr) -> Vec<u8> {
+    let port = address.port().to_be_bytes();
+    match address.ip() {
+        IpAddr::V4(ip) => [&[libc::AF_INET as u8, 0][..], &port, &ip.octets(), &[0; 8]].concat(),
+        IpAddr::V6(ip) => [&[libc::AF_INET6 as u8, 0][..], &port, &[0; 4], &ip.octets(), &[0; 4]].concat(),
+    }
+}
+
+/// Returns the bytes of an address of IPv4 or IPv6 with another port.
+pub(super) fn with_port(bytes: &[u8], port: u16) -> Vec<u8> {
+    assert!(internet(bytes).is_some(), "only an address of IPv4 or IPv6 has a port");
+    [&bytes[..2], &port.to_be_bytes(), &bytes[4..]].concat()
+}
+
+/// Calls `bind` or `connect`. Returns the error; 0 for none.
+pub(super) fn apply(
+    call: unsafe extern "C" fn(c_int, *const sockaddr, socklen_t) -> c_int,
+    socket: &File,
+    address: &[u8],
+) -> c_int {
+    let mut errors = (0..TICKS_MAX).map(|_| {
+        // SAFETY: the address has this length, and both calls only read it.
+        let result = unsafe { call(socket.as_raw_fd(), address.as_ptr().cast(), address.len() as socklen_t) };
+        if result == 0 { 0 } else { io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO) }
+    });
+    errors.find(|error| *error != libc::EINTR).unwrap_or(libc::ETIMEDOUT)
+}
+
+/// Lets a socket listen. Returns the error; 0 for none.
+pub(super) fn listen(socket: &File) -> c_int {
+    // SAFETY: the call has no pointers.
+    let result = unsafe { libc::listen(socket.as_raw_fd(), BACKLOG) };
+    if result == 0 { 0 } else { io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO) }
+}
+
+/// Calls `getsockname` or `getpeername`. Returns the address; no bytes if there is none.
+pub(super) fn query(
+    call: unsafe extern "C" fn(c_int, *mut sockaddr, *mut socklen_t) -> c_int,
+    socket: &File,
+) -> Vec<u8> {
+    let (mut address, mut length) = (vec![0; ADDRESS_BYTES_MAX as usize], ADDRESS_BYTES_MAX as socklen_t);
+    // SAFETY: the address has this length.
+    let result = unsafe { call(socket.as_raw_fd(), address.as_mut_ptr().cast(), &raw mut length) };
+    address.truncate(if result == 0 { length as usize } else { 0 });
+    address
+}
+
+/// Sends a datagram without waiting, to an address or, without one, to the socket's peer.
+pub(super) fn send_to(socket: &File, bytes: &[u8], address: &[u8]) -> io::Result<()> {
+    let (to, length) =
+        (if address.is_empty() { std::ptr::null() } else { address.as_ptr() }, address.len() as socklen_t);
+    // SAFETY: both buffers have these lengths.
+    let sent = unsafe {
+        libc::sendto(
+            socket.as_raw_fd(),
+            bytes.as_ptr().cast(),
+            bytes.len(),
+            libc::MSG_DONTWAIT,
+            to.cast(),
+            length,
+        )
+    };
+    if sent < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
+
+/// Sets an option of a socket that is a number. A socket that does not have it stays as it is.
+pub(super) fn set_option(socket: &impl AsRawFd, level: c_int, name: c_int, value: c_int) {
+    let length = size_of::<c_int>() as socklen_t;
+    // SAFETY: the value is a number of this length.
+    unsafe { libc::setsockopt(socket.as_raw_fd(), level, name, (&raw const value).cast(), length) };
+}

@@ -1,0 +1,194 @@
+//! The network of one machine, with an address of its own. Every packet that leaves it ends at the test, and nothing else arrives.
+//!
+//! The network is a namespace with a virtual Ethernet device. The other end of that device has no address, and lies in the
+//! [isolated network](crate::isolate_network) of the thread, where a packet socket reads and writes it.
+
+use std::cell::{Cell, RefCell};
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::net::Ipv4Addr;
+use std::os::fd::AsRawFd;
+use std::rc::Rc;
+
+use crate::LaunchError;
+use crate::linux::tracing::copies::open_socket;
+use crate::linux::tracing::processor;
+
+use super::addresses;
+use super::isolation::{isolate_network, note_packet, raise_loopback, settle_once};
+use super::netlink::{self, PACKET_BYTES_MAX};
+
+/// The settings of a machine's network, below `/proc/sys/net/ipv4`. With them, no result of a call depends on real time: buffers
+/// have a fixed size, nothing is given up, and nothing outlives its socket.
+const SETTINGS: [(&str, &str); 17] = [
+    ("ip_unprivileged_port_start", "0"),
+    ("icmp_ratemask", "0"),
+    ("tcp_syn_retries", "127"),
+    ("tcp_retries2", "255"),
+    ("tcp_orphan_retries", "255"),
+    ("tcp_max_tw_buckets", "0"),
+    ("tcp_timestamps", "0"),
+    ("tcp_sack", "0"),
+    ("tcp_ecn", "0"),
+    ("tcp_early_retrans", "0"),
+    ("tcp_autocorking", "0"),
+    ("tcp_slow_start_after_idle", "0"),
+    ("tcp_moderate_rcvbuf", "0"),
+    ("tcp_no_metrics_save", "1"),
+    ("tcp_congestion_control", "reno"),
+    ("tcp_wmem", "262144 262144 262144"),
+    ("tcp_rmem", "262144 262144 262144"),
+];
+/// The index of the first device at the test's side.
+const FIRST_INDEX: u32 = 100;
+/// Options of packet sockets that the crate `libc` does not name.
+const PACKET_STATISTICS: libc::c_int = 6;
+const PACKET_QDISC_BYPASS: libc::c_int = 20;
+/// The bytes of packets that may wait at the cable, if the kernel allows so many.
+const WAITING_BYTES_MAX: libc::c_int = 4 << 20;
+/// The number of waiting packets from which the kernel may have dropped some.
+const MANY_PACKETS: usize = 2;
+
+/// The network device of a machine, seen from the cable. Its clones are the same device.
+#[derive(Clone, Debug)]
+pub struct NetworkCard(Rc<Card>);
+
+#[derive(Debug)]
+struct Card {
+    network: File,
+    /// The network of the thread.
+    home: File,
+    cable: File,
+    /// The address of the cable, with the hardware address of the machine.
+    link: libc::sockaddr_ll,
+    buffer: RefCell<Box<[u8]>>,
+    /// The packets that were taken from the cable.
+    collected: RefCell<Vec<Vec<u8>>>,
+}
+
+impl NetworkCard {
+    /// Creates a network whose only device has this address. The current thread is [isolated](isolate_network) first.
+    ///
+    /// # Errors
+    ///
+    /// The step that the operating system refused.
+    pub fn new(address: Ipv4Addr) -> Result<Self, LaunchError> {
+        thread_local!(static NEXT_INDEX: Cell<u32> = const { Cell::new(FIRST_INDEX) });
+        isolate_network()?;
+        processor::bind_thread();
+        let refused =
+            |what: &'static str| move |error| LaunchError::Untraceable(format!("it cannot {what}: {error}"));
+        let (index, [a, b, c, d]) = (NEXT_INDEX.replace(NEXT_INDEX.get() + 1), address.octets());
+        let home = current_network().map_err(refused("open its network namespace"))?;
+        let network = create_network();
+        join(&home);
+        let network = network.map_err(refused("create a network namespace and write its /proc/sys/net"))?;
+        let hardware = [2, 0, a, b, c, d];
+        netlink::create_pair(index, &network, hardware).map_err(refused("create a network device (veth)"))?;
+        let link = libc::sockaddr_ll {
+            sll_family: libc::AF_PACKET as u16,
+            sll_protocol: (libc::ETH_P_IP as u16).to_be(),
+            sll_ifindex: index as i32,
+            sll_hatype: 0,
+            sll_pkttype: 0,
+            sll_halen: hardware.len() as u8,
+            sll_addr: [2, 0, a, b, c, d, 0, 0],
+        };
+        let cable = open_cable(&link).map_err(refused("open a packet socket (capability NET_RAW)"))?;
+        let buffer = RefCell::new(vec![0; PACKET_BYTES_MAX as usize].into());
+        let card = Self(Rc::new(Card { network, home, cable, link, buffer, collected: RefCell::default() }));
+        card.enter(|| netlink::raise(address)).map_err(refused("give a network device its address"))?;
+        Ok(card)
+    }
+
+    /// Calls a function in the machine's network. The programs that it starts stay there.
+    pub fn enter<R>(&self, act: impl FnOnce() -> R) -> R {
+        join(&self.0.network);
+        let result = act();
+        join(&self.0.home);
+        result
+    }
+
+    /// Passes a packet of IPv4 to the machine.
+    ///
+    /// # Errors
+    ///
+    /// If the kernel has not taken it.
+    pub fn send(&self, packet: &[u8]) -> io::Result<()> {
+        note_packet();
+        addresses::send_to(&self.0.cable, packet, bytes_of(&self.0.link)).inspect(|()| self.collect())
+    }
+
+    /// Returns the packets of IPv4 that the machine has sent, its answers to all earlier packets included. Their checksums may be
+    /// missing.
+    ///
+    /// # Errors
+    ///
+    /// If packets were lost, because the machine has sent too many at once.
+    pub fn receive(&self) -> io::Result<Vec<Vec<u8>>> {
+        settle_once();
+        self.collect();
+        let packets = self.0.collected.take();
+        if packets.len() >= MANY_PACKETS && self.has_dropped() {
+            return Err(io::Error::other(
+                "it sent more at once than net.core.rmem_max allows; raise that setting",
+            ));
+        }
+        Ok(packets)
+    }
+
+    /// Makes room at the cable. The kernel drops what does not fit there.
+    pub(crate) fn collect(&self) {
+        let mut buffer = self.0.buffer.borrow_mut();
+        while let Ok(length) = (&self.0.cable).read(&mut buffer) {
+            self.0.collected.borrow_mut().push(buffer[..length].to_vec());
+        }
+    }
+
+    fn has_dropped(&self) -> bool {
+        let (mut counts, mut length) = ([0_u32; 2], 8);
+        let (cable, place) = (self.0.cable.as_raw_fd(), counts.as_mut_ptr().cast());
+        // SAFETY: the counts have this length.
+        unsafe { libc::getsockopt(cable, libc::SOL_PACKET, PACKET_STATISTICS, place, &raw mut length) };
+        counts[1] > 0
+    }
+}
+
+/// Opens the socket that reads and writes the packets of a device.
+fn open_cable(link: &libc::sockaddr_ll) -> io::Result<File> {
+    let cable = open_socket(libc::AF_PACKET, libc::SOCK_DGRAM | libc::SOCK_NONBLOCK, 0)?;
+    addresses::set_option(&cable, libc::SOL_SOCKET, libc::SO_RCVBUF, WAITING_BYTES_MAX);
+    // The queue of a new device drops packets for a while.
+    addresses::set_option(&cable, libc::SOL_PACKET, PACKET_QDISC_BYPASS, 1);
+    match addresses::apply(libc::bind, &cable, bytes_of(link)) {
+        0 => Ok(cable),
+        error => Err(io::Error::from_raw_os_error(error)),
+    }
+}
+
+/// Moves the current thread into a new network, and returns that.
+fn create_network() -> io::Result<File> {
+    // SAFETY: the call has no pointers.
+    if unsafe { libc::unshare(libc::CLONE_NEWNET) } != 0 || !raise_loopback() {
+        return Err(io::Error::last_os_error());
+    }
+    // The addresses of IPv6 appear at a time of the kernel's own. A kernel without IPv6 has no such setting.
+    let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
+    SETTINGS.iter().try_for_each(|(name, value)| fs::write(format!("/proc/sys/net/ipv4/{name}"), value))?;
+    current_network()
+}
+
+fn current_network() -> io::Result<File> {
+    File::open("/proc/thread-self/ns/net")
+}
+
+fn join(network: &File) {
+    // SAFETY: the call has no pointers.
+    let result = unsafe { libc::setns(network.as_raw_fd(), libc::CLONE_NEWNET) };
+    assert_eq!(result, 0, "a thread may enter the networks that it has created");
+}
+
+fn bytes_of(link: &libc::sockaddr_ll) -> &[u8] {
+    // SAFETY: the structure consists of numbers, without gaps between them.
+    unsafe { std::slice::from_raw_parts(std::ptr::from_ref(link).cast(), size_of_val(link)) }
+}

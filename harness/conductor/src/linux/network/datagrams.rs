@@ -1,0 +1,68 @@
+//! The datagrams that a call sends, read from the memory of its program.
+
+use libc::c_int;
+
+use crate::linux::calls::requests::{Data, MESSAGE_BYTES, Transfer, read_vector};
+use crate::linux::tracing::memory::{Address, BadAddress, Buffer, Memory};
+
+/// The longest datagram of UDP over IPv4.
+pub(super) const DATAGRAM_BYTES_MAX: u64 = 65_507;
+/// The most bytes of control messages that are searched for the size of segments.
+const CONTROL_BYTES_MAX: u64 = 512;
+
+/// A datagram, as a call describes it.
+#[derive(Debug)]
+pub(super) struct Datagram {
+    /// The bytes of the receiver's address; none for the peer of the socket.
+    pub(super) address: Vec<u8>,
+    buffers: Vec<Buffer>,
+    /// The length of the datagrams into which the kernel would split it; 0 if it would not.
+    pub(super) segment_bytes: usize,
+}
+
+impl Datagram {
+    /// Reads the datagrams of a call. Like the kernel, it stops before a message that cannot be read, and fails if that is the first.
+    pub(super) fn read_all(transfer: Transfer, memory: Memory) -> Result<Vec<Self>, BadAddress> {
+        match transfer.data {
+            Data::Messages { first, count, .. } => {
+                let read = |index| Self::read_message(first.plus(MESSAGE_BYTES * index), memory).ok();
+                let datagrams: Vec<Self> = (0..count).map_while(read).collect();
+                if datagrams.is_empty() && count > 0 { Err(BadAddress) } else { Ok(datagrams) }
+            }
+            Data::Message(header) => Ok(vec![Self::read_message(header, memory)?]),
+            data => {
+                let address = match transfer.receiver {
+                    Some(receiver) => memory.read(receiver.address, receiver.length)?,
+                    None => Vec::new(),
+                };
+                Ok(vec![Self { address, buffers: data.buffers(memory)?, segment_bytes: 0 }])
+            }
+        }
+    }
+
+    /// Reads a `msghdr`.
+    fn read_message(header: Address, memory: Memory) -> Result<Self, BadAddress> {
+        let [name, name_bytes, pieces, count, control, control_bytes] = memory.read_words(header)?;
+        let name_bytes =
+            if name == 0 { 0 } else { (name_bytes as u32 as usize).min(size_of::<libc::sockaddr_storage>()) };
+        let control = memory.read(Address(control), control_bytes.min(CONTROL_BYTES_MAX))?;
+        // A control message has its length, its level and type, and then its value.
+        let kind = [libc::SOL_UDP, libc::UDP_SEGMENT].map(c_int::to_ne_bytes).concat();
+        let segment = control.windows(10).step_by(8).find(|message| message.starts_with(&kind));
+        Ok(Self {
+            address: memory.read(Address(name), name_bytes as u64)?,
+            buffers: read_vector(memory, Address(pieces), count)?,
+            segment_bytes: segment.map_or(0, |message| u16::from_ne_bytes([message[8], message[9]]).into()),
+        })
+    }
+
+    /// Reads the bytes; of a datagram that is too long, only enough to show that.
+    pub(super) fn bytes(&self, memory: Memory) -> Result<Vec<u8>, BadAddress> {
+        let mut bytes = Vec::new();
+        for buffer in &self.buffers {
+            let room = DATAGRAM_BYTES_MAX + 1 - bytes.len() as u64;
+            bytes.extend(memory.read(buffer.address, buffer.length.min(room))?);
+        }
+        Ok(bytes)
+    }
+}

@@ -1,0 +1,106 @@
+//! The requests by which the kernel creates a network device and gives it an address and a route (rtnetlink).
+//!
+//! A request concerns the network of the current thread.
+
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::net::Ipv4Addr;
+use std::os::fd::AsRawFd;
+
+use crate::linux::tracing::copies::open_socket;
+
+/// The largest packet. With it, no datagram is split.
+pub(super) const PACKET_BYTES_MAX: u32 = 65_535;
+/// The name and the index of a machine's device.
+const NAME: &[u8] = b"eth0\0";
+const INDEX: u32 = 2;
+
+const HEADER_BYTES: usize = 16;
+const CREATE: u16 = (libc::NLM_F_CREATE | libc::NLM_F_EXCL) as u16;
+/// Attributes that the crate `libc` does not name.
+const VETH_INFO_PEER: u16 = 1;
+const RTAX_LOCK: u16 = 1;
+const RTAX_INITCWND: u16 = 11;
+const RTAX_RTO_MIN: u16 = 13;
+const RTAX_INITRWND: u16 = 14;
+const RTAX_QUICKACK: u16 = 15;
+
+/// Creates two joined devices: one that is up and has this index here, and `eth0` with a hardware address in another network.
+pub(super) fn create_pair(index: u32, network: &File, hardware: [u8; 6]) -> io::Result<()> {
+    let size = number(libc::IFLA_MTU, PACKET_BYTES_MAX);
+    let peer = [
+        device(INDEX, 0),
+        attribute(libc::IFLA_IFNAME, NAME),
+        attribute(libc::IFLA_ADDRESS, &hardware),
+        number(libc::IFLA_NET_NS_FD, network.as_raw_fd() as u32),
+        // The kernel splits what a program sends as several datagrams in one call.
+        number(libc::IFLA_GSO_MAX_SEGS, 1),
+        size.clone(),
+    ];
+    let kind = [
+        attribute(libc::IFLA_INFO_KIND, b"veth"),
+        attribute(libc::IFLA_INFO_DATA, &attribute(VETH_INFO_PEER, &peer.concat())),
+    ];
+    let own = device(index, libc::IFF_UP | libc::IFF_NOARP);
+    request(libc::RTM_NEWLINK, CREATE, &[own, size, attribute(libc::IFLA_LINKINFO, &kind.concat())])
+}
+
+/// Switches `eth0` on with an address, and leads all traffic to it.
+pub(super) fn raise(address: Ipv4Addr) -> io::Result<()> {
+    request(libc::RTM_NEWLINK, 0, &[device(INDEX, libc::IFF_UP | libc::IFF_NOARP)])?;
+    // The kernel would otherwise report the carrier at a time of its own.
+    request(libc::RTM_GETLINK, 0, &[device(INDEX, 0)])?;
+    let subnet = [[libc::AF_INET as u8, 16, 0, libc::RT_SCOPE_UNIVERSE], INDEX.to_ne_bytes()].concat();
+    let flags = number(libc::IFA_FLAGS, libc::IFA_F_NOPREFIXROUTE);
+    request(libc::RTM_NEWADDR, CREATE, &[subnet, attribute(libc::IFA_LOCAL, &address.octets()), flags])?;
+    let route = [
+        [libc::AF_INET as u8, 0, 0, 0],
+        [libc::RT_TABLE_MAIN, libc::RTPROT_STATIC, libc::RT_SCOPE_LINK, libc::RTN_UNICAST],
+        [0; 4],
+    ];
+    // Nothing is repeated, held back or confirmed late, because the kernel would do that in real time.
+    let metrics = [
+        number(RTAX_LOCK, 1 << RTAX_RTO_MIN),
+        number(RTAX_RTO_MIN, 100_000),
+        number(RTAX_INITCWND, 1_000),
+        number(RTAX_INITRWND, 1_000),
+        number(RTAX_QUICKACK, 1),
+    ];
+    let parts =
+        [route.concat(), number(libc::RTA_OIF, INDEX), attribute(libc::RTA_METRICS, &metrics.concat())];
+    request(libc::RTM_NEWROUTE, CREATE, &parts)
+}
+
+/// Returns the beginning of a request about a device, which sets these flags.
+fn device(index: u32, flags: libc::c_int) -> Vec<u8> {
+    [0, index, flags as u32, flags as u32].map(u32::to_ne_bytes).concat()
+}
+
+fn number(kind: u16, value: u32) -> Vec<u8> {
+    attribute(kind, &value.to_ne_bytes())
+}
+
+fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
+    let mut bytes = [&(4 + value.len() as u16).to_ne_bytes(), &kind.to_ne_bytes(), value].concat();
+    bytes.resize(bytes.len().next_multiple_of(4), 0);
+    bytes
+}
+
+/// Sends a request, and returns the kernel's error. The kernel has answered when the call that sends returns.
+fn request(kind: u16, flags: u16, parts: &[Vec<u8>]) -> io::Result<()> {
+    let mut socket = open_socket(libc::AF_NETLINK, libc::SOCK_RAW, libc::NETLINK_ROUTE)?;
+    let (body, flags) = (parts.concat(), flags | (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16);
+    let length = (HEADER_BYTES + body.len()) as u32;
+    socket.write_all(
+        &[&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &flags.to_ne_bytes(), &[0; 8], &body].concat(),
+    )?;
+    let mut answer = [0; HEADER_BYTES + 4];
+    socket.read_exact(&mut answer)?;
+    let [_, _, _, _, low, high, .., a, b, c, d] = answer;
+    match i32::from_ne_bytes([a, b, c, d]) {
+        error @ ..0 if i32::from(u16::from_ne_bytes([low, high])) == libc::NLMSG_ERROR => {
+            Err(io::Error::from_raw_os_error(-error))
+        }
+        _ => Ok(()),
+    }
+}

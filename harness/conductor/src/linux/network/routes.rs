@@ -1,0 +1,137 @@
+//! The routes of a run: which node has bound which address, and so which traffic must pass through the simulated network.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use crate::linux::tracing::copies::open_socket;
+
+use super::addresses::{self, bytes_of};
+
+/// The ports of sockets that leave the choice to the kernel, which would choose at random.
+const CHOSEN_PORTS: std::ops::Range<u16> = 33_000..61_000;
+const UDP_HEADER_BYTES: usize = 8;
+
+/// The protocol of a socket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Protocol {
+    Tcp,
+    Udp,
+}
+
+/// The addresses of the nodes that share a network.
+#[derive(Clone, Debug, Default)]
+pub struct Routes(Arc<Mutex<Table>>);
+
+#[derive(Debug, Default)]
+struct Table {
+    /// The nodes that have ports from the beginning, with all protocols and addresses.
+    reserved: BTreeMap<u16, u32>,
+    /// The node that has bound each address last.
+    bound: BTreeMap<(Protocol, u16), BTreeMap<IpAddr, u32>>,
+    /// The nodes with the ports at which they have listened.
+    listening: BTreeSet<(u32, u16)>,
+    /// The nodes that have bound each name of a Unix socket, and the path by which the conductor reaches it.
+    names: BTreeMap<Vec<u8>, BTreeMap<u32, PathBuf>>,
+    /// The number of ports that were chosen.
+    chosen: usize,
+}
+
+impl Routes {
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().expect("no panic while the routes are in use")
+    }
+
+    /// Gives a port to a node, also while it does not listen there.
+    pub fn reserve(&self, node: u32, port: u16) {
+        self.table().reserved.insert(port, node);
+    }
+
+    /// Returns true if a node has ever listened at this port or, without one, at any port.
+    pub fn has_listened(&self, node: u32, port: Option<u16>) -> bool {
+        self.table()
+            .listening
+            .range((node, port.unwrap_or(0))..=(node, port.unwrap_or(u16::MAX)))
+            .next()
+            .is_some()
+    }
+
+    /// Returns true if a port of TCP was bound, but only at addresses that other machines cannot reach.
+    pub fn is_only_local(&self, port: u16) -> bool {
+        self.table()
+            .bound
+            .get(&(Protocol::Tcp, port))
+            .is_some_and(|bound| bound.keys().all(IpAddr::is_loopback))
+    }
+
+    /// Delivers a datagram in the network of the current thread, with the address of its true sender.
+    ///
+    /// # Errors
+    ///
+    /// If this process may not open raw sockets there.
+    pub fn deliver(from: SocketAddr, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
+        let family = if to.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
+        let socket = open_socket(family, libc::SOCK_RAW, libc::IPPROTO_UDP)?;
+        // IPv6 requires the checksum, at this place of the header. Without a source, the kernel takes that of the loopback.
+        addresses::set_option(&socket, libc::IPPROTO_IPV6, libc::IPV6_CHECKSUM, 6);
+        addresses::apply(libc::bind, &socket, &bytes_of(SocketAddr::new(from.ip(), 0)));
+        let header =
+            [from.port(), to.port(), (UDP_HEADER_BYTES + bytes.len()) as u16, 0].map(u16::to_be_bytes);
+        addresses::send_to(
+            &socket,
+            &[header.as_flattened(), bytes].concat(),
+            &bytes_of(SocketAddr::new(to.ip(), 0)),
+        )
+    }
+
+    /// Returns the node at which traffic to an address arrives; `None` if none has bound it.
+    pub(super) fn owner(&self, protocol: Protocol, address: SocketAddr) -> Option<u32> {
+        let table = self.table();
+        let bound = table.bound.get(&(protocol, address.port()));
+        let exact = bound.and_then(|bound| bound.get(&address.ip()));
+        let any = || {
+            bound?
+                .iter()
+                .find(|(ip, _)| ip.is_unspecified() || address.ip().is_unspecified())
+                .map(|(_, node)| node)
+        };
+        let is_local = address.ip().is_loopback() || address.ip().is_unspecified();
+        exact.or_else(any).or_else(|| table.reserved.get(&address.port())).copied().filter(|_| is_local)
+    }
+
+    /// Notes that a node receives at the address of a socket. `is_service` says that it waits for others there.
+    pub(super) fn note_bound(&self, node: u32, protocol: Protocol, socket: &File, is_service: bool) {
+        let Some(address) = addresses::internet(&addresses::query(libc::getsockname, socket)) else { return };
+        let mut table = self.table();
+        table.bound.entry((protocol, address.port())).or_default().insert(address.ip(), node);
+        if is_service {
+            table.listening.insert((node, address.port()));
+        }
+    }
+
+    /// Binds a socket to an address, with the next free port if it names none. Returns the error; 0 for none.
+    pub(super) fn bind(&self, socket: &File, address: &[u8]) -> libc::c_int {
+        if addresses::internet(address).is_none_or(|address| address.port() != 0) {
+            return addresses::apply(libc::bind, socket, address);
+        }
+        let mut table = self.table();
+        let mut errors = CHOSEN_PORTS.map(|_| {
+            table.chosen += 1;
+            let port = CHOSEN_PORTS.start + (table.chosen % CHOSEN_PORTS.len()) as u16;
+            addresses::apply(libc::bind, socket, &addresses::with_port(address, port))
+        });
+        errors.find(|error| *error != libc::EADDRINUSE).unwrap_or(libc::EADDRINUSE)
+    }
+
+    pub(super) fn note_name(&self, name: &[u8], node: u32, path: PathBuf) {
+        self.table().names.entry(name.to_owned()).or_default().insert(node, path);
+    }
+
+    /// Returns the nodes that have bound a name of a Unix socket, each with the path by which the conductor reaches it.
+    pub(super) fn name_owners(&self, name: &[u8]) -> BTreeMap<u32, PathBuf> {
+        self.table().names.get(name).cloned().unwrap_or_default()
+    }
+}

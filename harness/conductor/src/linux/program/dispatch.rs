@@ -1,0 +1,116 @@
+//! Hands each system call to the parts that it concerns. For a read or a write, the kind of the descriptor decides.
+
+use std::os::unix::fs::FileTypeExt;
+
+use crate::End;
+use crate::linux::calls::requests::{Request, SocketOperation, SocketRequest, Splice, Transfer};
+use crate::linux::descriptors::{closing, readiness};
+use crate::linux::files::{self, writes};
+use crate::linux::machine::resources;
+use crate::linux::network::membership::forbid_delays;
+use crate::linux::threads::futex;
+use crate::linux::threads::thread::{Handled, Handling, State, Thread};
+use crate::linux::time::sleep;
+
+use super::Program;
+
+impl Program {
+    /// Handles the system call at which a thread has stopped.
+    pub(super) fn handle_call(&mut self, thread: &mut Thread) -> Handling {
+        self.record.note_call(&thread.call);
+        if thread.call.is_foreign(thread.id) {
+            return Ok(Handled::Unsupported("a system call of 32-bit x86".into()));
+        }
+        match *thread.call.request() {
+            // A filter of the program itself has stopped it.
+            Request::Passing => Ok(Handled::Continues),
+            Request::Unsupported => {
+                Ok(Handled::Unsupported(format!("the system call {}", thread.call.name())))
+            }
+            Request::ReadClock(reading) => self.clock.read(thread, reading),
+            Request::Sleep(request) => sleep::handle(thread, request, &self.clock, &self.scheduler),
+            Request::Timer(request) => self.timers.handle(thread, request, &self.clock, &self.scheduler),
+            Request::Random(buffer) => self.sources.fill_randomly(thread, &[buffer]),
+            Request::Yield => Ok(Handled::Stops(State::Returning(0))),
+            Request::Futex(request) => futex::handle(thread, request, &mut self.scheduler, attempts!(self)),
+            Request::ExitThread => Ok(self.exit_thread(thread)),
+            Request::ExitProcess { code } => Ok(self.end_with_process(thread, End::Exited(code))),
+            Request::Signal(signal) => self.send_signal(thread, signal),
+            Request::SignalDescriptor => {
+                self.readiness.note_signal_descriptor();
+                Ok(Handled::Continues)
+            }
+            Request::Read(transfer) => self.read(thread, transfer),
+            Request::Write(transfer) => self.write(thread, transfer),
+            Request::Splice(splice) => self.splice(thread, splice),
+            Request::Poll(poll) => self.readiness.poll(thread, poll, attempts!(self)),
+            Request::Wait(awaited) => attempts!(self).wait_in_call(thread, awaited),
+            Request::Socket(request) => self.use_socket(thread, request),
+            Request::CloseRange(range) => closing::close_range(thread, range, runner!(self)),
+            Request::File(request) => files::handle(thread, request, &self.follower, runner!(self)),
+            Request::Resources(resource) => resources::show(thread, resource, runner!(self)),
+        }
+    }
+
+    fn read(&mut self, thread: &Thread, transfer: Transfer) -> Handling {
+        // Without a descriptor, the kernel fails the call.
+        let Some(file) = thread.copy_descriptor(transfer.descriptor) else { return Ok(Handled::Continues) };
+        let Ok(metadata) = file.metadata() else { return Ok(Handled::Continues) };
+        if let Some(answered) = self.sources.read(thread, transfer, &file, &metadata, &self.clock)? {
+            return Ok(answered);
+        }
+        if metadata.is_file() {
+            return Ok(Handled::Continues);
+        }
+        Ok(self.readiness.read(thread, transfer, file, attempts!(self)))
+    }
+
+    fn write(&mut self, thread: &mut Thread, transfer: Transfer) -> Handling {
+        let Some(file) = thread.copy_descriptor(transfer.descriptor) else { return Ok(Handled::Continues) };
+        let Ok(metadata) = file.metadata() else { return Ok(Handled::Continues) };
+        if metadata.is_file() {
+            return writes::write(thread, transfer, &file, &metadata, &self.follower, runner!(self));
+        }
+        if metadata.file_type().is_fifo() {
+            self.progress.note_write();
+        }
+        if metadata.file_type().is_socket()
+            && let Some(membership) = &mut self.membership
+            && let Some(sent) = membership.send(thread, &file, transfer)?
+        {
+            return Ok(sent);
+        }
+        Ok(readiness::write(thread, transfer, file, attempts!(self)))
+    }
+
+    fn splice(&mut self, thread: &mut Thread, splice: Splice) -> Handling {
+        self.progress.note_write();
+        let Some(file) = readiness::await_both_ends(thread, splice, &self.clock)? else {
+            return Ok(Handled::Continues);
+        };
+        match file.metadata() {
+            Ok(metadata) if metadata.is_file() => {
+                writes::copy_into(thread, &file, &metadata, &self.follower, runner!(self))
+            }
+            _ => Ok(Handled::Continues),
+        }
+    }
+
+    fn use_socket(
+        &mut self,
+        thread: &Thread,
+        SocketRequest { descriptor, operation }: SocketRequest,
+    ) -> Handling {
+        let Some(socket) = thread.copy_descriptor(descriptor) else { return Ok(Handled::Continues) };
+        forbid_delays(&socket);
+        if let Some(membership) = &mut self.membership
+            && let Some(handled) = membership.handle(thread, &socket, operation, self.machine.as_ref())?
+        {
+            return Ok(handled);
+        }
+        Ok(match operation {
+            SocketOperation::Connect(_) => readiness::connect(thread, socket, attempts!(self)),
+            SocketOperation::Bind(_) | SocketOperation::Listen => Handled::Continues,
+        })
+    }
+}

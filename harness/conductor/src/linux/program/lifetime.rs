@@ -1,0 +1,180 @@
+//! The beginning and the end of threads and processes.
+//!
+//! The kernel keeps a traced thread until the conductor has waited for it, and reports the first thread of a process last.
+
+use libc::pid_t;
+
+use crate::End;
+use crate::linux::calls::requests::Signal;
+use crate::linux::machine::loaded;
+use crate::linux::threads::thread::{Handled, Handling, State, Thread};
+use crate::linux::threads::{futex, signals};
+use crate::linux::tracing::ptrace::{self, Stop};
+
+use super::{Ending, Program};
+
+impl Program {
+    /// Handles a stop that is not the one before a system call.
+    pub(super) fn handle_stop(&mut self, thread: &mut Thread, stop: Stop) -> Handled {
+        match stop {
+            Stop::NewThread(id) | Stop::NewProcess(id) => {
+                self.begin_thread(id);
+                Handled::Continues
+            }
+            Stop::NewProcessAwaited(id) => {
+                self.begin_thread(id);
+                ptrace::resume(thread.id, 0);
+                Handled::Stops(State::InKernel(id))
+            }
+            Stop::Executed => self.begin_program(thread),
+            Stop::Vanished => self.find_executing(thread),
+            Stop::Call => unreachable!("the stop before a call is decoded and counted"),
+            Stop::Boundary | Stop::Interrupted | Stop::Passing => Handled::Continues,
+            Stop::Suspended => Handled::Unsupported("job control (a signal has stopped a process)".into()),
+            Stop::Signal(libc::SIGSEGV) if self.clock.read_counter(thread) => Handled::Continues,
+            Stop::Signal(signal) => Handled::Becomes(State::Ready(signal)),
+            Stop::Dying(signal) => self.end_with_process(thread, End::Killed(signal)),
+            Stop::Exited(code) => {
+                self.end_thread(thread, End::Exited(code));
+                Handled::Ends
+            }
+            Stop::Killed(signal) => {
+                self.end_process(thread.process, End::Killed(signal));
+                Handled::Ends
+            }
+        }
+    }
+
+    /// Adds a thread that has just been created, in a known process or in a new one.
+    fn begin_thread(&mut self, id: pid_t) {
+        ptrace::wait(id);
+        self.scheduler.add(self.processes.adopt(id));
+        self.record.note_new_thread(self.scheduler.threads().len());
+    }
+
+    /// Prepares a program that a process has just loaded. If that fails, the whole program ends.
+    fn begin_program(&mut self, thread: &Thread) -> Handled {
+        // The other threads of the process are gone.
+        self.scheduler.retain(|other| other.process != thread.process);
+        self.timers.forget_posix(thread.process);
+        self.waits.forget(thread.process);
+        self.scheduler.release_parent(thread.process);
+        match loaded::prepare(thread.process, self.clock.page(), self.sources.random()) {
+            Ok(()) => Handled::Continues,
+            Err(error) => Handled::Unsupported(format!("a program that cannot be prepared ({error})")),
+        }
+    }
+
+    /// Finds the thread that has executed a program, and so has the number of its process now.
+    fn find_executing(&mut self, thread: &mut Thread) -> Handled {
+        let Some(own_id) = self.processes.own_id(thread.process).filter(|_| !thread.is_first()) else {
+            return Handled::Ends;
+        };
+        thread.id = thread.process;
+        thread.own_id = own_id;
+        self.scheduler.retain(|other| other.id != thread.id);
+        Handled::Becomes(State::Stopped(ptrace::wait(thread.id)))
+    }
+
+    /// Handles a call that ends only its thread.
+    pub(super) fn exit_thread(&self, thread: &Thread) -> Handled {
+        if !thread.is_first() || !self.scheduler.has_thread_of(thread.process) {
+            return Handled::Continues;
+        }
+        // The first thread of a process stays until all others have ended.
+        ptrace::resume(thread.id, 0);
+        Handled::Stops(State::Ended)
+    }
+
+    /// Handles a call that sends a signal, which may end processes.
+    pub(super) fn send_signal(&mut self, sender: &mut Thread, signal: Signal) -> Handling {
+        signals::mark_receivers(&mut self.scheduler, &self.processes, signal);
+        if signal.number != libc::SIGKILL {
+            return Ok(Handled::Continues);
+        }
+        // This signal takes effect at once, also on stopped threads.
+        runner!(self).execute(sender)?;
+        // If the whole program ends, the sender must be waited for like all others.
+        self.scheduler.add(sender.with(State::Ended));
+        self.end_killed(sender.process);
+        if self.ending.is_some() {
+            return Ok(Handled::Ends);
+        }
+        self.scheduler.retain(|thread| thread.id != sender.id);
+        Ok(Handled::Continues)
+    }
+
+    /// Notes the end of the processes that `SIGKILL` has reached, except for one.
+    fn end_killed(&mut self, except: pid_t) {
+        let is_killed = |thread: &&Thread| thread.process != except && thread.is_dying();
+        loop {
+            let Some(process) = self.scheduler.threads().find(is_killed).map(|thread| thread.process) else {
+                return;
+            };
+            self.end_process(process, End::Killed(libc::SIGKILL));
+        }
+    }
+
+    /// Notes the end of a thread, and of its process if it was the last one.
+    fn end_thread(&mut self, thread: &Thread, end: End) {
+        let is_left =
+            |other: &Thread| other.process == thread.process && !matches!(other.state, State::Ended);
+        if thread.is_first() || !self.scheduler.threads().any(is_left) {
+            return self.end_process(thread.process, end);
+        }
+        // The kernel has cleared a word in memory, for those that wait for the end of the thread.
+        futex::wake_joining(&mut self.scheduler);
+    }
+
+    /// Ends a process whose thread is about to end it.
+    pub(super) fn end_with_process(&mut self, thread: &Thread, end: End) -> Handled {
+        ptrace::resume(thread.id, 0);
+        self.scheduler.add(thread.with(State::Ended));
+        self.end_process(thread.process, end);
+        Handled::Ends
+    }
+
+    /// Notes the end of a process, whose threads are all gone or going.
+    fn end_process(&mut self, process: pid_t, end: End) {
+        if process == self.processes.first() {
+            return self.finish(Ending { end, unsupported: None });
+        }
+        self.scheduler.reap(|thread| thread.process == process);
+        self.processes.remove(process);
+        self.timers.forget(process);
+        self.waits.forget(process);
+        self.scheduler.release_parent(process);
+        // The kernel has signalled the parent, and children that have asked for it. It has also released robust futexes.
+        signals::mark_all(&mut self.scheduler);
+        futex::wake_joining(&mut self.scheduler);
+        self.end_killed(process);
+    }
+
+    /// Ends the program while a thread has its turn.
+    pub(super) fn give_up(&mut self, thread: &Thread, end: End, unsupported: Option<String>) {
+        // Like all others, it must be waited for.
+        self.scheduler.add(thread.with(State::Ended));
+        self.finish(Ending { end, unsupported });
+    }
+
+    /// Ends the whole program.
+    fn finish(&mut self, ending: Ending) {
+        assert!(self.ending.is_none(), "a program ends once, and no thread runs afterwards");
+        self.streams.collect();
+        self.ending = Some(ending);
+        self.kill();
+    }
+
+    /// Ends the program, if it still runs, and waits until all of its threads are gone.
+    pub(super) fn kill(&mut self) {
+        for process in self.processes.take_all() {
+            // Without a thread that is traced, the number may be that of another process by now.
+            if self.scheduler.has_thread_of(process) {
+                self.follower.note_kill(process);
+                ptrace::send_signal(process, libc::SIGKILL);
+            }
+        }
+        self.scheduler.reap(|_| true);
+        self.processes.end_ancestors();
+    }
+}

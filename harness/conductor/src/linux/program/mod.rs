@@ -1,0 +1,336 @@
+//! A program in simulated time: its parts, and the interface to them.
+//!
+//! Each part owns its state, and none knows the [`Program`]. Three files join them:
+//!
+//! - [`turns`] gives threads their turns until all wait.
+//! - [`dispatch`] hands each system call to the parts that it concerns.
+//! - [`lifetime`] lets all parts know when a thread or a process begins or ends.
+
+/// Lends the parts of a program that let a thread run. Unlike a method, a macro leaves the other parts free to be borrowed.
+macro_rules! runner {
+    ($program:ident) => {
+        &mut $crate::linux::threads::runner::Runner::new(
+            &mut $program.scheduler,
+            &mut $program.record,
+            &$program.processes,
+            &$program.clock,
+            &$program.timers,
+        )
+    };
+}
+
+/// Lends the parts of a program that attempt a call which may block.
+macro_rules! attempts {
+    ($program:ident) => {
+        &mut $crate::linux::threads::blocking::Attempts::new(
+            &$program.clock,
+            &mut $program.progress,
+            &mut $program.record,
+        )
+    };
+}
+
+mod dispatch;
+mod lifetime;
+mod turns;
+
+use std::marker::PhantomData;
+use std::ops::RangeInclusive;
+
+use crate::{Command, End, LaunchError, Traffic};
+
+use super::calls::record::CallRecord;
+use super::descriptors::readiness::Readiness;
+use super::descriptors::streams::Streams;
+use super::files::follower::DiskFollower;
+use super::files::synced_files::SyncedFiles;
+use super::machine::launch::{self, Launched};
+use super::machine::loaded;
+use super::machine::resources::Sources;
+use super::machine::sealed::SealedMachine;
+use super::network::card::NetworkCard;
+use super::network::membership::{Membership, Uplink};
+use super::network::routes::Routes;
+use super::threads::processes::Processes;
+use super::threads::progress::Progress;
+use super::threads::scheduler::Scheduler;
+use super::threads::signals;
+use super::threads::stalls::Staller;
+use super::threads::waits::WaitReporter;
+use super::time::clock::Clock;
+use super::time::timers::Timers;
+use super::tracing::{processor, ptrace};
+
+/// A program in simulated time, with its threads and children. It ends when this value is dropped.
+#[derive(Debug)]
+pub struct Program {
+    machine: Option<SealedMachine>,
+    processes: Processes,
+    scheduler: Scheduler,
+    progress: Progress,
+    clock: Clock,
+    timers: Timers,
+    sources: Sources,
+    streams: Streams,
+    readiness: Readiness,
+    follower: DiskFollower,
+    /// `None` unless the program is a part of a node.
+    membership: Option<Membership>,
+    /// `None` unless the program allows stalls.
+    staller: Option<Staller>,
+    waits: WaitReporter,
+    record: CallRecord,
+    /// `None` while the program runs.
+    ending: Option<Ending>,
+    /// Only the thread that has started a program can conduct it.
+    thread: PhantomData<*const ()>,
+}
+
+/// The way in which a program has ended.
+#[derive(Debug)]
+struct Ending {
+    end: End,
+    /// The thing that the program has used and the conductor cannot simulate.
+    unsupported: Option<String>,
+}
+
+impl Program {
+    /// Starts a program, which runs only in [`run`](Self::run).
+    ///
+    /// The programs of a thread share a processor with it, and the thread stays there.
+    ///
+    /// `seed` decides its random numbers, and `now_ns` is the simulated time since the start of the run, in nanoseconds.
+    ///
+    /// # Errors
+    ///
+    /// The reason why the program does not start.
+    pub fn launch(command: &Command, seed: u64, now_ns: u64) -> Result<Self, LaunchError> {
+        Self::start(None, command, seed, now_ns)
+    }
+
+    /// Starts a program like [`launch`](Self::launch), but on a sealed machine. The folder of the command is a path there.
+    ///
+    /// # Errors
+    ///
+    /// The reason why the program does not start.
+    #[doc(hidden)]
+    pub fn launch_on(
+        machine: &SealedMachine,
+        command: &Command,
+        seed: u64,
+        now_ns: u64,
+    ) -> Result<Self, LaunchError> {
+        let folder = std::path::absolute(&command.folder).unwrap_or_else(|_| command.folder.clone());
+        Self::start(Some(machine), &command.clone().folder(folder), seed, now_ns)
+    }
+
+    fn start(
+        machine: Option<&SealedMachine>,
+        command: &Command,
+        seed: u64,
+        now_ns: u64,
+    ) -> Result<Self, LaunchError> {
+        processor::bind_thread();
+        let untraceable = |error: std::io::Error| LaunchError::Untraceable(error.to_string());
+        let clock = Clock::new(now_ns).map_err(untraceable)?;
+        let entry = machine.map(SealedMachine::entry);
+        let Launched { ancestors, process, streams } = launch::launch(command, entry.as_ref(), clock.page())?;
+        let mut program = Self {
+            machine: machine.cloned(),
+            processes: Processes::new(process, ancestors, command.memory_bytes_max),
+            scheduler: Scheduler::default(),
+            progress: Progress::default(),
+            clock,
+            timers: Timers::default(),
+            sources: Sources::new(seed),
+            streams,
+            readiness: Readiness::default(),
+            follower: DiskFollower::new(machine),
+            membership: None,
+            staller: None,
+            waits: WaitReporter::new(machine.cloned()),
+            record: CallRecord::default(),
+            ending: None,
+            thread: PhantomData,
+        };
+        let thread = program.processes.adopt(process);
+        let refusal = thread.copy_descriptor(0).is_none().then(std::io::Error::last_os_error);
+        // From here on, dropping the program ends the thread.
+        program.scheduler.add(thread);
+        if let Some(error) = refusal {
+            return Err(LaunchError::Untraceable(format!("it does not allow pidfd_getfd: {error}")));
+        }
+        loaded::prepare(process, program.clock.page(), program.sources.random()).map_err(untraceable)?;
+        Ok(program)
+    }
+
+    /// Returns the simulated time at which the program continues without new input, in nanoseconds since the start of the run.
+    /// `None` if it waits for input only, or has ended.
+    pub fn next_deadline_ns(&self) -> Option<u64> {
+        if self.ending.is_some() {
+            return None;
+        }
+        let own_ns = self.clock.stopped_ns();
+        let first_ns = self.scheduler.next_deadline_ns(own_ns).min(self.timers.next_deadline_ns());
+        // A program whose own time is ahead must not run before the others have come there.
+        let first_ns = if self.clock.is_ahead(own_ns) { first_ns.max(own_ns) } else { first_ns };
+        (first_ns != u64::MAX).then_some(first_ns)
+    }
+
+    /// Returns the way in which the program ended; `None` while it runs.
+    pub fn end(&self) -> Option<&End> {
+        self.ending.as_ref().map(|ending| &ending.end)
+    }
+
+    /// Returns what the program has used that the conductor cannot simulate, such as `the system call ptrace`. The program was
+    /// ended there, so its [end](Self::end) says nothing about its correctness.
+    pub fn unsupported(&self) -> Option<&str> {
+        self.ending.as_ref()?.unsupported.as_deref()
+    }
+
+    /// Returns true if the program was interrupted because it computed for too long. Its run may then not repeat.
+    pub fn was_interrupted(&self) -> bool {
+        self.scheduler.has_preempted()
+    }
+
+    /// Adds bytes to the program's standard input. It reads them when it runs.
+    pub fn write_input(&mut self, bytes: &[u8]) {
+        self.streams.write_input(bytes);
+    }
+
+    /// Returns what the program has written to its standard output since the last call.
+    pub fn take_output(&mut self) -> Vec<u8> {
+        self.streams.take_output()
+    }
+
+    /// Returns what the program has written to its standard error since the last call.
+    pub fn take_errors(&mut self) -> Vec<u8> {
+        self.streams.take_errors()
+    }
+
+    /// Sets the offset of the wall clock, in nanoseconds. The monotonic clock never jumps.
+    pub fn set_wall_offset_ns(&mut self, offset_ns: i64) {
+        self.clock.set_wall_offset_ns(offset_ns);
+    }
+
+    /// Sends a signal to the first process of the program, which notices it when it runs.
+    #[doc(hidden)]
+    pub fn signal(&mut self, signal: i32) {
+        if self.ending.is_none() {
+            ptrace::send_signal(self.processes.first(), signal);
+            signals::mark_process(&mut self.scheduler, self.processes.first());
+        }
+    }
+
+    /// Returns a digest of the system calls at which the program was stopped. Equal runs have equal ones.
+    pub fn digest(&self) -> u64 {
+        self.record.digest()
+    }
+
+    /// Returns the number of turns that threads of the program have had. Without a new one, it has done nothing.
+    pub fn turns(&self) -> u64 {
+        self.progress.turns()
+    }
+
+    /// Returns the number of system calls at which the program was stopped.
+    pub fn stops(&self) -> u64 {
+        self.record.stops()
+    }
+
+    /// Logs all system calls from now on, also those at which the program does not stop otherwise.
+    #[doc(hidden)]
+    pub fn log_calls(&mut self) {
+        self.record.begin_log();
+    }
+
+    /// Returns a line for each system call that has returned since the last call.
+    #[doc(hidden)]
+    pub fn take_logged_calls(&mut self) -> Vec<String> {
+        self.record.take_lines()
+    }
+
+    /// Lets the disk of the program's machine follow what it writes. Each sync then takes a time in this range.
+    #[doc(hidden)]
+    pub fn follow_disk(&mut self, sync_ns: RangeInclusive<u64>) {
+        let machine = self.machine.clone().expect("only a sealed machine has a disk");
+        self.follower.follow(machine, sync_ns);
+    }
+
+    /// Keeps copies of the files that the program syncs. Without this, a sync does nothing.
+    pub fn watch_files(&mut self, files: SyncedFiles) {
+        self.follower.keep_copies(files);
+    }
+
+    /// Lets the threads of the program stall, as its seed and the [faults of its machine](SealedMachine::set_stalls) decide.
+    #[doc(hidden)]
+    pub fn allow_stalls(&mut self) {
+        let machine = self.machine.clone().expect("only a sealed machine has faults");
+        self.staller = Some(Staller::new(machine, self.sources.seed()));
+    }
+
+    /// Lets the [waits](SealedMachine::take_waits) of the program's machine have every stall and sync, with its stack.
+    #[doc(hidden)]
+    pub fn describe_spans(&mut self) {
+        self.waits.describe_all();
+    }
+
+    /// Makes the program a part of a node. Its connections to other nodes end at the port `relay`, where the caller listens.
+    #[doc(hidden)]
+    pub fn join_network(&mut self, routes: &Routes, node: u32, relay: u16) {
+        self.membership = Some(Membership::new(routes, node, Uplink::Relay(relay), self.take_traffic()));
+    }
+
+    /// Makes the program, which has started [in the network](NetworkCard::enter) of a card, a part of the node that has that
+    /// network to itself. The routes are those of this network.
+    #[doc(hidden)]
+    pub fn join_own_network(&mut self, routes: &Routes, node: u32, card: &NetworkCard) {
+        self.membership =
+            Some(Membership::new(routes, node, Uplink::Card(card.clone()), self.take_traffic()));
+    }
+
+    /// Returns the traffic to other nodes since the last call. Connections are in the order in which the relay gets them.
+    #[doc(hidden)]
+    pub fn take_traffic(&mut self) -> Vec<Traffic> {
+        self.membership.as_mut().map(Membership::take_traffic).unwrap_or_default()
+    }
+
+    /// Leads the connections that the program makes to one of `ports` to the port `to`, where the caller listens.
+    pub fn redirect_connections(&mut self, ports: Vec<u16>, to: u16) {
+        let routes = Routes::default();
+        for port in ports {
+            routes.reserve(1, port);
+        }
+        self.join_network(&routes, 0, to);
+    }
+
+    /// Returns the ports that the program wanted to reach by its redirected connections since the last call, in the order in which
+    /// the listener gets the connections.
+    pub fn take_connections(&mut self) -> Vec<u16> {
+        let port = |traffic| match traffic {
+            Traffic::Connection { to, .. } => Some(to.port()),
+            Traffic::Datagram { .. } => None,
+        };
+        self.take_traffic().into_iter().filter_map(port).collect()
+    }
+
+    /// Ends the simulation of the program, and leaves its processes stopped as they are, so that a debugger can attach to them.
+    /// Returns their numbers, that of the first process first. They end when the program is dropped.
+    #[doc(hidden)]
+    pub fn give_to_debugger(&mut self) -> Vec<u32> {
+        self.scheduler.detach_all();
+        self.ending.get_or_insert(Ending {
+            end: End::Stuck("a debugger has taken it over".into()),
+            unsupported: None,
+        });
+        self.processes.ids().into_iter().map(i32::cast_unsigned).collect()
+    }
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        self.kill();
+        if let Some(machine) = &self.machine {
+            machine.close_files();
+        }
+    }
+}

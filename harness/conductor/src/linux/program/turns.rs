@@ -1,0 +1,172 @@
+//! The loop of a program: it chooses a thread, lets it run from stop to stop until its turn is over, and ends when all threads wait.
+
+use crate::End;
+use crate::linux::calls::Call;
+use crate::linux::files::disk::PendingSync;
+use crate::linux::files::follower::describe_sync;
+use crate::linux::machine::launch;
+use crate::linux::network::isolation;
+use crate::linux::threads::blocking::Blocked;
+use crate::linux::threads::signals;
+use crate::linux::threads::thread::{Event, Handled, State, Thread};
+use crate::linux::tracing::ptrace::Stop;
+use crate::linux::tracing::ticker::Ticking;
+
+use super::Program;
+
+/// The number of turns between two looks at the memory of the program. A look reads a file of `/proc` for each process.
+const TURNS_PER_LOOK: u64 = 1_000;
+
+impl Program {
+    /// Lets the program run at this time until every thread waits, or the program's own time is too far ahead.
+    ///
+    /// `now_ns` is the simulated time since the start of the run. Time never goes back: an earlier one counts as the latest.
+    pub fn run(&mut self, now_ns: u64) {
+        self.clock.begin_run(now_ns);
+        if let Some(staller) = &mut self.staller {
+            staller.plan(&self.clock);
+        }
+        let _descriptors = launch::keep_descriptors();
+        let _ticking = Ticking::begin();
+        // A thread that goes on may ask for what has arrived without waiting.
+        self.progress.note_event();
+        if let Some(membership) = &mut self.membership {
+            membership.expect_packets();
+            membership.settle(&self.progress);
+        }
+        while self.ending.is_none() {
+            self.streams.feed_input(&mut self.progress);
+            let Some(index) = self.next_thread() else {
+                self.scheduler.note_rest();
+                break;
+            };
+            if self.clock.is_ahead(self.clock.now_ns()) {
+                self.scheduler.postpone_turn(index);
+                break;
+            }
+            self.give_turn(index);
+        }
+        self.clock.end_run();
+        if self.scheduler.is_syncing() {
+            self.follower.note_sync_in_flight();
+        }
+        self.streams.collect_if_written(&mut self.progress);
+    }
+
+    /// Returns the index of the thread whose turn it is: one that a signal wakes, the first that can go on, or the first whose
+    /// wait is over.
+    fn next_thread(&mut self) -> Option<usize> {
+        if let Some(index) = signals::wake_signalled(&mut self.scheduler, attempts!(self)) {
+            return Some(index);
+        }
+        let ready = self.scheduler.first_ready();
+        if ready.is_some() && !self.scheduler.is_round_over() {
+            return ready;
+        }
+        self.timers.fire(self.clock.conductor_ns(), &mut self.scheduler, &mut self.progress);
+        // An attempt that transfers a part wakes no thread, but may let the attempt of an earlier one succeed.
+        loop {
+            self.streams.collect_if_written(&mut self.progress);
+            if let Some(membership) = &mut self.membership {
+                membership.settle(&self.progress);
+            }
+            let events = self.progress.events();
+            let woken = signals::wake_signalled(&mut self.scheduler, attempts!(self)).or_else(|| {
+                self.scheduler.end_first_wait(attempts!(self), |sync| self.follower.finish_sync(sync))
+            });
+            if woken.is_some() || events == self.progress.events() {
+                return woken.or(ready);
+            }
+        }
+    }
+
+    fn give_turn(&mut self, index: usize) {
+        let thread = self.scheduler.begin_turn(index, &self.clock);
+        assert!(self.processes.own_id(thread.process).is_some(), "no thread outlives its process");
+        self.progress.note_turn();
+        let is_look_due = self.progress.turns().is_multiple_of(TURNS_PER_LOOK);
+        let thread = if is_look_due && let Some(reason) = self.processes.excess() {
+            self.give_up(&thread, End::Stuck(reason), None);
+            None
+        } else {
+            self.take_turn(thread)
+        };
+        assert!(self.ending.is_none() || thread.is_none(), "no thread outlives its program");
+        self.scheduler.end_turn(thread, &self.clock);
+        self.progress.note_event();
+    }
+
+    /// Lets a thread run until its turn is over. Returns the thread, unless it has ended.
+    fn take_turn(&mut self, mut thread: Thread) -> Option<Thread> {
+        let mut handled = Handled::Becomes(std::mem::replace(&mut thread.state, State::Ready(0)));
+        loop {
+            handled = match handled {
+                Handled::Continues => runner!(self).run_to_stop(&mut thread, 0),
+                Handled::Becomes(State::Ready(signal)) => runner!(self).run_to_stop(&mut thread, signal),
+                Handled::Becomes(State::Returning(result)) => thread.skip(result),
+                Handled::Becomes(State::AtCall) => {
+                    self.handle_call(&mut thread).unwrap_or_else(|early| early)
+                }
+                Handled::Becomes(State::Stopped(Stop::Call)) => self.arrive_at_call(&mut thread),
+                Handled::Becomes(State::Stopped(stop)) => self.handle_stop(&mut thread, stop),
+                Handled::Becomes(state) => unreachable!("a thread cannot go on from {state:?}"),
+                Handled::Syncs(sync) => self.await_sync(&thread, sync),
+                Handled::Slept => self.take_out_of_kernel(&mut thread),
+                Handled::Stops(state) => {
+                    thread.state = state;
+                    return Some(thread);
+                }
+                Handled::Ends => return None,
+                Handled::Unsupported(what) => {
+                    let end = End::Stuck(format!("it uses {what}, which Squall does not simulate"));
+                    self.give_up(&thread, end, Some(what));
+                    return None;
+                }
+                Handled::Stuck(reason) => {
+                    self.give_up(&thread, End::Stuck(reason), None);
+                    return None;
+                }
+            };
+        }
+    }
+
+    /// Decodes the call before which a thread has stopped. The thread may lose its turn before that call is handled.
+    fn arrive_at_call(&mut self, thread: &mut Thread) -> Handled {
+        self.record.count_stop();
+        thread.interruptions = 0;
+        thread.call = Call::read(thread.id);
+        if !self.scheduler.count_stop(&self.clock) {
+            return Handled::Stops(State::AtCall);
+        }
+        if let Some(staller) = &mut self.staller
+            && let Some(stalled) =
+                staller.stall(thread, self.scheduler.has_others(), &self.clock, &mut self.waits)
+        {
+            return stalled;
+        }
+        Handled::Becomes(State::AtCall)
+    }
+
+    /// Lets a thread wait for the end of its sync.
+    fn await_sync(&mut self, thread: &Thread, sync: PendingSync) -> Handled {
+        let follows_stall =
+            self.staller.as_mut().is_some_and(|staller| staller.note_sync(self.clock.now_ns(), sync.file));
+        let length_ns = self.follower.begin_wait(follows_stall, self.sources.random());
+        if self.waits.describes_all() {
+            self.waits.report(thread, describe_sync(thread), length_ns);
+        }
+        Event::Sync(sync).until(self.clock.after_ns(length_ns))
+    }
+
+    /// Handles a thread that slept in the kernel and was interrupted. If the call can finish after all, nothing shows that.
+    fn take_out_of_kernel(&mut self, thread: &mut Thread) -> Handled {
+        thread.call = Call::read(thread.id);
+        let attempts = attempts!(self);
+        let Some(blocked) = Blocked::after_sleep(thread, attempts) else { return Handled::Continues };
+        if self.membership.is_some() {
+            isolation::settle();
+        }
+        let _both_ends = attempts.pair_fifo(thread, &mut self.scheduler);
+        attempts.first(thread, blocked)
+    }
+}

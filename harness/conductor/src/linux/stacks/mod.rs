@@ -1,0 +1,157 @@
+//! The stack of a stopped thread: a number for its place in the code, and the names of its functions.
+//!
+//! Frames of the C library and of Go's standard library are left out. A stack ends at code that has no file, such as that of a JIT.
+//!
+//! The stack is unwound with the tables of the program's [`object_files`], which also have the names. A stripped program in Go
+//! keeps its names in a table of [its own](go_functions).
+
+mod go_functions;
+mod object_files;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::fs::{self, File};
+use std::ops::Range;
+use std::sync::Arc;
+
+use framehop::Unwinder;
+use framehop::x86_64::{CacheX86_64, UnwindRegsX86_64, UnwinderX86_64};
+use libc::pid_t;
+
+use crate::linux::random::mix;
+use crate::linux::threads::thread::Thread;
+use crate::linux::time::page::TimePage;
+use crate::linux::tracing::memory::Address;
+
+use object_files::ObjectFile;
+
+/// The most frames that are unwound, that make a place, and that are named.
+const FRAMES_MAX: usize = 32;
+const PLACE_FRAMES: usize = 4;
+const NAMED_FRAMES: usize = 5;
+/// The most characters of a name.
+const NAME_CHARS_MAX: usize = 80;
+/// The number of bytes of a stack that are read at once.
+const PIECE_BYTES: u64 = 1_024;
+/// The number of stacks after which the mappings of a process are read again, because it may have loaded libraries.
+const STACKS_PER_LOOK: u64 = 512;
+/// The beginnings of the names of the files of the C library.
+const C_LIBRARY: [&str; 4] = ["libc.so", "libc-", "libpthread", "ld-"];
+
+/// The code of the processes of a program.
+#[derive(Default)]
+pub(crate) struct Stacks {
+    processes: BTreeMap<pid_t, Code>,
+}
+
+impl fmt::Debug for Stacks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Stacks").finish_non_exhaustive()
+    }
+}
+
+/// The files with code that a process has mapped.
+struct Code {
+    mappings: Vec<Arc<Mapping>>,
+    unwinder: UnwinderX86_64<Arc<[u8]>>,
+    cache: CacheX86_64,
+    stacks: u64,
+}
+
+#[derive(Debug)]
+struct Mapping {
+    addresses: Range<u64>,
+    shift: u64,
+    name: String,
+    file: Arc<ObjectFile>,
+}
+
+/// The frames of a thread, the innermost first, each with its address in its file.
+#[derive(Debug)]
+pub(crate) struct Stack(Vec<(Arc<Mapping>, u64)>);
+
+impl Stacks {
+    /// Forgets the code of a process, which has ended or has executed another program.
+    pub(crate) fn forget(&mut self, process: pid_t) {
+        self.processes.remove(&process);
+    }
+
+    /// Returns the stack of a thread that is stopped at a call.
+    pub(crate) fn of(&mut self, thread: &Thread) -> Stack {
+        let code = self.processes.entry(thread.process).or_insert_with(|| Code::read(thread.id));
+        code.stacks += 1;
+        if code.stacks > STACKS_PER_LOOK {
+            *code = Code::read(thread.id);
+        }
+        let mut pieces = BTreeMap::new();
+        let mut read = |address: u64| {
+            let (start, at) = (address - address % PIECE_BYTES, (address % PIECE_BYTES) as usize);
+            let piece = pieces
+                .entry(start)
+                .or_insert_with(|| thread.memory().read_available(Address(start), PIECE_BYTES));
+            piece.get(at..).and_then(<[u8]>::first_chunk).map(|word| u64::from_ne_bytes(*word)).ok_or(())
+        };
+        let start = TimePage::caller(&thread.call, thread.memory()).unwrap_or(thread.call.frame());
+        let registers = UnwindRegsX86_64::new(start.instruction, start.stack_pointer, start.frame_pointer);
+        let mut unwound = code.unwinder.iter_frames(start.instruction, registers, &mut code.cache, &mut read);
+        let addresses = std::iter::from_fn(|| unwound.next().ok()?).map(|frame| frame.address_for_lookup());
+        let frame = |address: u64| {
+            let mapping = code.mappings.iter().find(|mapping| mapping.addresses.contains(&address))?;
+            Some((Arc::clone(mapping), address.wrapping_sub(mapping.shift)))
+        };
+        let is_own = |(mapping, address): &(Arc<Mapping>, u64)| {
+            !C_LIBRARY.iter().any(|start| mapping.name.starts_with(start))
+                && !mapping.file.is_in_go_library(*address)
+        };
+        // The frames behind the scheduler are those of a goroutine that no longer runs.
+        let frames = addresses.take(FRAMES_MAX).map_while(frame);
+        Stack(
+            frames
+                .take_while(|(mapping, address)| !mapping.file.enters_go_scheduler(*address))
+                .filter(is_own)
+                .collect(),
+        )
+    }
+}
+
+impl Code {
+    fn read(thread: pid_t) -> Self {
+        let maps = fs::read(format!("/proc/{thread}/maps")).unwrap_or_default();
+        let mapping = |line: &str| {
+            let hexadecimal = |field: &str| u64::from_str_radix(field, 16).ok();
+            let (mut fields, path) = (line.split(' '), &line[line.find('/')?..]);
+            let (start, end) = fields.next()?.split_once('-')?;
+            let addresses = hexadecimal(start)?..hexadecimal(end)?;
+            fields.next().filter(|permissions| permissions.contains('x'))?;
+            let file = ObjectFile::of(File::open(format!("/proc/{thread}/root{path}")).ok()?)?;
+            let shift = file.shift(&addresses, hexadecimal(fields.next()?)?)?;
+            Some(Arc::new(Mapping { addresses, shift, name: path.rsplit('/').next()?.into(), file }))
+        };
+        let mappings: Vec<_> = String::from_utf8_lossy(&maps).lines().filter_map(mapping).collect();
+        let mut unwinder = UnwinderX86_64::new();
+        for mapping in &mappings {
+            unwinder.add_module(mapping.file.module(mapping.addresses.clone(), mapping.shift));
+        }
+        Self { mappings, unwinder, cache: CacheX86_64::new(), stacks: 0 }
+    }
+}
+
+impl Stack {
+    /// Returns a number for the place in the code. `None` if the thread is only in a runtime, such as Go's scheduler.
+    pub(crate) fn place(&self) -> Option<u64> {
+        self.0.iter().take(PLACE_FRAMES).map(|(_, address)| mix(*address)).reduce(|all, one| mix(all) ^ one)
+    }
+
+    /// Returns the names of the functions, the innermost first. Without symbols, it returns the file and the address of the
+    /// innermost frame.
+    pub(crate) fn names(&self) -> Vec<String> {
+        let names = self.0.iter().filter_map(|(mapping, address)| mapping.file.function(*address));
+        let mut names: Vec<String> = names.map(|name| name.chars().take(NAME_CHARS_MAX).collect()).collect();
+        names.dedup();
+        names.truncate(NAMED_FRAMES);
+        match self.0.first() {
+            Some((mapping, address)) if names.is_empty() => vec![format!("{} at {address:#x}", mapping.name)],
+            _ => names,
+        }
+    }
+}

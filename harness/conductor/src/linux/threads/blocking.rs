@@ -1,0 +1,334 @@
+//! The rule for calls that block, which also holds for calls that the conductor does not know.
+//!
+//! An *attempt* executes a call while `PTRACE_INTERRUPT` is pending. The kernel then does all that it can do at once, and returns
+//! "interrupted" where it would sleep. The thread stays stopped on its way to its signal handlers, and makes another attempt when
+//! something has happened. From there the kernel either restarts the call or delivers a signal, so it handles `SA_RESTART` itself.
+
+use std::fs::File;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
+
+use libc::{c_int, pid_t};
+
+use crate::linux::calls::Call;
+use crate::linux::calls::record::CallRecord;
+use crate::linux::calls::requests::{Awaited, Request};
+use crate::linux::files::paths;
+use crate::linux::time::clock::Clock;
+use crate::linux::tracing::copies::{Watched, option};
+use crate::linux::tracing::memory::BadAddress;
+use crate::linux::tracing::ptrace::{self, Stop};
+use crate::linux::tracing::status::Status;
+
+use super::progress::Progress;
+use super::scheduler::Scheduler;
+use super::thread::{Handled, Handling, State, Thread};
+
+/// The results by which the kernel marks an interrupted call. They decide whether it restarts after a signal handler.
+const RESTART_IF_ASKED: i64 = -512;
+const RESTART_ALWAYS: i64 = -513;
+const RESTART_WITHOUT_HANDLER: i64 = -514;
+const RESTART_WITH_DEADLINE: i64 = -516;
+
+/// The state of a thread's call that cannot finish yet.
+#[derive(Debug)]
+pub(crate) struct Blocked {
+    deadline_ns: u64,
+    cause: Cause,
+    /// True if the call returns only when all its bytes or messages are through.
+    is_whole: bool,
+    /// The bytes or messages that earlier attempts have transferred.
+    done: u64,
+    /// The result of the last attempt; `None` while the thread stands before the call.
+    restart: Option<i64>,
+}
+
+/// The event after which another attempt is worth its cost. A signal always is one.
+#[derive(Debug)]
+pub(crate) enum Cause {
+    /// Anything: the progress of the program differs from this one.
+    Progress(u64),
+    /// One of these descriptors is ready.
+    Descriptors(Vec<Watched>),
+    /// Only a signal, or the end of a process.
+    Signal,
+}
+
+/// The means to attempt calls, borrowed from the parts of a program.
+#[derive(Debug)]
+pub(crate) struct Attempts<'a> {
+    clock: &'a Clock,
+    progress: &'a mut Progress,
+    record: &'a mut CallRecord,
+}
+
+impl<'a> Attempts<'a> {
+    pub(crate) fn new(clock: &'a Clock, progress: &'a mut Progress, record: &'a mut CallRecord) -> Self {
+        Self { clock, progress, record }
+    }
+
+    pub(crate) fn clock(&self) -> &'a Clock {
+        self.clock
+    }
+
+    /// Returns the cause for a call of which the conductor cannot tell what it waits for.
+    pub(crate) fn any_progress(&self) -> Cause {
+        Cause::Progress(self.progress.events())
+    }
+
+    /// Handles a call that may wait for something other than a descriptor.
+    pub(crate) fn wait_in_call(&mut self, thread: &Thread, awaited: Awaited) -> Handling {
+        let cause = match awaited {
+            Awaited::Signal | Awaited::Child { .. } => Cause::Signal,
+            Awaited::Other => self.any_progress(),
+        };
+        Ok(self.first(thread, Blocked::new(thread, cause, self.clock)?))
+    }
+
+    /// Attempts a call, and parks the thread if it blocks.
+    pub(crate) fn first(&mut self, thread: &Thread, mut blocked: Blocked) -> Handled {
+        assert_eq!(blocked.done, 0, "nothing is transferred before the first attempt");
+        match self.attempt_with_signals(thread, &mut blocked) {
+            Some(state) => Handled::Becomes(state),
+            None => {
+                self.record.note_blocked(&thread.call);
+                blocked.park()
+            }
+        }
+    }
+
+    /// Attempts a call. One that is interrupted at its beginning gets a second attempt, in which it sees a pending signal.
+    fn attempt_with_signals(&mut self, thread: &Thread, blocked: &mut Blocked) -> Option<State> {
+        let is_first = blocked.restart.is_none();
+        let state = self.attempt(thread, blocked);
+        if state.is_none() && is_first { self.attempt(thread, blocked) } else { state }
+    }
+
+    /// Lets a blocked thread make another attempt, in which it also sees its signals. Returns true if it can run now.
+    pub(super) fn again(&mut self, thread: &mut Thread) -> bool {
+        let State::Blocked(mut blocked) = std::mem::replace(&mut thread.state, State::Ended) else {
+            unreachable!("only blocked threads make attempts")
+        };
+        let state = self.attempt_with_signals(thread, &mut blocked);
+        thread.state = state.unwrap_or(State::Blocked(blocked));
+        thread.can_run()
+    }
+
+    /// Lets a thread try again, if it is blocked and has a cause or is late. Returns true if it can run now.
+    pub(super) fn retry(&mut self, thread: &mut Thread) -> bool {
+        let State::Blocked(blocked) = &mut thread.state else { return false };
+        let has_cause = match &mut blocked.cause {
+            Cause::Progress(tried) => {
+                let events = self.progress.events();
+                assert!(*tried <= events, "progress never goes back");
+                std::mem::replace(tried, events) != events
+            }
+            Cause::Descriptors(watched) => Watched::is_any_ready(watched),
+            Cause::Signal => false,
+        };
+        if !has_cause && blocked.deadline_ns > self.clock.conductor_ns() {
+            return false;
+        }
+        // Most waits need no attempt.
+        thread.state = match (has_cause, blocked.restart) {
+            (true, None) if is_splice(&thread.call) => State::AtCall,
+            (true, Some(_)) if is_splice(&thread.call) => State::Ready(0),
+            (true, None) if !blocked.is_whole && !thread.call.reports_rest() => State::Ready(0),
+            (false, None) => {
+                thread.call.report_rest(thread.memory(), 0);
+                State::Returning(thread.call.time_out(thread.memory()))
+            }
+            _ => return self.again(thread),
+        };
+        true
+    }
+
+    /// Executes as much of a call as is possible now. Returns the way in which the thread continues; `None` if it still blocks.
+    fn attempt(&mut self, thread: &Thread, blocked: &mut Blocked) -> Option<State> {
+        assert!(blocked.done == 0 || blocked.is_whole, "only a whole transfer continues after a part");
+        let (call, memory) = (&thread.call, thread.memory());
+        let mut rest = if blocked.done == 0 { None } else { call.rest(memory, blocked.done) };
+        let (result, signal) = loop {
+            let result = match run_interrupted(thread.id, rest.as_ref().unwrap_or(call), blocked.restart) {
+                Ok(result) => result,
+                Err(Stop::Signal(signal)) => break (blocked.result_for_handler(), signal),
+                Err(stop) => return Some(State::Stopped(stop)),
+            };
+            if let Some(code) = restart_code(result) {
+                blocked.restart = Some(code);
+                if blocked.deadline_ns > self.clock.conductor_ns() {
+                    return None;
+                }
+                break (call.time_out(memory), 0);
+            }
+            let may_be_partial = blocked.is_whole && result > 0;
+            rest = if may_be_partial { call.rest(memory, blocked.done + result as u64) } else { None };
+            if rest.is_none() {
+                break (result, 0);
+            }
+            blocked.done += result as u64;
+            blocked.restart = Some(RESTART_IF_ASKED);
+            // The other end may continue, although this thread has no turn.
+            self.progress.note_event();
+            self.progress.note_turn();
+            self.progress.note_write();
+        };
+        let result = if blocked.done > 0 { blocked.done as i64 + result.max(0) } else { result };
+        call.report_rest(memory, blocked.deadline_ns.saturating_sub(self.clock.now_ns()));
+        if result > 0 {
+            call.hide_usage(memory);
+        }
+        self.record.log_result(thread, result);
+        call.finish(thread.id, result);
+        Some(State::Ready(signal))
+    }
+
+    /// Lets the threads continue that wait to open the other end of the FIFO that this thread opens. Each attempt withdraws when
+    /// it fails, so two of them never meet. The result stands in for both ends until this thread has made its attempt.
+    pub(crate) fn pair_fifo(&mut self, thread: &Thread, scheduler: &mut Scheduler) -> Option<File> {
+        let own = FifoEnd::opened_by(thread)?;
+        let is_other_end = |other: &&mut Thread| {
+            matches!(other.state, State::Blocked(_))
+                && FifoEnd::opened_by(other)
+                    .is_some_and(|other| other.fifo == own.fifo && other.mode != own.mode)
+        };
+        let others: Vec<&mut Thread> = scheduler.threads_mut().filter(is_other_end).collect();
+        if others.is_empty() {
+            return None;
+        }
+        let both_ends = File::options().read(true).write(true).open(paths::path_of(&own.handle)).ok()?;
+        for other in others {
+            self.again(other);
+        }
+        Some(both_ends)
+    }
+}
+
+/// The end of a FIFO that a thread is opening.
+struct FifoEnd {
+    handle: File,
+    /// The device and the inode.
+    fifo: (u64, u64),
+    /// The mode of access, such as `O_RDONLY`.
+    mode: c_int,
+}
+
+impl FifoEnd {
+    fn opened_by(thread: &Thread) -> Option<Self> {
+        let opened = paths::opened_by(thread.id, &thread.call)?;
+        let handle = paths::find(thread.id, &opened.path)?;
+        let fifo = handle.metadata().ok().filter(|file| file.file_type().is_fifo())?;
+        Some(Self { handle, fifo: (fifo.dev(), fifo.ino()), mode: opened.flags & libc::O_ACCMODE })
+    }
+}
+
+impl Blocked {
+    /// Describes the call before which a thread stands, as one that may block.
+    pub(crate) fn new(thread: &Thread, cause: Cause, clock: &Clock) -> Result<Self, BadAddress> {
+        let deadline_ns = clock.deadline_ns(thread.call.timeout(), thread.memory())?;
+        // A timeout of zero does not wait until the conductor has caught up with the program's time.
+        let deadline_ns = if deadline_ns <= clock.now_ns() { 0 } else { deadline_ns };
+        Ok(Self { deadline_ns, cause, is_whole: false, done: 0, restart: None })
+    }
+
+    /// Describes a call that waits for one descriptor. If that is a socket, this option of it has the timeout.
+    pub(crate) fn on_descriptor(watched: Watched, timeout_option: c_int, clock: &Clock) -> Self {
+        let [seconds, microseconds] = option(&watched.descriptor, timeout_option);
+        let length_ns = seconds.saturating_mul(1_000_000_000).saturating_add(microseconds * 1_000);
+        let deadline_ns = if length_ns == 0 { u64::MAX } else { clock.after_ns(length_ns) };
+        Self {
+            deadline_ns,
+            cause: Cause::Descriptors(vec![watched]),
+            is_whole: false,
+            done: 0,
+            restart: None,
+        }
+    }
+
+    /// Describes the call in which a thread has slept until it was interrupted. `None` if the kernel is to finish the call.
+    pub(crate) fn after_sleep(thread: &Thread, attempts: &Attempts<'_>) -> Option<Self> {
+        let restart = restart_code(thread.call.result())?;
+        if thread.call.number() < 0 || is_splice(&thread.call) {
+            return None;
+        }
+        let blocked = Self::new(thread, attempts.any_progress(), attempts.clock).ok()?;
+        Some(Self { restart: Some(restart), ..blocked })
+    }
+
+    pub(crate) fn with_cause(self, cause: Cause) -> Self {
+        Self { cause, ..self }
+    }
+
+    /// Lets the call return only when all its bytes or messages are through.
+    pub(crate) fn until_whole(self) -> Self {
+        Self { is_whole: true, ..self }
+    }
+
+    /// Ends the turn of the thread, which waits in this call.
+    pub(crate) fn park(self) -> Handled {
+        Handled::Stops(State::Blocked(Box::new(self)))
+    }
+
+    pub(crate) fn deadline_ns(&self) -> u64 {
+        self.deadline_ns
+    }
+
+    /// Returns true if the timeout was over when the call began.
+    pub(crate) fn is_late(&self) -> bool {
+        self.deadline_ns == 0
+    }
+
+    /// Returns the result with which the call meets a signal handler. A call with a timeout is never restarted.
+    fn result_for_handler(&self) -> i64 {
+        match self.restart {
+            Some(RESTART_IF_ASKED) if self.deadline_ns != u64::MAX => RESTART_WITHOUT_HANDLER,
+            restart => restart.unwrap_or(RESTART_WITHOUT_HANDLER),
+        }
+    }
+}
+
+/// Executes a call that cannot sleep, and returns its result. With a code in `restart`, the thread stands behind an earlier
+/// attempt. The error is the stop that came in between: a signal that the program notices, or its end.
+fn run_interrupted(id: pid_t, call: &Call, restart: Option<i64>) -> Result<i64, Stop> {
+    assert_eq!(
+        restart,
+        restart.and_then(restart_code),
+        "a call is parked with a code by which the kernel restarts it"
+    );
+    call.prepare_attempt(id, restart);
+    if restart.is_some() {
+        loop {
+            ptrace::resume_to_boundary(id, 0);
+            match ptrace::wait(id) {
+                Stop::Boundary => break,
+                // A traced thread also receives the signals that it ignores.
+                Stop::Signal(signal) if Status::read(id).ignores(signal) => {}
+                Stop::Interrupted => {}
+                stop => return Err(stop),
+            }
+        }
+    }
+    // Every stop clears the pending interruption, also that of the filter.
+    loop {
+        ptrace::interrupt(id);
+        ptrace::resume(id, 0);
+        match ptrace::wait(id) {
+            Stop::Call => {}
+            Stop::Interrupted => return Ok(ptrace::registers(id).rax.cast_signed()),
+            stop => return Err(stop),
+        }
+    }
+}
+
+/// Returns the code with which an interrupted call is parked: one that neither shows the interruption nor keeps a real deadline.
+fn restart_code(result: i64) -> Option<i64> {
+    match result {
+        RESTART_IF_ASKED | RESTART_ALWAYS => Some(result),
+        RESTART_WITHOUT_HANDLER | RESTART_WITH_DEADLINE => Some(RESTART_WITHOUT_HANDLER),
+        _ => (result == -i64::from(libc::EINTR)).then_some(RESTART_WITHOUT_HANDLER),
+    }
+}
+
+/// Returns true for the calls that give up before they begin if they are interrupted. They run when their descriptors are ready.
+fn is_splice(call: &Call) -> bool {
+    matches!(call.request(), Request::Splice(_))
+}

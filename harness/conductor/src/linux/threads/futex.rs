@@ -1,0 +1,160 @@
+//! Futexes: threads that wait until another one wakes them by an address.
+//!
+//! The kernel never sees these calls. So wake-ups have an order, and a waiting thread costs nothing.
+
+use libc::pid_t;
+
+use crate::linux::calls::requests::{Awaited, Futex, FutexOperation};
+use crate::linux::tracing::mappings::{SharedPlace, shared_place};
+use crate::linux::tracing::memory::Address;
+
+use super::blocking::Attempts;
+use super::scheduler::Scheduler;
+use super::thread::{Event, Handled, Handling, State, Thread, Wait};
+
+/// The bits of a call that wakes any waiter.
+const ANY_BITS: u32 = u32::MAX;
+
+/// The identity of a futex.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FutexKey {
+    /// An address in the memory of one process.
+    Private(pid_t, Address),
+    /// A place in memory that processes share, each at an address of its own.
+    Shared(SharedPlace),
+}
+
+/// Handles a call of `futex`.
+pub(crate) fn handle(
+    thread: &Thread,
+    futex: Futex,
+    scheduler: &mut Scheduler,
+    attempts: &mut Attempts<'_>,
+) -> Handling {
+    let Futex { word, is_private, operation } = futex;
+    let memory = thread.memory();
+    let key = |word| {
+        let shared = if is_private { None } else { shared_place(thread.id, word) };
+        shared.map_or(FutexKey::Private(thread.process, word), FutexKey::Shared)
+    };
+    let count = match operation {
+        FutexOperation::Wait { expected, bits, timeout } => {
+            if memory.read_u32(word)? != expected {
+                return Ok(thread.fail(libc::EAGAIN));
+            }
+            let deadline_ns = attempts.clock().deadline_ns(timeout, memory)?;
+            return Ok(Event::Wake { key: key(word), word, expected, bits }.until(deadline_ns));
+        }
+        FutexOperation::Wake { count, bits } => wake(scheduler, key(word), count, bits.unwrap_or(ANY_BITS)),
+        FutexOperation::Requeue { woken_max, moved_max, target, expected } => {
+            if let Some(expected) = expected
+                && memory.read_u32(word)? != expected
+            {
+                return Ok(thread.fail(libc::EAGAIN));
+            }
+            let woken = wake(scheduler, key(word), woken_max, ANY_BITS);
+            woken + requeue(scheduler, key(word), key(target), moved_max)
+        }
+        FutexOperation::ChangeAndWake { count, second, second_count, encoded } => {
+            let old = memory.read_u32(second)?;
+            memory.write(second, &operate(encoded, old).to_ne_bytes())?;
+            let mut woken = wake(scheduler, key(word), count, ANY_BITS);
+            if compare(encoded, old) {
+                woken += wake(scheduler, key(second), second_count, ANY_BITS);
+            }
+            woken
+        }
+        // The kernel keeps the owners of these locks.
+        FutexOperation::LockWithPriority => return attempts.wait_in_call(thread, Awaited::Other),
+        FutexOperation::WaitRequeueWithPriority => {
+            return Ok(Handled::Unsupported("the futex operation FUTEX_WAIT_REQUEUE_PI".into()));
+        }
+        FutexOperation::Other => return Ok(Handled::Continues),
+    };
+    Ok(thread.skip(count.into()))
+}
+
+/// Wakes up to `count` threads that wait for a futex, in the order of waiting. Returns their number.
+fn wake(scheduler: &mut Scheduler, futex: FutexKey, count: u32, wanted_bits: u32) -> u32 {
+    let mut woken = 0;
+    for thread in scheduler.threads_mut() {
+        if let State::Waiting(Wait { event: Event::Wake { key, bits, .. }, .. }) = thread.state
+            && key == futex
+            && bits & wanted_bits != 0
+            && woken < count
+        {
+            thread.state = State::Returning(0);
+            woken += 1;
+        }
+    }
+    woken
+}
+
+/// Lets up to `count` threads that wait for one futex wait for another. Returns their number.
+fn requeue(scheduler: &mut Scheduler, from: FutexKey, to: FutexKey, count: u32) -> u32 {
+    let mut moved = 0;
+    for thread in scheduler.threads_mut() {
+        if let State::Waiting(Wait { event: Event::Wake { key, .. }, .. }) = &mut thread.state
+            && *key == from
+            && moved < count
+        {
+            *key = to;
+            moved += 1;
+        }
+    }
+    moved
+}
+
+/// Wakes the threads whose word in memory has changed or is gone: the kernel clears one when a thread ends.
+pub(crate) fn wake_joining(scheduler: &mut Scheduler) {
+    for thread in scheduler.threads_mut() {
+        if let State::Waiting(Wait { event: Event::Wake { word, expected, .. }, .. }) = thread.state
+            && thread.memory().read_u32(word) != Ok(expected)
+        {
+            thread.state = State::Returning(0);
+        }
+    }
+}
+
+/// Applies the operation that is encoded in a call of `FUTEX_WAKE_OP`: see futex(2).
+fn operate(encoded: u32, old: u32) -> u32 {
+    let argument = encoded >> 12 & 0xfff;
+    let argument = if encoded >> 31 == 1 { 1 << (argument & 31) } else { argument };
+    match encoded >> 28 & 7 {
+        0 => argument,
+        1 => old.wrapping_add(argument),
+        2 => old | argument,
+        3 => old & !argument,
+        _ => old ^ argument,
+    }
+}
+
+/// Evaluates the comparison that is encoded in a call of `FUTEX_WAKE_OP`.
+fn compare(encoded: u32, old: u32) -> bool {
+    let (old, argument) = (old.cast_signed(), (encoded & 0xfff).cast_signed());
+    match encoded >> 24 & 0xf {
+        0 => old == argument,
+        1 => old != argument,
+        2 => old < argument,
+        3 => old <= argument,
+        4 => old > argument,
+        _ => old >= argument,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{compare, operate};
+
+    #[test]
+    fn wake_op_is_decoded_as_the_kernel_does() {
+        // FUTEX_OP(FUTEX_OP_SET, 0, FUTEX_OP_CMP_GT, 1), as glibc uses it for condition variables.
+        let encoded = 4 << 24 | 1;
+        assert_eq!(operate(encoded, 7), 0);
+        assert!(compare(encoded, 2) && !compare(encoded, 1));
+        // FUTEX_OP(FUTEX_OP_OR | FUTEX_OP_OPARG_SHIFT, 3, FUTEX_OP_CMP_LT, 5)
+        let encoded = (2 | 8) << 28 | 2 << 24 | 3 << 12 | 5;
+        assert_eq!(operate(encoded, 1), 9);
+        assert!(compare(encoded, 4) && !compare(encoded, 5));
+    }
+}

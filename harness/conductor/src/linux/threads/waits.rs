@@ -1,0 +1,49 @@
+//! Reports the stalls and syncs of a program to its machine, where the test takes them.
+
+use libc::pid_t;
+
+use crate::linux::machine::sealed::SealedMachine;
+use crate::linux::stacks::Stacks;
+use crate::{Wait, WaitReason};
+
+use super::thread::Thread;
+
+/// The reporter of the waits of a program, with the means to find the place of a thread in its code.
+#[derive(Debug)]
+pub(crate) struct WaitReporter {
+    machine: Option<SealedMachine>,
+    stacks: Stacks,
+    /// True if every stall and sync is reported, with its stack. Otherwise only the stalls of faults are, because unwinding is slow.
+    describes_all: bool,
+}
+
+impl WaitReporter {
+    pub(crate) fn new(machine: Option<SealedMachine>) -> Self {
+        Self { machine, stacks: Stacks::default(), describes_all: false }
+    }
+
+    pub(crate) fn describe_all(&mut self) {
+        self.describes_all = true;
+    }
+
+    pub(crate) fn describes_all(&self) -> bool {
+        self.describes_all
+    }
+
+    /// Returns a number for the place of a thread in its code. `None` if it is only in a runtime, such as Go's scheduler.
+    pub(super) fn place_of(&mut self, thread: &Thread) -> Option<u64> {
+        self.stacks.of(thread).place()
+    }
+
+    /// Forgets the code of a process, which has ended or has executed another program.
+    pub(crate) fn forget(&mut self, process: pid_t) {
+        self.stacks.forget(process);
+    }
+
+    /// Reports that a thread begins to wait.
+    pub(crate) fn report(&mut self, thread: &Thread, reason: WaitReason, length_ns: u64) {
+        let stack = if self.describes_all { self.stacks.of(thread).names() } else { Vec::new() };
+        let machine = self.machine.as_ref().expect("only a sealed machine has stalls and syncs");
+        machine.disk().waits.push(Wait { thread: thread.own_id as u32, length_ns, reason, stack });
+    }
+}

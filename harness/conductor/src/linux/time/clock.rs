@@ -1,0 +1,144 @@
+//! The time of a program and that of its conductor, and the calls and instructions that read clocks.
+
+use std::io;
+
+use libc::c_int;
+
+use crate::linux::calls::requests::{ClockReading, Timeout};
+use crate::linux::threads::thread::{Handling, Thread};
+use crate::linux::tracing::memory::{Address, BadAddress, Memory, TimeUnit};
+use crate::linux::tracing::ptrace;
+
+use super::page::{LIMIT_NS, TimePage};
+
+/// The time that a program may be ahead of its conductor, because it reads clocks or does not wait. It is one step of the simulation.
+const AHEAD_NS_MAX: u64 = 1_000_000;
+const _: () =
+    assert!(LIMIT_NS > AHEAD_NS_MAX, "a thread that only reads clocks stops when it is too far ahead");
+/// The ticks of the processor's counter in a nanosecond, as at three gigahertz.
+const TICKS_PER_NS: u64 = 3;
+
+/// The times of a program, in nanoseconds since the start of the run.
+#[derive(Debug)]
+pub(crate) struct Clock {
+    page: TimePage,
+    conductor_ns: u64,
+    /// The program's time at the end of its last run.
+    stopped_ns: u64,
+}
+
+impl Clock {
+    pub(crate) fn new(now_ns: u64) -> io::Result<Self> {
+        let page = TimePage::new()?;
+        page.set_ns(now_ns);
+        Ok(Self { page, conductor_ns: now_ns, stopped_ns: now_ns })
+    }
+
+    pub(crate) fn page(&self) -> &TimePage {
+        &self.page
+    }
+
+    /// Moves both times on to that of a run. Neither goes back.
+    pub(crate) fn begin_run(&mut self, now_ns: u64) {
+        self.conductor_ns = self.conductor_ns.max(now_ns);
+        self.page.set_ns(self.stopped_ns.max(self.conductor_ns));
+    }
+
+    pub(crate) fn end_run(&mut self) {
+        self.stopped_ns = self.page.now_ns();
+    }
+
+    pub(crate) fn conductor_ns(&self) -> u64 {
+        self.conductor_ns
+    }
+
+    /// Returns the program's time.
+    pub(crate) fn now_ns(&self) -> u64 {
+        self.page.now_ns()
+    }
+
+    /// Returns the program's time at the end of its last run.
+    pub(crate) fn stopped_ns(&self) -> u64 {
+        self.stopped_ns
+    }
+
+    /// Returns true if a program with this time must not run before the conductor has caught up.
+    pub(crate) fn is_ahead(&self, program_ns: u64) -> bool {
+        program_ns > self.conductor_ns + AHEAD_NS_MAX
+    }
+
+    /// Returns the time at which a wait of this length ends if it begins now.
+    pub(crate) fn after_ns(&self, length_ns: u64) -> u64 {
+        self.now_ns().saturating_add(length_ns)
+    }
+
+    /// Moves the program's time on.
+    pub(crate) fn pass(&self, length_ns: u64) {
+        self.page.set_ns(self.after_ns(length_ns));
+    }
+
+    /// Returns what a clock of the program shows now.
+    pub(crate) fn show_ns(&self, clock: c_int) -> u64 {
+        self.page.show_ns(clock, self.now_ns())
+    }
+
+    pub(crate) fn set_wall_offset_ns(&mut self, offset_ns: i64) {
+        self.page.set_wall_offset_ns(offset_ns);
+    }
+
+    /// Returns the time at which a timeout is over if it begins now; `u64::MAX` for never.
+    pub(crate) fn deadline_ns(&self, timeout: Timeout, memory: Memory) -> Result<u64, BadAddress> {
+        Ok(match timeout {
+            Timeout::Never => u64::MAX,
+            Timeout::Milliseconds(length_ms) => self.after_ns(u64::from(length_ms) * 1_000_000),
+            Timeout::After { time, unit } => self.after_ns(memory.read_time(time, unit)?),
+            Timeout::At { time, clock } => {
+                self.page.since_start_ns(clock, memory.read_time(time, TimeUnit::Nanoseconds)?)
+            }
+        })
+    }
+
+    /// Handles a call that reads a clock.
+    pub(crate) fn read(&self, thread: &Thread, reading: ClockReading) -> Handling {
+        let memory = thread.memory();
+        let now_ns = self.page.read_ns();
+        let wall_ns = self.page.show_ns(libc::CLOCK_REALTIME, now_ns);
+        match reading {
+            ClockReading::Nanoseconds { clock, place } => {
+                memory.write_time(place, self.page.show_ns(clock, now_ns), TimeUnit::Nanoseconds)?;
+            }
+            ClockReading::Microseconds { place } if place.is_null() => {}
+            ClockReading::Microseconds { place } => {
+                memory.write_time(place, wall_ns, TimeUnit::Microseconds)?
+            }
+            ClockReading::Seconds { place } => {
+                let seconds = wall_ns / 1_000_000_000;
+                if !place.is_null() {
+                    memory.write_words(place, &[seconds])?;
+                }
+                return Ok(thread.skip(seconds.cast_signed()));
+            }
+        }
+        Ok(thread.skip(0))
+    }
+
+    /// Answers a thread that has got `SIGSEGV` for reading the processor's counter. Returns false if the signal had another reason.
+    pub(crate) fn read_counter(&self, thread: &Thread) -> bool {
+        let mut registers = ptrace::registers(thread.id);
+        match thread.memory().read_available(Address(registers.rip), 3)[..] {
+            // rdtsc
+            [0x0f, 0x31, ..] => registers.rip += 2,
+            // rdtscp, which also returns the number of the CPU
+            [0x0f, 0x01, 0xf9] => {
+                registers.rip += 3;
+                registers.rcx = 0;
+            }
+            _ => return false,
+        }
+        let counter = self.page.read_ns().wrapping_mul(TICKS_PER_NS);
+        registers.rax = counter & u64::from(u32::MAX);
+        registers.rdx = counter >> 32;
+        ptrace::set_registers(thread.id, &registers);
+        true
+    }
+}
