@@ -59,6 +59,7 @@ use super::threads::stalls::Staller;
 use super::threads::waits::WaitReporter;
 use super::time::clock::Clock;
 use super::time::timers::Timers;
+use super::tracing::status::Status;
 use super::tracing::{processor, ptrace};
 
 /// A program in simulated time, with its threads and children. It ends when this value is dropped.
@@ -328,6 +329,10 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
+        // A namespace does not end before each of its traced threads was waited for, so a panic would turn into a hang.
+        if let Some(id) = self.scheduler.abandon_turn().filter(|id| Status::read(*id).process().is_some()) {
+            self.scheduler.add(self.processes.adopt(id));
+        }
         self.kill();
         if let Some(machine) = &self.machine {
             machine.close_files();

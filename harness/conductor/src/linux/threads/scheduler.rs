@@ -43,13 +43,20 @@ const TURNS_PER_ROUND: u64 = 32;
 pub(crate) struct Scheduler {
     /// All threads but the one that has its turn, in the order of their turns.
     queue: VecDeque<Thread>,
-    /// The number of stops in the current turn; `None` between turns.
-    stops: Option<u32>,
+    /// `None` between turns.
+    turn: Option<Turn>,
     /// The number of turns in a row that ended without waiting.
     busy_turns: u32,
     /// The number of turns since all threads have waited.
     restless_turns: u64,
     has_preempted: bool,
+}
+
+/// The turn that a thread has now.
+#[derive(Debug)]
+struct Turn {
+    thread: pid_t,
+    stops: u32,
 }
 
 impl Scheduler {
@@ -131,7 +138,7 @@ impl Scheduler {
     /// Takes the thread at an index out of the queue, for its turn.
     pub(crate) fn begin_turn(&mut self, index: usize, clock: &Clock) -> Thread {
         let thread = self.take_ready(index);
-        self.stops = Some(0);
+        self.turn = Some(Turn { thread: thread.id, stops: 0 });
         self.restless_turns += 1;
         if self.restless_turns > FREE_TURNS_MAX {
             clock.pass(TURN_NS);
@@ -140,15 +147,15 @@ impl Scheduler {
     }
 
     fn take_ready(&mut self, index: usize) -> Thread {
-        assert!(self.stops.is_none(), "only one thread has a turn at a time");
-        let thread = self.queue.remove(index).expect("the index of a thread");
+        assert!(self.turn.is_none(), "only one thread has a turn at a time");
+        let thread = &self.queue[index];
         assert!(thread.can_run(), "a thread that waits gets no turn: {:?}", thread.state);
-        thread
+        self.queue.remove(index).expect("the index of a thread")
     }
 
     /// Counts a stop of the thread that has its turn. Returns false if its turn is over.
     pub(crate) fn count_stop(&mut self, clock: &Clock) -> bool {
-        let stops = self.stops.as_mut().expect("only the thread that has its turn stops");
+        let Turn { stops, .. } = self.turn.as_mut().expect("only the thread that has its turn stops");
         assert!(*stops < STOPS_MAX, "a turn ends at its last stop");
         *stops += 1;
         if stops.is_multiple_of(STOPS_PER_MOMENT) {
@@ -163,8 +170,8 @@ impl Scheduler {
 
     /// Ends the current turn. Its thread goes to the end of the queue, unless it has ended.
     pub(crate) fn end_turn(&mut self, thread: Option<Thread>, clock: &Clock) {
-        assert!(self.stops.is_some(), "only a turn that has begun can end");
-        self.stops = None;
+        assert!(self.turn.is_some(), "only a turn that has begun can end");
+        self.turn = None;
         let Some(thread) = thread else { return };
         if !matches!(thread.state, State::AtCall) {
             self.busy_turns = 0;
@@ -173,6 +180,12 @@ impl Scheduler {
             self.end_naps(clock);
         }
         self.queue.push_back(thread);
+    }
+
+    /// Returns the thread whose turn a panic has cut short, unless it is in the queue again.
+    pub(crate) fn abandon_turn(&mut self) -> Option<pid_t> {
+        let Turn { thread: id, .. } = self.turn.take()?;
+        self.queue.iter().all(|thread| thread.id != id).then_some(id)
     }
 
     /// Lets naps end as soon as any other sleep.
