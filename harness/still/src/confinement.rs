@@ -15,7 +15,7 @@ pub struct Confinement {
     pub stall_max: Duration,
     /// True if a thread remembers the place from which it got its work. That costs time.
     pub records_places: bool,
-    /// Returns the index of the node whose software runs.
+    /// Returns the index of the node whose software runs. A signal handler calls it, so it must neither allocate nor lock.
     pub node: fn() -> Option<usize>,
     /// Returns a function that gives the state of the current thread to a new thread, which calls it.
     pub inherit: fn() -> Box<dyn FnOnce()>,

@@ -15,9 +15,9 @@ pub(super) enum Address {
 
 impl Address {
     /// Reads a `sockaddr`. An address of IPv4 within one of IPv6 becomes the former.
-    pub(super) fn read(place: Argument, length: usize) -> Result<Self, Errno> {
+    pub(super) fn parse(bytes: &[u8]) -> Result<Self, Errno> {
         let invalid = Errno(libc::EINVAL);
-        let (family, rest) = place.bytes(length).split_first_chunk().ok_or(invalid)?;
+        let (family, rest) = bytes.split_first_chunk().ok_or(invalid)?;
         let ip = match c_int::from(u16::from_ne_bytes(*family)) {
             libc::AF_INET => IpAddr::from(*rest.get(2..).and_then(<[u8]>::first_chunk::<4>).ok_or(invalid)?),
             libc::AF_INET6 => {
@@ -60,10 +60,39 @@ impl Address {
     }
 }
 
-/// Writes as much of a value as fits the room that `length` points to, and sets that to the whole length.
-pub(super) fn write_sized(value: &[u8], place: Argument, length: Argument) {
-    let Some(room) = length.read::<libc::socklen_t>().filter(|_| place.size() != 0) else { return };
+/// Writes as much of a value as fits into the room at `place`, unless that is null. Returns the length to report.
+///
+/// # Safety
+///
+/// Unless it is null, `place` must have `room` bytes that nothing else uses.
+pub(super) unsafe fn write_within(
+    value: &[u8],
+    mut place: Argument,
+    room: libc::socklen_t,
+) -> libc::socklen_t {
+    if place.size() == 0 {
+        return room;
+    }
     let count = value.len().min(room as usize);
-    place.buffer(count).copy_from_slice(&value[..count]);
-    length.write(value.len() as libc::socklen_t);
+    // SAFETY: the caller promises at least so many bytes.
+    unsafe { place.buffer(count) }.copy_from_slice(&value[..count]);
+    value.len() as libc::socklen_t
+}
+
+/// Writes as much of a value as fits the room that `length` points to, and sets that to the whole length.
+///
+/// # Safety
+///
+/// Unless one of them is null, `length` must be the address of a `socklen_t`, and `place` must have that many bytes.
+pub(super) unsafe fn write_sized(value: &[u8], place: Argument, length: Argument) {
+    if place.size() == 0 {
+        return;
+    }
+    // SAFETY: the caller promises both places.
+    unsafe {
+        let length = length.pointer::<libc::socklen_t>();
+        if let Some(room) = length.read() {
+            length.write(write_within(value, place, room));
+        }
+    }
 }

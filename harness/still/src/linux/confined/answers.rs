@@ -8,12 +8,12 @@ use squall_host::kernel;
 
 use super::super::to_ns;
 
-use super::call::{Answer, Argument, Call, Errno};
+use super::call::{Answer, Argument, Call, Errno, Pointer};
 use super::descriptors::{Kind, owner};
 use super::polling::{self, Counter, Poller};
 use super::sockets::Socket;
-use super::threads::{NS_PER_MS, Node, Thread};
-use super::world::{World, inside, is_inside, world};
+use super::threads::{NS_PER_MS, Node};
+use super::world::{World, inside, is_inside, with_world};
 use super::{descriptor_calls, files, futex, paths};
 
 /// The work of `sched_yield`, so that a thread which spins lets time pass.
@@ -71,36 +71,41 @@ pub(super) const WITHOUT_DESCRIPTOR: [&[c_long]; 2] = [
     &[],
 ];
 
-/// Returns the newest call that does the same. x86-64 has many older ones.
-fn newest(call: Call) -> Call {
-    let [a, b, c, d, ..] = call.arguments;
+/// Returns the newest call that does the same; `None` if this is the newest. x86-64 has many older ones.
+///
+/// # Safety
+///
+/// The result must not outlive `call`, whose memory it uses.
+unsafe fn newest(call: &Call) -> Option<Call> {
+    let [a, b, c, d, ..] = call.arguments();
     #[cfg(target_arch = "x86_64")]
     let (here, flags) = (Argument::WORKING_DIRECTORY, |flags: i32| Argument::new(flags));
-    match call.number {
-        SYS_RENAMEAT => call.like(libc::SYS_renameat2, &[a, b, c, d]),
+    let (number, arguments): (c_long, &[Argument]) = match call.number() {
+        SYS_RENAMEAT => (libc::SYS_renameat2, &[a, b, c, d]),
         #[cfg(target_arch = "x86_64")]
         number => match number {
-            libc::SYS_open => call.like(libc::SYS_openat, &[here, a, b, c]),
-            libc::SYS_creat => call
-                .like(libc::SYS_openat, &[here, a, flags(libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC), b]),
-            libc::SYS_stat | libc::SYS_lstat => call.like(libc::SYS_newfstatat, &[here, a, b]),
-            libc::SYS_mkdir => call.like(libc::SYS_mkdirat, &[here, a, b]),
-            libc::SYS_rmdir => call.like(libc::SYS_unlinkat, &[here, a, flags(libc::AT_REMOVEDIR)]),
-            libc::SYS_unlink => call.like(libc::SYS_unlinkat, &[here, a]),
-            libc::SYS_rename => call.like(libc::SYS_renameat2, &[here, a, here, b]),
-            libc::SYS_link => call.like(libc::SYS_linkat, &[here, a, here, b]),
-            libc::SYS_symlink => call.like(libc::SYS_symlinkat, &[a, here, b]),
-            libc::SYS_readlink => call.like(libc::SYS_readlinkat, &[here, a, b, c]),
-            libc::SYS_access | libc::SYS_chmod | libc::SYS_chown => {
-                call.like(libc::SYS_faccessat, &[here, a])
+            libc::SYS_open => (libc::SYS_openat, &[here, a, b, c]),
+            libc::SYS_creat => {
+                (libc::SYS_openat, &[here, a, flags(libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC), b])
             }
-            libc::SYS_epoll_create => call.like(libc::SYS_epoll_create1, &[]),
-            libc::SYS_epoll_wait => call.like(libc::SYS_epoll_pwait, &[a, b, c, d]),
-            _ => call,
+            libc::SYS_stat | libc::SYS_lstat => (libc::SYS_newfstatat, &[here, a, b]),
+            libc::SYS_mkdir => (libc::SYS_mkdirat, &[here, a, b]),
+            libc::SYS_rmdir => (libc::SYS_unlinkat, &[here, a, flags(libc::AT_REMOVEDIR)]),
+            libc::SYS_unlink => (libc::SYS_unlinkat, &[here, a]),
+            libc::SYS_rename => (libc::SYS_renameat2, &[here, a, here, b]),
+            libc::SYS_link => (libc::SYS_linkat, &[here, a, here, b]),
+            libc::SYS_symlink => (libc::SYS_symlinkat, &[a, here, b]),
+            libc::SYS_readlink => (libc::SYS_readlinkat, &[here, a, b, c]),
+            libc::SYS_access | libc::SYS_chmod | libc::SYS_chown => (libc::SYS_faccessat, &[here, a]),
+            libc::SYS_epoll_create => (libc::SYS_epoll_create1, &[]),
+            libc::SYS_epoll_wait => (libc::SYS_epoll_pwait, &[a, b, c, d]),
+            _ => return None,
         },
         #[cfg(not(target_arch = "x86_64"))]
-        _ => call,
-    }
+        _ => return None,
+    };
+    // SAFETY: each address has the same meaning in the newer call.
+    Some(unsafe { call.like(number, arguments) })
 }
 
 /// Converts a timeout in milliseconds. A negative one never ends.
@@ -109,12 +114,22 @@ pub(super) fn limit_ns(timeout: Argument) -> u64 {
 }
 
 /// Returns the answer to a call; `None` if the real system is to give it.
-pub(super) fn answer(call: Call) -> Option<Answer> {
-    let Some(world) = world() else { return of_another_run(None, call) };
-    if call.number == libc::SYS_futex {
+pub(super) fn answer(call: &Call) -> Option<Answer> {
+    with_world(|world| match world {
+        Some(world) => answer_in(world, call),
+        None => of_another_run(None, call),
+    })
+}
+
+fn answer_in(world: &World, call: &Call) -> Option<Answer> {
+    if call.number() == libc::SYS_futex {
         return futex::answer(world, call);
     }
-    let (call, thread, was_inside) = (newest(call), Thread::current(), is_inside());
+    // SAFETY: the newer call ends with this function.
+    let newer = unsafe { newest(call) };
+    let call = newer.as_ref().unwrap_or(call);
+    let thread = world.current_thread();
+    let was_inside = is_inside();
     let is_watched = !was_inside && (thread.is_some() || world.is_watching.get());
     inside(|| {
         let node = thread.map(|thread| &thread.node);
@@ -129,10 +144,10 @@ pub(super) fn answer(call: Call) -> Option<Answer> {
 }
 
 /// Answers a call with a descriptor of a run to which the current thread does not belong.
-fn of_another_run(world: Option<&World>, call: Call) -> Option<Answer> {
-    let [descriptor, _, length, ..] = call.arguments;
+fn of_another_run(world: Option<&World>, call: &Call) -> Option<Answer> {
+    let [descriptor, _, length, ..] = call.arguments();
     let (slot, _) = owner(descriptor.int())?;
-    match call.number {
+    match call.number() {
         libc::SYS_close | libc::SYS_fcntl => Some(Ok(0)),
         // A waker writes to its counter.
         libc::SYS_write if length.size() == 8 => {
@@ -146,13 +161,15 @@ fn of_another_run(world: Option<&World>, call: Call) -> Option<Answer> {
     }
 }
 
-fn with_descriptor(world: &World, call: Call) -> Option<Answer> {
-    let is_mapping = call.number == libc::SYS_mmap;
-    let descriptor = call.arguments[if is_mapping { 4 } else { 0 }];
+fn with_descriptor(world: &World, call: &Call) -> Option<Answer> {
+    let is_mapping = call.number() == libc::SYS_mmap;
+    let descriptor = call.arguments()[if is_mapping { 4 } else { 0 }];
+    let path = call.arguments()[1];
+    // SAFETY: the second argument of these calls is a path.
     let has_path =
-        PATH_CALLS.contains(&call.number) && call.arguments[1].text().is_ok_and(|path| !path.is_empty());
+        PATH_CALLS.contains(&call.number()) && unsafe { path.text() }.is_ok_and(|path| !path.is_empty());
     let (slot, _) = owner(descriptor.int()).filter(|_| descriptor.size() >> 32 == 0 && !has_path)?;
-    if WITHOUT_DESCRIPTOR.iter().any(|calls| calls.contains(&call.number)) {
+    if WITHOUT_DESCRIPTOR.iter().any(|calls| calls.contains(&call.number())) {
         return None;
     }
     let Some(description) = world.description(descriptor.int()) else {
@@ -161,7 +178,7 @@ fn with_descriptor(world: &World, call: Call) -> Option<Answer> {
     let node = &description.node;
     Some(match &description.kind {
         Kind::File(_) | Kind::Socket(_)
-            if node.is_dead.get() && ![libc::SYS_close, libc::SYS_fcntl].contains(&call.number) =>
+            if node.is_dead.get() && ![libc::SYS_close, libc::SYS_fcntl].contains(&call.number()) =>
         {
             Err(world
                 .escape("uses a file or socket from before a crash", "Open it in `serve`, and keep it there"))
@@ -177,10 +194,10 @@ fn with_descriptor(world: &World, call: Call) -> Option<Answer> {
     })
 }
 
-fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: Call) -> Option<Answer> {
-    let [a, b, c, d, ..] = call.arguments;
+fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: &Call) -> Option<Answer> {
+    let [a, b, c, d, ..] = call.arguments();
     let unsupported = |act| (!world.allows("system-calls")).then(|| Err(world.unsupported(act)));
-    match (call.number, node) {
+    match (call.number(), node) {
         (number, _) if WRITING_CALLS.contains(&number) && a.int() > libc::STDERR_FILENO => real_write(world, a),
         (libc::SYS_socket, _) => match node.zip(Socket::new(a.int(), b.int())) {
             Some((node, socket)) => Some(socket.open(world, node, b)),
@@ -192,7 +209,8 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: Call) -> Opt
         },
         (libc::SYS_socketpair, Some(node)) => Socket::new(a.int(), b.int()).map(|socket| {
             let other = socket.pair()?;
-            d.write([socket.open(world, node, b)? as i32, other.open(world, node, b)? as i32]);
+            // SAFETY: the fourth argument of this call is a place for two descriptors.
+            unsafe { d.pointer() }.write([socket.open(world, node, b)? as i32, other.open(world, node, b)? as i32]);
             Ok(0)
         }),
         (libc::SYS_epoll_create1, Some(node)) => Some(world.open(node, Kind::Poller(Poller::default()), 0)),
@@ -202,12 +220,19 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: Call) -> Opt
             Some(world.open(node, Kind::Counter(counter), b.int() & libc::O_NONBLOCK))
         }
         #[cfg(target_arch = "x86_64")]
-        (libc::SYS_poll, Some(_)) => poll(world, a, b, limit_ns(c)),
-        (libc::SYS_ppoll, Some(_)) => poll(world, a, b, c.read().map_or(u64::MAX, |time| to_ns(time).cast_unsigned())),
+        // SAFETY: this call has an array of `pollfd` and its length.
+        (libc::SYS_poll, Some(_)) => poll(world, unsafe { a.array(b.size()) }, limit_ns(c)),
+        (libc::SYS_ppoll, Some(_)) => {
+            // SAFETY: this call has an array of `pollfd`, its length, and a time.
+            let (entries, time) = unsafe { (a.array(b.size()), c.pointer().read()) };
+            poll(world, entries, time.map_or(u64::MAX, |time| to_ns(time).cast_unsigned()))
+        }
         (libc::SYS_msync, Some(node)) if c.has(libc::MS_SYNC) => Some(files::sync(node, node.mappings.file_at(a.size())?, true)),
-        (libc::SYS_sched_yield, Some(_)) => Thread::current().map(|thread| thread.spend(YIELD_WORK)).map(|()| Ok(0)),
-        (libc::SYS_nanosleep, Some(_)) => sleep(a),
-        (libc::SYS_clock_nanosleep, Some(_)) if b.int() == 0 => sleep(c),
+        (libc::SYS_sched_yield, Some(_)) => world.current_thread().map(|thread| thread.spend(YIELD_WORK)).map(|()| Ok(0)),
+        // SAFETY: the first argument of this call is a time.
+        (libc::SYS_nanosleep, Some(_)) => sleep(world, unsafe { a.pointer() }.read()?),
+        // SAFETY: the third argument of this call is a time.
+        (libc::SYS_clock_nanosleep, Some(_)) if b.int() == 0 => sleep(world, unsafe { c.pointer() }.read()?),
         (libc::SYS_sync, Some(_)) => unsupported("syncs all files"),
         (libc::SYS_io_uring_setup | libc::SYS_io_setup, _) => unsupported("uses io_uring or asynchronous I/O of the kernel"),
         (libc::SYS_timerfd_create, _) => unsupported("creates a timerfd"),
@@ -216,17 +241,21 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: Call) -> Opt
     }
 }
 
-fn sleep(time: Argument) -> Option<Answer> {
-    Thread::current()?.sleep(to_ns(time.read()?).max(0).cast_unsigned());
+fn sleep(world: &World, time: libc::timespec) -> Option<Answer> {
+    world.current_thread()?.sleep(to_ns(time).max(0).cast_unsigned());
     Some(Ok(0))
 }
 
 /// Answers `poll`, unless all its descriptors are real.
-fn poll(world: &World, array: Argument, count: Argument, limit_ns: u64) -> Option<Answer> {
-    let mut entries =
-        (0..count.size()).filter_map(|index| array.element::<libc::pollfd>(index).read::<libc::pollfd>());
-    (count.size() == 0 || entries.any(|entry| owner(entry.fd).is_some()))
-        .then(|| polling::poll(world, array, count.size(), limit_ns))
+fn poll<'a>(
+    world: &World,
+    entries: impl Iterator<Item = Pointer<'a, libc::pollfd>> + Clone,
+    limit_ns: u64,
+) -> Option<Answer> {
+    let is_empty = entries.clone().next().is_none();
+    let is_simulated =
+        is_empty || entries.clone().filter_map(Pointer::read).any(|entry| owner(entry.fd).is_some());
+    is_simulated.then(|| polling::poll(world, entries, limit_ns))
 }
 
 /// Refuses a write to a real descriptor that the trial does not allow.

@@ -49,12 +49,37 @@ impl Registers {
     /// # Safety
     ///
     /// These must be the registers of the current thread, and `next` those of a thread that has saved them and does not run.
-    pub(super) unsafe fn switch_to(&self, next: &Self) {
+    /// `next` need not be valid any more when this returns.
+    pub(super) unsafe fn switch_to(&self, next: *const Self) {
+        // SAFETY: the caller passes saved registers.
+        unsafe { self.switch_with_storage(next, (*next).thread_pointer()) }
+    }
+
+    /// Like [`switch_to`](Self::switch_to), but the code on the other stack uses the thread-local storage of the current thread.
+    ///
+    /// # Safety
+    ///
+    /// As for that function. The other code must not use an address in its own storage that it has computed before.
+    pub(super) unsafe fn borrow_stack(&self, next: &Self) {
+        // SAFETY: the caller passes saved registers.
+        unsafe { self.switch_with_storage(next, self.thread_pointer()) }
+    }
+
+    /// # Safety
+    ///
+    /// As for [`switch_to`](Self::switch_to). No running thread but the current one may use the storage.
+    unsafe fn switch_with_storage(&self, next: *const Self, thread_pointer: usize) {
         // SAFETY: `getauxval` has no requirements. The bit says that programs may use `wrfsbase`.
         let is_direct = unsafe { libc::getauxval(libc::AT_HWCAP2) } & 2 != 0;
-        let (stack, thread) = (next.stack_pointer.load(Relaxed), next.thread_pointer.load(Relaxed));
         // SAFETY: the caller passes saved registers.
-        unsafe { switch(self.stack_pointer.as_ptr(), stack, thread, is_direct.into()) }
+        unsafe {
+            switch(
+                self.stack_pointer.as_ptr(),
+                (*next).stack_pointer.load(Relaxed),
+                thread_pointer,
+                is_direct.into(),
+            )
+        }
     }
 }
 
@@ -88,7 +113,7 @@ impl Loan {
     pub(super) fn lend(&self) {
         self.registers.claim();
         // A signal handler would use the thread-local storage.
-        self.swap_mask(&AtomicU64::new(u64::MAX), self.mask.as_ptr());
+        Self::swap_mask(&AtomicU64::new(u64::MAX), Some(&self.mask));
         // SAFETY: the call has no arguments.
         self.thread_id.store(unsafe { raw(libc::SYS_gettid, [0; 6]) } as i32, Relaxed);
         let top = self.second_stack.get().wrapping_add(1) as usize;
@@ -96,7 +121,8 @@ impl Loan {
         unsafe { leave(self.registers.stack_pointer.as_ptr(), top, sleep, self) }
     }
 
-    fn swap_mask(&self, new: &AtomicU64, old: *mut u64) {
+    fn swap_mask(new: &AtomicU64, old: Option<&AtomicU64>) {
+        let old = old.map_or(std::ptr::null_mut(), AtomicU64::as_ptr);
         let arguments = [libc::SIG_SETMASK.into(), new.as_ptr() as c_long, old as c_long, 8, 0, 0];
         // SAFETY: both sets have eight bytes, or the second is null.
         unsafe { raw(libc::SYS_rt_sigprocmask, arguments) };
@@ -146,7 +172,7 @@ extern "C" fn sleep(loan: &Loan) -> usize {
         // SAFETY: the call ends only this thread, and nothing is freed.
         unsafe { raw(libc::SYS_exit, [0; 6]) };
     }
-    loan.swap_mask(&loan.mask, std::ptr::null_mut());
+    Loan::swap_mask(&loan.mask, None);
     loan.registers.stack_pointer.load(Relaxed)
 }
 

@@ -1,55 +1,72 @@
 //! The system calls on a simulated descriptor.
 
-use std::borrow::Cow;
 use std::ffi::{c_int, c_long};
 use std::rc::Rc;
 
 use crate::simulated;
 
-use super::addresses::{Address, write_sized};
+use super::addresses::{Address, write_sized, write_within};
 use super::answers::limit_ns;
-use super::call::{Answer, Argument, Call, Errno, zeroed};
+use super::call::{Answer, Argument, Call, Errno, Pointer, zeroed};
 use super::descriptors::{Description, Kind};
 use super::files::{self, OpenFile};
 use super::sockets::Socket;
 use super::world::World;
 
 /// Answers a call whose first argument is this description.
-pub(super) fn answer(world: &World, description: Rc<Description>, call: Call) -> Answer {
-    let [a, b, c, d, e, _] = call.arguments;
-    let read = |at, buffer: &mut [u8]| read(&description, at, buffer);
-    match (call.number, &description.kind) {
-        (libc::SYS_read, _) => return read(None, b.buffer(c.size())).map(|count| count as c_long),
-        (libc::SYS_pread64, _) => {
-            return read(Some(d.offset()?), b.buffer(c.size())).map(|count| count as c_long);
+pub(super) fn answer(world: &World, description: Rc<Description>, call: &Call) -> Answer {
+    let [a, mut b, c, d, e, _] = call.arguments();
+    match (call.number(), &description.kind) {
+        (libc::SYS_read | libc::SYS_pread64, _) => {
+            // SAFETY: these calls have a buffer and its length.
+            let buffer = unsafe { b.buffer(c.size()) };
+            return read(&description, offset_of(call)?, buffer).map(|count| count as c_long);
         }
-        (libc::SYS_readv, _) => return scatter(b, c.size(), |buffer| read(None, buffer)),
-        (libc::SYS_preadv, _) => return scatter(b, c.size(), |buffer| read(Some(d.offset()?), buffer)),
-        (libc::SYS_write, _) => return write(&description, None, b.bytes(c.size())),
-        (libc::SYS_pwrite64, _) => return write(&description, Some(d.offset()?), b.bytes(c.size())),
-        (libc::SYS_writev, _) => return write(&description, None, &gather(b, c.size())),
-        (libc::SYS_pwritev, _) => return write(&description, Some(d.offset()?), &gather(b, c.size())),
+        (libc::SYS_readv | libc::SYS_preadv, _) => {
+            let at = offset_of(call)?;
+            // SAFETY: these calls have a vector and its length.
+            return unsafe { scatter(b, c.size(), |buffer| read(&description, at, buffer)) };
+        }
+        (libc::SYS_write | libc::SYS_pwrite64, _) => {
+            // SAFETY: these calls have bytes and their number.
+            return write(&description, offset_of(call)?, unsafe { b.bytes(c.size()) });
+        }
+        (libc::SYS_writev | libc::SYS_pwritev, _) => {
+            let at = offset_of(call)?;
+            // SAFETY: these calls have a vector and its length.
+            return unsafe { gather(b, c.size(), |bytes| write(&description, at, bytes)) };
+        }
         (libc::SYS_close, _) => world.close(a.int()),
         (libc::SYS_dup, _) => return world.duplicate(description),
-        (libc::SYS_fcntl, _) => return world.control(description, b.int(), c),
+        (libc::SYS_fcntl, _) => return world.control(description, call),
         (libc::SYS_ioctl, _) => match b.int().cast_unsigned().into() {
             libc::FIONBIO => {
-                let flag = if c.read::<c_int>() == Some(0) { 0 } else { libc::O_NONBLOCK };
+                // SAFETY: this request has the address of a number.
+                let flag =
+                    if unsafe { c.pointer::<c_int>() }.read() == Some(0) { 0 } else { libc::O_NONBLOCK };
                 description.flags.set(description.flags.get() & !libc::O_NONBLOCK | flag);
             }
             libc::FIOCLEX | libc::FIONCLEX => {}
             _ => return Err(Errno(libc::ENOTTY)),
         },
-        (libc::SYS_fstat, _) => b.write(status(&description)?),
-        (libc::SYS_newfstatat, _) => c.write(status(&description)?),
-        (libc::SYS_statx, _) => e.write(files::extended(status(&description)?)),
+        // SAFETY: the second argument of this call is a `stat`.
+        (libc::SYS_fstat, _) => unsafe { b.pointer() }.write(status(&description)?),
+        // SAFETY: the third argument of this call is a `stat`.
+        (libc::SYS_newfstatat, _) => unsafe { c.pointer() }.write(status(&description)?),
+        // SAFETY: the fifth argument of this call is a `statx`.
+        (libc::SYS_statx, _) => unsafe { e.pointer() }.write(files::extended(status(&description)?)),
         // Callers then read and write by themselves.
         (libc::SYS_copy_file_range, _) => return Err(Errno(libc::EXDEV)),
         (SYS_SENDFILE | libc::SYS_splice, _) => return Err(Errno(libc::EINVAL)),
         (libc::SYS_preadv2 | libc::SYS_pwritev2, _) => return Err(Errno(libc::ENOSYS)),
-        (libc::SYS_epoll_ctl, Kind::Poller(poller)) => poller.control(world, b.int(), c.int(), d),
+        (libc::SYS_epoll_ctl, Kind::Poller(poller)) => {
+            // SAFETY: the other operations have an `epoll_event`.
+            let event = if b.int() == libc::EPOLL_CTL_DEL { None } else { unsafe { d.pointer() }.read() };
+            poller.control(world, c.int(), event);
+        }
         (libc::SYS_epoll_pwait, Kind::Poller(poller)) => {
-            return poller.wait(b, c.int() as usize, limit_ns(d));
+            // SAFETY: this call has an array of `epoll_event` and its length.
+            return poller.wait(unsafe { b.array(c.int() as usize) }, limit_ns(d));
         }
         (_, Kind::File(file)) => return of_file(world, &description, file, call),
         (_, Kind::Socket(socket)) => return of_socket(world, &description, socket, call),
@@ -62,8 +79,18 @@ pub(super) fn answer(world: &World, description: Rc<Description>, call: Call) ->
 const SYS_SENDFILE: c_long = if cfg!(target_arch = "x86_64") { 40 } else { 71 };
 const SYS_FADVISE: c_long = if cfg!(target_arch = "x86_64") { 221 } else { 223 };
 
-fn unsupported(world: &World, call: Call) -> Errno {
-    world.unsupported(&format!("makes the system call {} with a file or socket", call.number))
+fn unsupported(world: &World, call: &Call) -> Errno {
+    world.unsupported(&format!("makes the system call {} with a file or socket", call.number()))
+}
+
+/// Returns the place in a file that a read or a write names; `None` for the position of the descriptor.
+fn offset_of(call: &Call) -> Result<Option<u64>, Errno> {
+    match call.number() {
+        libc::SYS_pread64 | libc::SYS_preadv | libc::SYS_pwrite64 | libc::SYS_pwritev => {
+            call.arguments()[3].offset().map(Some)
+        }
+        _ => Ok(None),
+    }
 }
 
 fn status(description: &Description) -> Result<libc::stat, Errno> {
@@ -76,27 +103,55 @@ fn status(description: &Description) -> Result<libc::stat, Errno> {
     Ok(status)
 }
 
-/// Joins the buffers of an array of `iovec`.
-fn gather<'a>(array: Argument, count: usize) -> Cow<'a, [u8]> {
-    match array.buffers(count)[..] {
-        [(start, length)] => start.bytes(length).into(),
-        ref buffers => {
-            buffers.iter().map(|(start, length)| start.bytes(*length)).collect::<Vec<_>>().concat().into()
-        }
+/// Returns the buffers of an array of `iovec`, each as its address and its length.
+///
+/// # Safety
+///
+/// The array must have `count` elements.
+unsafe fn buffers(array: Argument, count: usize) -> Vec<(Argument, usize)> {
+    // SAFETY: the caller promises the array.
+    let vectors = unsafe { array.array::<libc::iovec>(count) }.filter_map(Pointer::read);
+    vectors.map(|vector| (Argument::new(vector.iov_base as usize), vector.iov_len)).collect()
+}
+
+/// Calls `write` with the buffers of an array of `iovec`, as if they were one.
+///
+/// # Safety
+///
+/// The array must have `count` elements, whose buffers are readable.
+unsafe fn gather(array: Argument, count: usize, write: impl FnOnce(&[u8]) -> Answer) -> Answer {
+    // SAFETY: the caller promises the array.
+    let buffers = unsafe { buffers(array, count) };
+    // SAFETY: the caller promises the buffers.
+    let pieces: Vec<&[u8]> = buffers.iter().map(|(start, length)| unsafe { start.bytes(*length) }).collect();
+    match pieces[..] {
+        [bytes] => write(bytes),
+        _ => write(&pieces.concat()),
     }
 }
 
 /// Lets `read` fill the buffers of an array of `iovec`, as if they were one.
-fn scatter(array: Argument, count: usize, read: impl FnOnce(&mut [u8]) -> Result<usize, Errno>) -> Answer {
-    let buffers = array.buffers(count);
-    if let [(start, length)] = buffers[..] {
-        return read(start.buffer(length)).map(|count| count as c_long);
+///
+/// # Safety
+///
+/// The array must have `count` elements, whose buffers are writable and not otherwise in use.
+unsafe fn scatter(
+    array: Argument,
+    count: usize,
+    read: impl FnOnce(&mut [u8]) -> Result<usize, Errno>,
+) -> Answer {
+    // SAFETY: the caller promises the array.
+    let buffers = unsafe { buffers(array, count) };
+    if let [(mut start, length)] = buffers[..] {
+        // SAFETY: the caller promises the buffer.
+        return read(unsafe { start.buffer(length) }).map(|count| count as c_long);
     }
     let mut whole = vec![0; buffers.iter().map(|(_, length)| length).sum()];
     let count = read(&mut whole)?;
     let mut rest = &whole[..count];
-    for (start, length) in buffers {
-        std::io::Read::read(&mut rest, start.buffer(length))?;
+    for (mut start, length) in buffers {
+        // SAFETY: the caller promises the buffers. They may overlap, but only one is borrowed at a time.
+        std::io::Read::read(&mut rest, unsafe { start.buffer(length) })?;
     }
     Ok(count as c_long)
 }
@@ -132,11 +187,13 @@ fn write(description: &Description, at: Option<u64>, bytes: &[u8]) -> Answer {
     }
 }
 
-fn of_file(world: &World, description: &Description, file: &OpenFile, call: Call) -> Answer {
-    let ([_, b, c, d, ..], node) = (call.arguments, &description.node);
-    match call.number {
+fn of_file(world: &World, description: &Description, file: &OpenFile, call: &Call) -> Answer {
+    let [_, mut b, c, d, ..] = call.arguments();
+    let node = &description.node;
+    match call.number() {
         libc::SYS_lseek => file.seek(node, b.long(), c.int()),
-        libc::SYS_getdents64 => file.read_entries(node, b.buffer(c.int() as usize)),
+        // SAFETY: this call has a buffer and its length.
+        libc::SYS_getdents64 => file.read_entries(node, unsafe { b.buffer(c.int() as usize) }),
         libc::SYS_fsync => files::sync(node, file.inode, false),
         libc::SYS_fdatasync => files::sync(node, file.inode, true),
         libc::SYS_ftruncate => {
@@ -149,7 +206,8 @@ fn of_file(world: &World, description: &Description, file: &OpenFile, call: Call
             _ => Err(Errno(libc::EOPNOTSUPP)),
         },
         libc::SYS_fstatfs => {
-            b.write(files::file_system());
+            // SAFETY: the second argument of this call is a `statfs`.
+            unsafe { b.pointer() }.write(files::file_system());
             Ok(0)
         }
         // Locks, owners, times and hints change nothing, and `sync_file_range` promises nothing.
@@ -159,39 +217,69 @@ fn of_file(world: &World, description: &Description, file: &OpenFile, call: Call
     }
 }
 
-fn of_socket(world: &World, description: &Description, socket: &Socket, call: Call) -> Answer {
-    let ([_, b, c, d, e, f], node) = (call.arguments, &description.node);
-    let address = |place: Argument, length: Argument| Address::read(place, length.int() as usize);
-    match call.number {
-        libc::SYS_bind => socket.bind(node, address(b, c)?)?,
+fn of_socket(world: &World, description: &Description, socket: &Socket, call: &Call) -> Answer {
+    let [_, mut b, c, d, e, f] = call.arguments();
+    let node = &description.node;
+    match call.number() {
+        // SAFETY: this call has an address and its length.
+        libc::SYS_bind => socket.bind(node, Address::parse(unsafe { b.bytes(c.int() as usize) })?)?,
         libc::SYS_listen => _ = socket.take_port()?,
-        libc::SYS_accept => return socket.accept(world, description, [b, c, Argument::ZERO]),
-        libc::SYS_accept4 => return socket.accept(world, description, [b, c, d]),
-        libc::SYS_connect => return socket.connect(description, address(b, c)?),
+        libc::SYS_accept | libc::SYS_accept4 => {
+            let flags = if call.number() == libc::SYS_accept4 { d } else { Argument::ZERO };
+            // SAFETY: these calls have a place for an address, and one for its length.
+            return socket.accept(world, description, flags, |peer| unsafe { write_sized(peer, b, c) });
+        }
+        libc::SYS_connect => {
+            // SAFETY: this call has an address and its length.
+            return socket.connect(description, Address::parse(unsafe { b.bytes(c.int() as usize) })?);
+        }
         libc::SYS_shutdown => return socket.shut_down(b.int()),
-        libc::SYS_getsockname => write_sized(&socket.name(node, false)?, b, c),
-        libc::SYS_getpeername => write_sized(&socket.name(node, true)?, b, c),
-        libc::SYS_setsockopt => return socket.set_option(b.int(), c.int(), d.bytes(e.int() as usize)),
-        libc::SYS_getsockopt => write_sized(&socket.option(b.int(), c.int())?, d, e),
+        libc::SYS_getsockname | libc::SYS_getpeername => {
+            let name = socket.name(node, call.number() == libc::SYS_getpeername)?;
+            // SAFETY: these calls have a place for an address, and one for its length.
+            unsafe { write_sized(&name, b, c) };
+        }
+        libc::SYS_setsockopt => {
+            // SAFETY: this call has a value and its length.
+            return socket.set_option(b.int(), c.int(), unsafe { d.bytes(e.int() as usize) });
+        }
+        libc::SYS_getsockopt => {
+            let value = socket.option(b.int(), c.int())?;
+            // SAFETY: this call has a place for a value, and one for its length.
+            unsafe { write_sized(&value, d, e) };
+        }
         libc::SYS_sendto => {
-            let to = (e.size() != 0).then(|| address(e, f)).transpose()?;
-            return socket.send(description, b.bytes(c.size()), d.int(), to);
+            // SAFETY: unless it is null, this argument is an address, and the next one its length.
+            let to =
+                (e.size() != 0).then(|| Address::parse(unsafe { e.bytes(f.int() as usize) })).transpose()?;
+            // SAFETY: this call has bytes and their number.
+            return socket.send(description, unsafe { b.bytes(c.size()) }, d.int(), to);
         }
         libc::SYS_recvfrom => {
-            let received = socket.receive(description, b.buffer(c.size()), d.int())?;
-            write_sized(&received.sender, e, f);
+            // SAFETY: this call has a buffer and its length.
+            let received = socket.receive(description, unsafe { b.buffer(c.size()) }, d.int())?;
+            // SAFETY: it also has a place for an address, and one for its length.
+            unsafe { write_sized(&received.sender, e, f) };
             return Ok(received.count as c_long);
         }
-        libc::SYS_sendmsg => return send_message(description, socket, b, c.int()),
-        libc::SYS_recvmsg => return receive_message(description, socket, b, c.int()),
+        // SAFETY: the second argument of this call is a message to send.
+        libc::SYS_sendmsg => return unsafe { send_message(description, socket, b, c.int()) },
+        // SAFETY: the second argument of this call is a message to fill.
+        libc::SYS_recvmsg => return unsafe { receive_message(description, socket, b, c.int()) },
         libc::SYS_sendmmsg => {
-            return each_message(b, c, |place, _| send_message(description, socket, place, d.int()));
+            // SAFETY: this call has an array of messages to send, and its length.
+            return unsafe {
+                each_message(b, c.int(), |place, _| send_message(description, socket, place, d.int()))
+            };
         }
         libc::SYS_recvmmsg => {
             let flags = |index| if index == 0 { d.int() } else { d.int() | libc::MSG_DONTWAIT };
-            return each_message(b, c, |place, index| {
-                receive_message(description, socket, place, flags(index))
-            });
+            // SAFETY: this call has an array of messages to fill, and its length.
+            return unsafe {
+                each_message(b, c.int(), |place, index| {
+                    receive_message(description, socket, place, flags(index))
+                })
+            };
         }
         _ => return Err(unsupported(world, call)),
     }
@@ -199,35 +287,67 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: Ca
 }
 
 /// Sends the data of a `msghdr`. Its control messages are left out.
-fn send_message(description: &Description, socket: &Socket, place: Argument, flags: c_int) -> Answer {
-    let message = place.read::<libc::msghdr>().ok_or(Errno(libc::EFAULT))?;
-    let name = (!message.msg_name.is_null()).then(|| Argument::new(message.msg_name as usize));
-    let to = name.map(|name| Address::read(name, message.msg_namelen as usize)).transpose()?;
-    socket.send(description, &gather(Argument::new(message.msg_iov as usize), message.msg_iovlen), flags, to)
+///
+/// # Safety
+///
+/// `place` must be valid as the message of `sendmsg`.
+unsafe fn send_message(description: &Description, socket: &Socket, place: Argument, flags: c_int) -> Answer {
+    // SAFETY: the caller promises the message.
+    let message = unsafe { place.pointer::<libc::msghdr>() }.read().ok_or(Errno(libc::EFAULT))?;
+    let name = Argument::new(message.msg_name as usize);
+    // SAFETY: the name of a valid message is null, or has this length.
+    let to = (name.size() != 0)
+        .then(|| Address::parse(unsafe { name.bytes(message.msg_namelen as usize) }))
+        .transpose()?;
+    let send = |bytes: &[u8]| socket.send(description, bytes, flags, to);
+    // SAFETY: a valid message has this vector.
+    unsafe { gather(Argument::new(message.msg_iov as usize), message.msg_iovlen, send) }
 }
 
-fn receive_message(description: &Description, socket: &Socket, place: Argument, flags: c_int) -> Answer {
-    let mut message = place.read::<libc::msghdr>().ok_or(Errno(libc::EFAULT))?;
-    scatter(Argument::new(message.msg_iov as usize), message.msg_iovlen, |buffer| {
+/// Fills a `msghdr`, without control messages.
+///
+/// # Safety
+///
+/// `place` must be valid as the message of `recvmsg`.
+unsafe fn receive_message(
+    description: &Description,
+    socket: &Socket,
+    place: Argument,
+    flags: c_int,
+) -> Answer {
+    // SAFETY: the caller promises the message.
+    let place = unsafe { place.pointer::<libc::msghdr>() };
+    let mut message = place.read().ok_or(Errno(libc::EFAULT))?;
+    let (vector, count) = (Argument::new(message.msg_iov as usize), message.msg_iovlen);
+    let receive = |buffer: &mut [u8]| {
         let received = socket.receive(description, buffer, flags)?;
-        let length = Argument::new(&raw mut message.msg_namelen as usize);
-        write_sized(&received.sender, Argument::new(message.msg_name as usize), length);
-        (message.msg_controllen, message.msg_flags) =
-            (0, if received.is_truncated { libc::MSG_TRUNC } else { 0 });
+        let name = Argument::new(message.msg_name as usize);
+        // SAFETY: the name of a valid message is null, or has this length.
+        message.msg_namelen = unsafe { write_within(&received.sender, name, message.msg_namelen) };
+        message.msg_controllen = 0;
+        message.msg_flags = if received.is_truncated { libc::MSG_TRUNC } else { 0 };
         place.write(message);
         Ok(received.count)
-    })
+    };
+    // SAFETY: a valid message has this vector.
+    unsafe { scatter(vector, count, receive) }
 }
 
 /// Calls `act` with each message of an array of `mmsghdr` and its index, until one fails. Returns the number of the others.
-fn each_message(array: Argument, count: Argument, act: impl Fn(Argument, usize) -> Answer) -> Answer {
-    for index in 0..count.int() as usize {
-        let place = array.element::<libc::mmsghdr>(index);
-        match act(place, index) {
-            Ok(length) => place.element::<libc::msghdr>(1).write(length as u32),
+///
+/// # Safety
+///
+/// The array must have `count` elements, and be writable.
+unsafe fn each_message(array: Argument, count: c_int, act: impl Fn(Argument, usize) -> Answer) -> Answer {
+    for index in 0..count as usize {
+        let message = array.size() + index * size_of::<libc::mmsghdr>();
+        let length_place = Argument::new(message + std::mem::offset_of!(libc::mmsghdr, msg_len));
+        match act(Argument::new(message), index) {
+            // SAFETY: this is a field of an element that the caller promises.
+            Ok(length) => unsafe { length_place.pointer() }.write(length as u32),
             Err(errno) if index == 0 => return Err(errno),
             Err(_) => return Ok(index as c_long),
         }
     }
-    Ok(count.int().into())
+    Ok(count.into())
 }

@@ -8,7 +8,7 @@ use std::ffi::{c_int, c_long};
 use std::rc::Rc;
 use std::task::Waker;
 
-use super::call::{Answer, Argument, Errno};
+use super::call::{Answer, Call, Errno};
 use super::files::OpenFile;
 use super::polling::{Counter, Poller};
 use super::sockets::Socket;
@@ -111,16 +111,19 @@ impl World {
     }
 
     /// Answers `fcntl`. A node is one process, so it gets every lock.
-    pub(super) fn control(&self, description: Rc<Description>, command: c_int, value: Argument) -> Answer {
+    pub(super) fn control(&self, description: Rc<Description>, call: &Call) -> Answer {
         const CHANGEABLE: c_int = libc::O_APPEND | libc::O_NONBLOCK | libc::O_DIRECT;
-        match command {
+        assert_eq!(call.number(), libc::SYS_fcntl);
+        let [_, command, value, ..] = call.arguments();
+        match command.int() {
             libc::F_DUPFD | libc::F_DUPFD_CLOEXEC => return self.duplicate(description),
             libc::F_GETFD => return Ok(libc::FD_CLOEXEC.into()),
             libc::F_GETFL => return Ok(description.flags.get().into()),
             libc::F_SETFL => {
                 description.flags.set(description.flags.get() & !CHANGEABLE | value.int() & CHANGEABLE)
             }
-            libc::F_GETLK | libc::F_OFD_GETLK => value.write(libc::F_UNLCK as i16),
+            // SAFETY: these commands have a `flock`, which begins with its type.
+            libc::F_GETLK | libc::F_OFD_GETLK => unsafe { value.pointer() }.write(libc::F_UNLCK as i16),
             libc::F_SETFD | libc::F_SETLK | libc::F_SETLKW | libc::F_OFD_SETLK | libc::F_OFD_SETLKW => {}
             _ => return Err(Errno(libc::EINVAL)),
         }

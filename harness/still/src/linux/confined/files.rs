@@ -13,7 +13,7 @@ use crate::simulated::EPOCH_S;
 
 use super::call::{Answer, Errno, zeroed};
 use super::descriptors::Description;
-use super::threads::{NS_PER_MS, Node, Thread};
+use super::threads::{NS_PER_MS, Node, with_thread};
 
 /// The size of a block that `stat` reports.
 const BLOCK_BYTES: u32 = 4_096;
@@ -37,9 +37,7 @@ pub(super) fn on_disk<R>(node: &Node, act: impl FnOnce(&mut Disk) -> io::Result<
 pub(super) fn sync(node: &Node, inode: Inode, is_data_only: bool) -> Answer {
     on_disk(node, |disk| node.mappings.write_back(disk, inode))?;
     let (ticket, duration_ms) = kernel::with(|kernel| kernel.begin_sync(node.host, inode, is_data_only))??;
-    if let Some(thread) = Thread::current() {
-        thread.sleep(duration_ms * NS_PER_MS);
-    }
+    with_thread(|thread| thread.sleep(duration_ms * NS_PER_MS));
     on_disk(node, |disk| disk.finish_sync(ticket)).map(|()| 0)
 }
 

@@ -1,4 +1,4 @@
-//! The net below the replaced functions: a seccomp filter turns the system calls that bypass them into a signal, whose handler
+//! Catches the system calls that bypass the replaced functions: a seccomp filter turns them into a signal, whose handler
 //! answers. The C library makes such calls for `fopen`, `readdir` and its locks, and `rustix` makes all its calls so.
 //!
 //! The filter belongs to the thread of one run and to the threads that it starts. It catches only calls from the code that this
@@ -153,17 +153,21 @@ unsafe extern "C" fn on_signal(_: c_int, signal: *mut libc::siginfo_t, context: 
         return freeze(is_of_library);
     }
     // SAFETY: the software has passed these arguments to this call.
-    let call = Call { is_of_library, ..unsafe { Call::new(number, arguments) } };
+    let mut call = unsafe { Call::new(number, arguments) };
+    call.is_of_library = is_of_library;
     let answer = if number == libc::SYS_rt_sigprocmask {
         // A blocked SIGSYS would end the program. The kernel restores this mask after the handler.
         // SAFETY: the first word of a set has the signals of the kernel.
         let mask = unsafe { &mut *(&raw mut context.uc_sigmask).cast::<u64>() };
-        let blocked = call.arguments[1].read::<u64>().unwrap_or(0);
-        call.arguments[2].write(*mask);
+        let [_, new, old, ..] = call.arguments();
+        // SAFETY: this call has a set of signals and a place for one. Each may be null.
+        let (new, old) = unsafe { (new.pointer::<u64>(), old.pointer()) };
+        let blocked = new.read().unwrap_or(0);
+        old.write(*mask);
         *mask |= blocked & !(1 << (libc::SIGSYS - 1));
         Ok(0)
     } else {
-        answers::answer(call).unwrap_or_else(|| call.pass())
+        answers::answer(&call).unwrap_or_else(|| call.pass())
     };
     // SAFETY: both places are valid, as above.
     unsafe {

@@ -12,9 +12,9 @@ use squall_host::kernel;
 use super::super::system_call::fail;
 
 use super::answers;
-use super::call::{Argument, Call, zeroed};
-use super::threads::{self, Start, Thread};
-use super::world::{inside, is_inside, world};
+use super::call::{Argument, Call, Plain, zeroed};
+use super::threads::{self, Start, with_thread};
+use super::world::{World, inside, is_inside, with_world};
 
 /// The six registers in which a C function gets numbers and addresses. Those that it does not declare have any value.
 type Arguments = [c_long; 6];
@@ -33,8 +33,12 @@ impl Original {
             .store(unsafe { libc::dlsym(libc::RTLD_NEXT, self.name.as_ptr().cast()) } as usize, Relaxed);
     }
 
-    /// Calls the function with arguments that are valid for it.
-    fn call(&self, [a, b, c, d, e, f]: Arguments) -> c_long {
+    /// Calls the function.
+    ///
+    /// # Safety
+    ///
+    /// The arguments must be valid for it.
+    unsafe fn call(&self, [a, b, c, d, e, f]: Arguments) -> c_long {
         type Function = unsafe extern "C-unwind" fn(c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
         // Other libraries may call it before the program has begun.
         if self.address.load(Relaxed) == 0 {
@@ -42,7 +46,7 @@ impl Original {
         }
         // SAFETY: the address is null or that of a C function, which takes its arguments from these registers.
         match unsafe { std::mem::transmute::<usize, Option<Function>>(self.address.load(Relaxed)) } {
-            // SAFETY: the arguments are those that the software has passed to the same function.
+            // SAFETY: the caller passes valid arguments.
             Some(function) => unsafe { function(a, b, c, d, e, f) },
             None => fail(libc::ENOSYS).into(),
         }
@@ -51,6 +55,8 @@ impl Original {
 
 /// Defines C functions that pass their original and their arguments to a handler. The jump hides from the optimiser that the
 /// signatures differ from those in C.
+///
+/// A handler is unsafe to call: the arguments must be valid for its C function.
 macro_rules! replace {
     ($($($name:ident)|+ => $handler:expr,)*) => {
         $($(mod $name {
@@ -59,9 +65,10 @@ macro_rules! replace {
             pub(super) static ORIGINAL: Original =
                 Original { name: concat!(stringify!($name), "\0"), address: AtomicUsize::new(0) };
 
-            extern "C-unwind" fn handle(a: c_long, b: c_long, c: c_long, d: c_long, e: c_long, f: c_long) -> c_long {
-                let handler: fn(&Original, Arguments) -> c_long = $handler;
-                handler(&ORIGINAL, [a, b, c, d, e, f])
+            unsafe extern "C-unwind" fn handle(a: c_long, b: c_long, c: c_long, d: c_long, e: c_long, f: c_long) -> c_long {
+                let handler: unsafe fn(&Original, Arguments) -> c_long = $handler;
+                // SAFETY: the software has passed these arguments to the function for which the handler is written.
+                unsafe { handler(&ORIGINAL, [a, b, c, d, e, f]) }
             }
 
             // SAFETY: the name is that of a C function with the same contract, which `handle` fulfils.
@@ -85,11 +92,16 @@ macro_rules! replace {
 /// Returns the handler of a function that is a system call, with the same arguments or with others.
 macro_rules! call {
     ($number:ident) => {
-        |original, arguments| system_call(original, arguments, libc::$number, arguments)
+        call!($number, arguments => arguments)
     };
-    ($number:ident, $given:pat => $passed:expr) => {
-        |original, arguments @ $given| system_call(original, arguments, libc::$number, $passed)
-    };
+    ($number:ident, $given:pat => $passed:expr) => {{
+        unsafe fn handler(original: &Original, arguments: Arguments) -> c_long {
+            let $given = arguments;
+            // SAFETY: the function has the contract of the system call with these arguments.
+            unsafe { system_call(original, arguments, libc::$number, $passed) }
+        }
+        handler
+    }};
 }
 
 // SAFETY: the C library calls each function in this section once, after it has initialised itself.
@@ -144,115 +156,174 @@ replace! {
     pthread_join => join_thread,
     getaddrinfo => resolve,
     sched_getaffinity => count_processors,
-    sigaction => |original, arguments| ignore_signals::<libc::sigaction>(original, arguments),
-    pthread_sigmask | sigprocmask => |original, arguments| ignore_signals::<libc::sigset_t>(original, arguments),
-    fork | system => |original, arguments| start_program(original, arguments).unwrap_or_else(|| fail(libc::EPERM).into()),
-    posix_spawn | posix_spawnp => |original, arguments| start_program(original, arguments).unwrap_or(libc::EPERM.into()),
-    popen => |original, arguments| start_program(original, arguments).unwrap_or(0),
-    chdir => |original, arguments| match world().filter(|_| is_in_node()) {
-        Some(world) => fail(inside(|| world.unsupported("changes its working directory")).0).into(),
-        None => original.call(arguments),
-    },
+    sigaction => ignore_signals::<libc::sigaction>,
+    pthread_sigmask | sigprocmask => ignore_signals::<libc::sigset_t>,
+    fork | system => start_program_or_fail,
+    posix_spawn | posix_spawnp => start_program_or_return::<{ libc::EPERM }>,
+    popen => start_program_or_return::<0>,
+    chdir => change_directory,
 }
 
 fn is_in_node() -> bool {
-    Thread::current().is_some() && !is_inside()
+    !is_inside() && with_thread(|_| ()).is_some()
 }
 
-fn system_call(original: &Original, given: Arguments, number: c_long, mut arguments: Arguments) -> c_long {
+/// Answers a function that is a system call.
+///
+/// # Safety
+///
+/// `given` must be valid for the function, and `arguments` for the system call.
+unsafe fn system_call(
+    original: &Original,
+    given: Arguments,
+    number: c_long,
+    mut arguments: Arguments,
+) -> c_long {
     // The first argument has 32 bits, and the rest of its register any value.
     arguments[0] = (arguments[0] as c_int).into();
-    // SAFETY: the function has the contract of the system call.
+    // SAFETY: the caller passes valid arguments.
     let call = unsafe { Call::new(number, arguments) };
-    match answers::answer(call).or_else(|| world().map(|_| call.pass())) {
+    match answers::answer(&call).or_else(|| super::is_confined().then(|| call.pass())) {
         Some(answer) => answer.unwrap_or_else(|errno| fail(errno.0).into()),
-        None => original.call(given),
+        // SAFETY: the caller passes valid arguments.
+        None => unsafe { original.call(given) },
     }
 }
 
-fn create_thread(
-    original: &Original,
-    arguments @ [id, attributes, start, argument, ..]: Arguments,
-) -> c_long {
-    let Some(world) = world().filter(|_| !is_inside()) else { return original.call(arguments) };
-    inside(|| {
-        let Some(node) = threads::node_of_new_thread() else {
-            if !world.allows("thread") {
-                let remedy = "Only the threads that `System::serve` starts take turns. Start it there, allow it with \
-                    .allow_escape(\"thread\"), or test the binary as a server: squall run --programs cluster.toml";
-                world.escape("starts a thread that Squall does not control", remedy);
-            }
-            return original.call(arguments);
-        };
-        // SAFETY: the third argument of `pthread_create` is such a function.
-        let start = unsafe { std::mem::transmute::<c_long, Start>(start) };
-        let create = |start: Start, argument: *mut c_void| match original.call([
-            id,
-            attributes,
-            start as usize as c_long,
-            argument as c_long,
-            0,
-            0,
-        ]) as c_int
+/// The handler of `pthread_create`.
+unsafe fn create_thread(original: &Original, arguments: Arguments) -> c_long {
+    with_world(|world| match world.filter(|_| !is_inside()) {
+        // SAFETY: these are the arguments of `pthread_create`.
+        Some(world) => inside(|| unsafe { create_thread_in(world, original, arguments) }),
+        // SAFETY: as above.
+        None => unsafe { original.call(arguments) },
+    })
+}
+
+/// # Safety
+///
+/// The arguments must be valid for `pthread_create`.
+unsafe fn create_thread_in(world: &World, original: &Original, arguments: Arguments) -> c_long {
+    let [id, attributes, start, argument, ..] = arguments;
+    let Some(node) = threads::node_of_new_thread(world) else {
+        if !world.allows("thread") {
+            let remedy = "Only the threads that `System::serve` starts take turns. Start it there, allow it with \
+                .allow_escape(\"thread\"), or test the binary as a server: squall run --programs cluster.toml";
+            world.escape("starts a thread that Squall does not control", remedy);
+        }
+        // SAFETY: the caller passes valid arguments.
+        return unsafe { original.call(arguments) };
+    };
+    let create = |start: Start, argument: *mut c_void| {
+        // SAFETY: `threads::create` passes a function with its argument. The others are those of the caller.
+        match unsafe { original.call([id, attributes, start as usize as c_long, argument as c_long, 0, 0]) }
+            as c_int
         {
-            0 => Argument::new(id).read().ok_or(libc::EINVAL),
+            // SAFETY: the function has written the id there.
+            0 => unsafe { Argument::new(id).pointer().read() }.ok_or(libc::EINVAL),
             error => Err(error),
-        };
+        }
+    };
+    // SAFETY: the third argument of `pthread_create` is a function that takes the fourth.
+    unsafe {
+        let start = std::mem::transmute::<c_long, Start>(start);
         threads::create(world, node, (start, argument as *mut c_void), create).into()
+    }
+}
+
+/// The handler of `pthread_join`.
+unsafe fn join_thread(original: &Original, arguments: Arguments) -> c_long {
+    // SAFETY: these are the arguments of the function.
+    let join = || unsafe { original.call(arguments) };
+    with_world(|world| match world.filter(|_| is_in_node()) {
+        Some(world) => inside(|| {
+            threads::wait_for_end(world, arguments[0].cast_unsigned());
+            join()
+        }),
+        None => join(),
     })
 }
 
-fn join_thread(original: &Original, arguments: Arguments) -> c_long {
-    let Some(world) = world().filter(|_| is_in_node()) else { return original.call(arguments) };
-    inside(|| {
-        threads::wait_for_end(world, arguments[0].cast_unsigned());
-        original.call(arguments)
-    })
-}
-
-/// Resolves the name of a simulated host. The original gets its address as a text, and builds the list.
-fn resolve(original: &Original, arguments @ [name, service, hints, list, ..]: Arguments) -> c_long {
-    let Some(name) = is_in_node().then(|| Argument::new(name).text().ok()).flatten() else {
-        return original.call(arguments);
+/// The handler of `getaddrinfo`, which resolves the name of a simulated host. The original gets its address as a text, and builds
+/// the list.
+unsafe fn resolve(original: &Original, arguments @ [name, service, hints, list, ..]: Arguments) -> c_long {
+    let (name, hints) = (Argument::new(name), Argument::new(hints));
+    // SAFETY: the first argument is a text, or null.
+    let Some(name) = is_in_node().then(|| unsafe { name.text() }.ok()).flatten() else {
+        // SAFETY: these are the arguments of the function.
+        return unsafe { original.call(arguments) };
     };
     let Ok(Ok(ip)) = kernel::with(|kernel| kernel.lookup(name)) else { return libc::EAI_NONAME.into() };
-    let mut hints = Argument::new(hints).read::<libc::addrinfo>().unwrap_or_else(zeroed);
+    // SAFETY: the third argument is an `addrinfo`, or null.
+    let mut hints = unsafe { hints.pointer::<libc::addrinfo>() }.read().unwrap_or_else(zeroed);
     hints.ai_flags = hints.ai_flags & !libc::AI_ADDRCONFIG | libc::AI_NUMERICHOST;
     let ip = CString::new(ip.to_string()).unwrap_or_default();
-    inside(|| original.call([ip.as_ptr() as c_long, service, &raw const hints as c_long, list, 0, 0]))
+    // SAFETY: the text and the hints outlive the call, and the other arguments are those of the software.
+    inside(|| unsafe {
+        original.call([ip.as_ptr() as c_long, service, &raw const hints as c_long, list, 0, 0])
+    })
 }
 
-/// Gives a node two processors, so that its pools have the same size on every machine.
-fn count_processors(original: &Original, arguments @ [_, length, set, ..]: Arguments) -> c_long {
+/// The handler of `sched_getaffinity`. It gives a node two processors, so that its pools have the same size on every machine.
+unsafe fn count_processors(original: &Original, arguments @ [_, length, set, ..]: Arguments) -> c_long {
     if !is_in_node() {
-        return original.call(arguments);
+        // SAFETY: these are the arguments of the function.
+        return unsafe { original.call(arguments) };
     }
-    let set = Argument::new(set).buffer(length as usize);
-    set.iter_mut().enumerate().for_each(|(index, byte)| *byte = if index == 0 { 0b11 } else { 0 });
+    let mut set = Argument::new(set);
+    // SAFETY: the function gets a set and its length.
+    for (index, byte) in unsafe { set.buffer(length as usize) }.iter_mut().enumerate() {
+        *byte = if index == 0 { 0b11 } else { 0 };
+    }
     0
 }
 
-/// Lets a node believe that it has changed how signals are handled. No signal ever comes to it. The third argument is the place
-/// for the old value, a `T`.
-fn ignore_signals<T: Copy>(original: &Original, arguments: Arguments) -> c_long {
+/// The handler of the functions that change how signals are handled. It lets a node believe that it has done so, and no signal ever
+/// comes to it. The third argument is the place for the old value, a `T`.
+unsafe fn ignore_signals<T: Plain>(original: &Original, arguments: Arguments) -> c_long {
     if !is_in_node() {
-        return original.call(arguments);
+        // SAFETY: these are the arguments of the function.
+        return unsafe { original.call(arguments) };
     }
-    Argument::new(arguments[2]).write(zeroed::<T>());
+    // SAFETY: the place has room for a `T`, or is null.
+    unsafe { Argument::new(arguments[2]).pointer().write(zeroed::<T>()) };
     0
 }
 
-/// Starts a program, unless a node does so without permission.
-fn start_program(original: &Original, arguments: Arguments) -> Option<c_long> {
-    let Some(world) = world().filter(|world| is_in_node() || world.is_watching.get()) else {
-        return Some(original.call(arguments));
-    };
-    inside(|| {
-        if world.allows("process") {
-            return Some(original.call(arguments));
-        }
-        let remedy = "Allow it with .allow_escape(\"process\"), or test the binary as a server: squall run --programs cluster.toml";
-        world.escape("starts a program", remedy);
-        None
+/// The handler of `chdir`.
+unsafe fn change_directory(original: &Original, arguments: Arguments) -> c_long {
+    with_world(|world| match world.filter(|_| is_in_node()) {
+        Some(world) => fail(inside(|| world.unsupported("changes its working directory")).0).into(),
+        // SAFETY: these are the arguments of the function.
+        None => unsafe { original.call(arguments) },
+    })
+}
+
+/// The handler of the functions that start a program, and report an error in `errno`.
+unsafe fn start_program_or_fail(original: &Original, arguments: Arguments) -> c_long {
+    // SAFETY: these are the arguments of the function.
+    start_program(|| unsafe { original.call(arguments) }).unwrap_or_else(|| fail(libc::EPERM).into())
+}
+
+/// The handler of the functions that start a program, and report an error by this result.
+unsafe fn start_program_or_return<const REFUSAL: c_int>(original: &Original, arguments: Arguments) -> c_long {
+    // SAFETY: these are the arguments of the function.
+    start_program(|| unsafe { original.call(arguments) }).unwrap_or(REFUSAL.into())
+}
+
+/// Calls `start`, unless a node does so without permission.
+fn start_program(start: impl FnOnce() -> c_long) -> Option<c_long> {
+    with_world(|world| {
+        let Some(world) = world.filter(|world| is_in_node() || world.is_watching.get()) else {
+            return Some(start());
+        };
+        inside(|| {
+            if world.allows("process") {
+                return Some(start());
+            }
+            let remedy = "Allow it with .allow_escape(\"process\"), or test the binary as a server: squall run --programs cluster.toml";
+            world.escape("starts a program", remedy);
+            None
+        })
     })
 }

@@ -5,10 +5,11 @@
 //! turn, so that its run does not depend on others.
 
 use std::collections::BTreeMap;
-use std::ffi::c_long;
+use std::ffi::{c_int, c_long};
 use std::sync::Mutex;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
+use super::super::system_call::raw;
 use super::super::to_ns;
 use crate::simulated::{self, Clock};
 
@@ -21,6 +22,8 @@ use super::world::{SLOTS, World, inside, is_inside};
 const PARKED: u32 = u32::MAX;
 /// The value of a lock of the C library for which threads wait.
 const CONTENDED: u32 = 2;
+/// The place in a `pthread_mutex_t` that has the number of its holder.
+const HOLDER_OFFSET: usize = 8;
 /// One real wait for a holder outside the run.
 const REAL_WAIT: libc::timespec = libc::timespec { tv_sec: 0, tv_nsec: 100_000 };
 /// The most such waits, and the fewest for a lock in a static variable, which any thread may hold.
@@ -30,7 +33,25 @@ const STATIC_WAITS_MIN: u32 = 200;
 /// The futexes on which abandoned threads wait, each with the number of its run.
 static ABANDONED: Mutex<BTreeMap<usize, u64>> = Mutex::new(BTreeMap::new());
 
-/// The wait of a thread for a futex.
+/// Reads the word of a futex, which other threads may change.
+///
+/// # Safety
+///
+/// A thread must be in a call that waits for this futex. It has promised an aligned word that lives until the call returns.
+unsafe fn load(word: Argument) -> u32 {
+    // SAFETY: the caller promises the word.
+    unsafe { AtomicU32::from_ptr(word.size() as *mut u32) }.load(Relaxed)
+}
+
+/// Returns true if an address holds a value. The kernel compares them, so any address is allowed.
+fn holds(address: usize, value: c_int) -> bool {
+    let operation = libc::FUTEX_CMP_REQUEUE | libc::FUTEX_PRIVATE_FLAG;
+    let address = address as c_long;
+    // SAFETY: the call wakes and moves no thread, and writes nothing. It fails if it cannot read the word, or that has another value.
+    unsafe { raw(libc::SYS_futex, [address, operation.into(), 0, 0, address, value.into()]) >= 0 }
+}
+
+/// The wait of a thread for a futex. The thread has this value only while it is in its call.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FutexWait {
     word: Argument,
@@ -40,7 +61,8 @@ pub(super) struct FutexWait {
 impl FutexWait {
     /// Returns true if the futex has another value, although no thread of the run has woken the waiting one.
     pub(super) fn has_changed(self, world: &World) -> bool {
-        let now = self.word.futex();
+        // SAFETY: the thread of this wait is in its call.
+        let now = unsafe { load(self.word) };
         if (self.value, now) == (PARKED, 1) {
             world.note_disturbance();
         }
@@ -53,16 +75,19 @@ pub(super) fn note_abandoned(world: &World, wait: FutexWait) {
 }
 
 /// Answers the system call `futex`. The allocator makes it too, so nothing is allocated for its locks.
-pub(super) fn answer(world: &World, call: Call) -> Option<Answer> {
-    match call.arguments[1].int() & libc::FUTEX_CMD_MASK {
+pub(super) fn answer(world: &World, call: &Call) -> Option<Answer> {
+    assert_eq!(call.number(), libc::SYS_futex);
+    match call.arguments()[1].int() & libc::FUTEX_CMD_MASK {
         libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => wake(world, call).map(Ok),
-        libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET if !is_inside() => wait(world, Thread::current()?, call),
+        libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET if !is_inside() => {
+            wait(world, world.current_thread()?, call)
+        }
         _ => None,
     }
 }
 
-fn wake(world: &World, call: Call) -> Option<c_long> {
-    let [word, _, most, ..] = call.arguments;
+fn wake(world: &World, call: &Call) -> Option<c_long> {
+    let [word, _, most, ..] = call.arguments();
     let mut woken = 0;
     for thread in world.threads.try_borrow().ok()?.iter() {
         if thread.futex.get().is_none_or(|wait| wait.word.size() != word.size()) {
@@ -72,7 +97,8 @@ fn wake(world: &World, call: Call) -> Option<c_long> {
             inside(|| thread.hand_over(world));
             woken += 1;
         } else {
-            thread.futex.set(Some(FutexWait { word, value: word.futex() }));
+            // SAFETY: this thread waits for the futex.
+            thread.futex.set(Some(FutexWait { word, value: unsafe { load(word) } }));
         }
     }
     if woken > 0 {
@@ -80,7 +106,7 @@ fn wake(world: &World, call: Call) -> Option<c_long> {
         return Some(c_long::from(woken) + if woken < most.int() { call.pass().unwrap_or(0) } else { 0 });
     }
     let earlier = ABANDONED.try_lock().ok().and_then(|all| all.get(&word.size()).copied());
-    if earlier.is_some_and(|run| run != world.run) && Thread::current().is_some() && !is_inside() {
+    if earlier.is_some_and(|run| run != world.run) && world.current_thread().is_some() && !is_inside() {
         let remedy = "A pool in a static variable, such as the global one of rayon, ends with the node that has started \
             it. Create the pool in `serve`, or test the binary as a server: squall run --programs cluster.toml";
         inside(|| world.escape("hands work to a thread of an earlier run", remedy));
@@ -88,18 +114,24 @@ fn wake(world: &World, call: Call) -> Option<c_long> {
     None
 }
 
-fn wait(world: &World, thread: &Thread, call: Call) -> Option<Answer> {
-    let [word, operation, value, time, ..] = call.arguments;
+fn wait(world: &World, thread: &Thread, call: &Call) -> Option<Answer> {
+    let [word, operation, value, time, ..] = call.arguments();
     let (value, is_relative) =
         (value.int().cast_unsigned(), operation.int() & libc::FUTEX_CMD_MASK == libc::FUTEX_WAIT);
-    if word.futex() != value {
+    // SAFETY: this call waits for the futex.
+    if unsafe { load(word) } != value {
         return Some(Err(Errno(libc::EAGAIN)));
     }
     if call.is_of_library && is_relative && value == CONTENDED {
-        // The third word of a `pthread_mutex_t` names its holder. That of the allocator's lock is often 0, like the number of a
-        // thread that has not begun yet.
-        let holder = Some(word.element::<u32>(2).futex().cast_signed()).filter(|holder| *holder != 0)?;
-        world.threads.try_borrow().ok()?.iter().find(|other| other.loan.thread_id.load(Relaxed) == holder)?;
+        // The lock may be no `pthread_mutex_t`, but a single word of the allocator. What follows that is often 0, like the number
+        // of a thread that has not begun yet.
+        let is_holder = |id: c_int| id != 0 && holds(word.size() + HOLDER_OFFSET, id);
+        world
+            .threads
+            .try_borrow()
+            .ok()?
+            .iter()
+            .find(|other| is_holder(other.loan.thread_id.load(Relaxed)))?;
     } else if value != PARKED
         && !world.own_futexes.borrow().contains(&word.size())
         && inside(|| is_released_from_outside(world, call, value))
@@ -108,8 +140,9 @@ fn wait(world: &World, thread: &Thread, call: Call) -> Option<Answer> {
     }
     let clock = if operation.has(libc::FUTEX_CLOCK_REALTIME) { Clock::Wall } else { Clock::Monotonic };
     let start_ns = if is_relative { 0 } else { simulated::peek(clock) };
-    let length_ns =
-        time.read().map_or(u64::MAX, |time| to_ns(time).saturating_sub(start_ns).max(1).cast_unsigned());
+    // SAFETY: the fourth argument of a wait is a time, or null.
+    let time = unsafe { time.pointer() }.read();
+    let length_ns = time.map_or(u64::MAX, |time| to_ns(time).saturating_sub(start_ns).max(1).cast_unsigned());
     let until_ns = simulated::node_ns().saturating_add(length_ns);
     thread.futex.set(Some(FutexWait { word, value }));
     thread.wait(until_ns);
@@ -121,24 +154,24 @@ fn wait(world: &World, thread: &Thread, call: Call) -> Option<Answer> {
 }
 
 /// Waits in the real kernel until every other run has ended its current turn. Returns true if the futex has changed meanwhile.
-fn is_released_from_outside(world: &World, call: Call, value: u32) -> bool {
-    let word = call.arguments[0];
+fn is_released_from_outside(world: &World, call: &Call, value: u32) -> bool {
+    let word = call.arguments()[0];
     // Two runs must not wait for each other.
     world.slot().count_turn();
     let turns = SLOTS.iter().map(|slot| (slot, slot.turns.load(Relaxed)));
     let busy: Vec<_> = turns.filter(|(_, turns)| turns % 2 == 1).collect();
     let waits_min = if is_static(word.size()) { STATIC_WAITS_MIN } else { 0 };
-    let operation = Argument::new(libc::FUTEX_WAIT | call.arguments[1].int() & libc::FUTEX_PRIVATE_FLAG);
+    let operation = Argument::new(libc::FUTEX_WAIT | call.arguments()[1].int() & libc::FUTEX_PRIVATE_FLAG);
     let time = REAL_WAIT;
-    let wait = call.like(
-        libc::SYS_futex,
-        &[word, operation, Argument::new(value), Argument::new(&raw const time as usize)],
-    );
+    let arguments = [word, operation, Argument::new(value), Argument::new(&raw const time as usize)];
+    // SAFETY: this is the wait of the software, with a time that outlives it.
+    let wait = unsafe { call.like(libc::SYS_futex, &arguments) };
     let is_released = (0..REAL_WAITS_MAX)
         .take_while(|waits| {
             *waits < waits_min || busy.iter().any(|(slot, turns)| slot.turns.load(Relaxed) == *turns)
         })
         .any(|_| wait.pass() != Err(Errno(libc::ETIMEDOUT)));
     world.slot().count_turn();
-    is_released || word.futex() != value
+    // SAFETY: the call waits for the futex.
+    is_released || unsafe { load(word) } != value
 }

@@ -67,7 +67,7 @@ impl Twin {
 
 impl Mappings {
     /// Answers `mmap` of a file.
-    pub(super) fn map(&self, disk: &mut Disk, inode: Inode, is_writable: bool, mut call: Call) -> Answer {
+    pub(super) fn map(&self, disk: &mut Disk, inode: Inode, is_writable: bool, call: &Call) -> Answer {
         let mut twins = self.0.borrow_mut();
         let twin = match twins.entry(inode) {
             Entry::Occupied(entry) => entry.into_mut(),
@@ -76,8 +76,13 @@ impl Mappings {
                 entry.insert(Twin::new(disk, inode)?)
             }
         };
-        call.arguments[4] = Argument::new(twin.memory.as_raw_fd());
-        let (start, [_, length, access, flags, ..]) = (call.pass()?, call.arguments);
+        assert_eq!(call.number(), libc::SYS_mmap);
+        let [address, length, access, flags, _, offset] = call.arguments();
+        let descriptor = Argument::new(twin.memory.as_raw_fd());
+        // SAFETY: this is the call of the software, for another file.
+        let start =
+            unsafe { call.like(libc::SYS_mmap, &[address, length, access, flags, descriptor, offset]) }
+                .pass()?;
         if is_writable && access.has(libc::PROT_WRITE) && flags.has(libc::MAP_SHARED) {
             twin.shared.push(start as usize..start as usize + length.size());
         }

@@ -37,8 +37,8 @@ use crate::confinement::Escape;
 use super::system_call::fail;
 
 use call::Call;
-use threads::Thread;
-use world::{is_inside, world};
+use threads::with_thread;
+use world::{World, is_inside, with_world};
 
 pub use supervision::confine;
 pub use thread_locals::notice_thread_locals;
@@ -46,29 +46,35 @@ pub use threads::Process;
 
 /// Returns true if the current thread belongs to a confined run.
 pub fn is_confined() -> bool {
-    world().is_some()
+    with_world(|world| world.is_some())
 }
 
 /// Shows that the run of the current thread makes progress.
 pub fn beat() {
-    if let Some(world) = world() {
-        let beats = &world.slot().beats;
+    if let Some(slot) = with_world(|world| world.map(World::slot)) {
+        let beats = &slot.beats;
         beats.store(beats.load(Relaxed) + 1, Relaxed);
     }
 }
 
 /// Sets whether the current thread itself runs the software of nodes, which then must not reach real files and sockets.
 pub fn watch(is_watching: bool) {
-    world().into_iter().for_each(|world| world.is_watching.set(is_watching));
+    with_world(|world| {
+        if let Some(world) = world {
+            world.is_watching.set(is_watching);
+        }
+    });
 }
 
 /// Returns the first escape in the run of the current thread.
 pub fn escape() -> Option<Escape> {
-    let world = world()?;
-    if world.slot().is_disturbed.load(Relaxed) {
-        world.note_disturbance();
-    }
-    world.escape.borrow().clone()
+    with_world(|world| {
+        let world = world?;
+        if world.slot().is_disturbed.load(Relaxed) {
+            world.note_disturbance();
+        }
+        world.escape.borrow().clone()
+    })
 }
 
 /// Returns the place in the user's code that runs now. Its text is empty if the place is unknown.
@@ -78,7 +84,7 @@ pub fn place() -> Rc<dyn Display> {
 
 /// Lets simulated time pass for the current thread. Returns false if it is no thread of a node.
 pub(super) fn sleep(length_ns: u64) -> bool {
-    Thread::current().filter(|_| !is_inside()).map(|thread| thread.sleep(length_ns)).is_some()
+    !is_inside() && with_thread(|thread| thread.sleep(length_ns)).is_some()
 }
 
 /// Answers a call of the C function `syscall`; `None` if the real system is to do so.
@@ -88,6 +94,6 @@ pub(super) fn sleep(length_ns: u64) -> bool {
 /// The arguments must be valid for this system call.
 pub(super) unsafe fn answer(number: c_long, arguments: [c_long; 6]) -> Option<c_long> {
     // SAFETY: the caller passes valid arguments.
-    let answer = answers::answer(unsafe { Call::new(number, arguments) })?;
+    let answer = answers::answer(&unsafe { Call::new(number, arguments) })?;
     Some(answer.unwrap_or_else(|errno| fail(errno.0).into()))
 }

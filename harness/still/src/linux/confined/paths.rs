@@ -30,9 +30,9 @@ pub(super) fn real_name(descriptor: c_int) -> String {
 }
 
 /// Returns the directory and the path with which a call names its first file; `None` if it names none.
-fn named(call: Call) -> Option<(Argument, Argument)> {
-    let [a, b, c, ..] = call.arguments;
-    match call.number {
+fn named(call: &Call) -> Option<(Argument, Argument)> {
+    let [a, b, c, ..] = call.arguments();
+    match call.number() {
         libc::SYS_truncate | libc::SYS_statfs => Some((Argument::WORKING_DIRECTORY, a)),
         libc::SYS_symlinkat => Some((b, c)),
         number => super::answers::PATH_CALLS.contains(&number).then_some((a, b)),
@@ -52,9 +52,10 @@ fn joined<'a>(world: &World, directory: Argument, path: &'a str) -> Result<Cow<'
 }
 
 /// Answers a call with a path. `node` is `None` for software that has no simulated disk.
-pub(super) fn answer(world: &World, node: Option<&Rc<Node>>, call: Call) -> Option<Answer> {
+pub(super) fn answer(world: &World, node: Option<&Rc<Node>>, call: &Call) -> Option<Answer> {
     let (directory, path) = named(call)?;
-    let path = match path.text() {
+    // SAFETY: this argument of the call is a path.
+    let path = match unsafe { path.text() } {
         Ok("") | Err(Errno(libc::EFAULT)) => return None,
         Ok(path) => joined(world, directory, path),
         Err(errno) => Err(errno),
@@ -64,7 +65,7 @@ pub(super) fn answer(world: &World, node: Option<&Rc<Node>>, call: Call) -> Opti
         Err(errno) => return Some(Err(errno)),
     };
     match node {
-        Some(node) if call.number == libc::SYS_openat && RANDOM_DEVICES.contains(&&*path) => {
+        Some(node) if call.number() == libc::SYS_openat && RANDOM_DEVICES.contains(&&*path) => {
             Some(world.open(node, Kind::Random, libc::O_RDONLY))
         }
         _ if is_special(&path) || world.allows_path(&path) => None,
@@ -79,32 +80,37 @@ pub(super) fn answer(world: &World, node: Option<&Rc<Node>>, call: Call) -> Opti
     }
 }
 
-fn changes_files(call: Call) -> bool {
-    match call.number {
-        libc::SYS_openat => call.arguments[2].has(CHANGING_FLAGS | libc::O_CREAT),
+fn changes_files(call: &Call) -> bool {
+    match call.number() {
+        libc::SYS_openat => call.arguments()[2].has(CHANGING_FLAGS | libc::O_CREAT),
         libc::SYS_newfstatat | libc::SYS_statx | libc::SYS_statfs | libc::SYS_readlinkat => false,
         libc::SYS_faccessat | libc::SYS_faccessat2 | libc::SYS_openat2 => false,
         _ => true,
     }
 }
 
-fn on_own_disk(world: &World, node: &Rc<Node>, path: &str, call: Call) -> Answer {
-    let [_, b, c, d, e, _] = call.arguments;
+fn on_own_disk(world: &World, node: &Rc<Node>, path: &str, call: &Call) -> Answer {
+    let [_, b, c, d, e, _] = call.arguments();
     let find = || on_disk(node, |disk| disk.find(path));
-    match call.number {
+    match call.number() {
         libc::SYS_openat => return open(world, node, path, call),
-        libc::SYS_newfstatat => c.write(files::status(node, find()?)?),
-        libc::SYS_statx => e.write(files::extended(files::status(node, find()?)?)),
-        libc::SYS_statfs => b.write(find().map(|_| files::file_system())?),
+        // SAFETY: the third argument of this call is a `stat`.
+        libc::SYS_newfstatat => unsafe { c.pointer() }.write(files::status(node, find()?)?),
+        // SAFETY: the fifth argument of this call is a `statx`.
+        libc::SYS_statx => unsafe { e.pointer() }.write(files::extended(files::status(node, find()?)?)),
+        // SAFETY: the second argument of this call is a `statfs`.
+        libc::SYS_statfs => unsafe { b.pointer() }.write(find().map(|_| files::file_system())?),
         libc::SYS_truncate => return files::set_len(node, take_over(world, node, path)?, b.offset()?),
         libc::SYS_mkdirat => on_disk(node, |disk| disk.make_directory(path))?,
         libc::SYS_unlinkat => on_disk(node, |disk| disk.remove(path, c.has(libc::AT_REMOVEDIR)))?,
         libc::SYS_linkat => {
-            let to = joined(world, c, d.text()?)?;
+            // SAFETY: the fourth argument of this call is a path.
+            let to = joined(world, c, unsafe { d.text() }?)?;
             on_disk(node, |disk| disk.link(path, &to))?;
         }
         libc::SYS_renameat2 => {
-            let to = joined(world, c, d.text()?)?;
+            // SAFETY: the fourth argument of this call is a path.
+            let to = joined(world, c, unsafe { d.text() }?)?;
             let is_taken = || on_disk(node, |disk| disk.find(&to)).is_ok();
             match e.int().cast_unsigned() {
                 libc::RENAME_NOREPLACE if is_taken() => return Err(Errno(libc::EEXIST)),
@@ -148,8 +154,8 @@ fn take_over(world: &World, node: &Node, path: &str) -> Result<Inode, Errno> {
     on_disk(node, |disk| disk.copy_real_file(inode, path)).map(|()| inode)
 }
 
-fn open(world: &World, node: &Rc<Node>, path: &str, call: Call) -> Result<c_long, Errno> {
-    let flags = call.arguments[2];
+fn open(world: &World, node: &Rc<Node>, path: &str, call: &Call) -> Result<c_long, Errno> {
+    let flags = call.arguments()[2];
     if flags.int() & libc::O_TMPFILE == libc::O_TMPFILE {
         return Err(Errno(libc::EOPNOTSUPP));
     }
@@ -167,9 +173,11 @@ fn open(world: &World, node: &Rc<Node>, path: &str, call: Call) -> Result<c_long
         (false, ..) if flags.has(libc::O_DIRECTORY) => return Err(Errno(libc::ENOTDIR)),
         (false, true, _) => _ = take_over(world, node, path)?,
         (false, false, Some(real)) => {
-            let (real, flags) =
-                (Argument::new(real.as_ptr() as usize), Argument::new(flags.int() & !libc::O_CREAT));
-            return call.like(libc::SYS_openat, &[Argument::WORKING_DIRECTORY, real, flags]).pass();
+            let path = Argument::new(real.as_ptr() as usize);
+            let flags = Argument::new(flags.int() & !libc::O_CREAT);
+            // SAFETY: the path ends with a zero, and lives until the call has returned.
+            return unsafe { call.like(libc::SYS_openat, &[Argument::WORKING_DIRECTORY, path, flags]) }
+                .pass();
         }
         (_, false, _) => {}
     }

@@ -4,7 +4,7 @@ use std::backtrace::Backtrace;
 use std::fmt::{self, Display};
 use std::rc::Rc;
 
-use super::threads::Thread;
+use super::threads::with_thread;
 use super::world::inside;
 
 /// Parts of the paths of sources that are not the user's.
@@ -31,7 +31,7 @@ pub(super) struct Place {
 
 impl Place {
     pub(super) fn here() -> Self {
-        let cause = Thread::current().and_then(|thread| thread.cause.borrow().clone());
+        let cause = with_thread(|thread| thread.cause.borrow().clone()).flatten();
         Self { cause, ..Self::alone() }
     }
 

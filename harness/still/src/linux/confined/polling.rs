@@ -7,9 +7,9 @@ use std::rc::{Rc, Weak};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
-use super::call::{Answer, Argument, Errno};
+use super::call::{Answer, Errno, Pointer};
 use super::descriptors::{Description, Kind};
-use super::threads::{Thread, wait_for};
+use super::threads::{wait_for, with_thread};
 use super::world::World;
 
 /// The work of looking without waiting, as a runtime does whose tasks yield.
@@ -29,8 +29,8 @@ fn events_of(description: &Description, context: &Context<'_>) -> c_int {
 
 /// Calls `look` until it has found events, for at most `limit_ns`. Returns their number.
 fn wait_for_events(limit_ns: u64, mut look: impl FnMut(&Context<'_>) -> usize) -> Answer {
-    if let Some(thread) = Thread::current().filter(|_| limit_ns == 0) {
-        thread.spend(POLLING_WORK);
+    if limit_ns == 0 {
+        with_thread(|thread| thread.spend(POLLING_WORK));
     }
     let found = wait_for(limit_ns, |context| match look(context) {
         0 => Poll::Pending,
@@ -40,17 +40,21 @@ fn wait_for_events(limit_ns: u64, mut look: impl FnMut(&Context<'_>) -> usize) -
 }
 
 /// Answers `poll`. A real descriptor is never ready.
-pub(super) fn poll(world: &World, array: Argument, count: usize, limit_ns: u64) -> Answer {
+pub(super) fn poll<'a>(
+    world: &World,
+    entries: impl Iterator<Item = Pointer<'a, libc::pollfd>> + Clone,
+    limit_ns: u64,
+) -> Answer {
     wait_for_events(limit_ns, |context| {
-        let is_ready = |place: &Argument| {
-            let Some(mut entry) = place.read::<libc::pollfd>() else { return false };
+        let is_ready = |place: &Pointer<'_, libc::pollfd>| {
+            let Some(mut entry) = place.read() else { return false };
             let events =
                 world.description(entry.fd).map_or(0, |description| events_of(&description, context));
             entry.revents = (events & (c_int::from(entry.events) | ALWAYS)) as i16;
             place.write(entry);
             entry.revents != 0
         };
-        (0..count).map(|index| array.element::<libc::pollfd>(index)).filter(is_ready).count()
+        entries.clone().filter(is_ready).count()
     })
 }
 
@@ -103,7 +107,9 @@ impl Wake for Watcher {
         if !changed.contains(&self.1) {
             changed.push_back(self.1);
         }
-        waiter.take().into_iter().for_each(Waker::wake);
+        if let Some(waiter) = waiter.take() {
+            waiter.wake();
+        }
     }
 }
 
@@ -122,12 +128,13 @@ pub(super) struct Poller {
 
 impl Poller {
     /// Answers `epoll_ctl`. A real descriptor, such as the one on which tokio waits for signals, is never ready.
-    pub(super) fn control(&self, world: &World, operation: c_int, descriptor: c_int, event: Argument) {
+    /// Without an event, the descriptor is removed.
+    pub(super) fn control(&self, world: &World, descriptor: c_int, event: Option<libc::epoll_event>) {
         let old = self.interests.borrow_mut().remove(&descriptor);
         let Some(description) = world.description(descriptor) else { return };
         let mut watchers = description.watchers.borrow_mut();
         watchers.retain(|waker| old.as_ref().is_none_or(|old| old.waker.data() != waker.data()));
-        let Some(event) = (operation != libc::EPOLL_CTL_DEL).then(|| event.read()).flatten() else { return };
+        let Some(event) = event else { return };
         let waker = Waker::from(Arc::new(Watcher(Arc::clone(&self.changes), descriptor)));
         waker.wake_by_ref();
         watchers.push(waker.clone());
@@ -136,15 +143,23 @@ impl Poller {
     }
 
     /// Answers `epoll_wait`.
-    pub(super) fn wait(&self, array: Argument, count_max: usize, limit_ns: u64) -> Answer {
+    pub(super) fn wait<'a>(
+        &self,
+        places: impl Iterator<Item = Pointer<'a, libc::epoll_event>> + Clone,
+        limit_ns: u64,
+    ) -> Answer {
         wait_for_events(limit_ns, |context| {
-            let (mut count, changed) = (0, self.changes.lock().0.len());
-            for _ in 0..changed {
-                let next = (count < count_max).then(|| self.changes.lock().0.pop_front());
-                if let Some(event) = next.flatten().and_then(|descriptor| self.take_event(descriptor)) {
-                    array.element::<libc::epoll_event>(count).write(event);
-                    count += 1;
-                }
+            // Taking an event may note its descriptor as changed again, which is for the next look.
+            let changed = self.changes.lock().0.len();
+            let events = (0..changed).filter_map(|_| {
+                let descriptor = self.changes.lock().0.pop_front()?;
+                self.take_event(descriptor)
+            });
+            let mut count = 0;
+            // The place comes first, so that no event is taken without one.
+            for (place, event) in places.clone().zip(events) {
+                place.write(event);
+                count += 1;
             }
             if count == 0 && limit_ns > 0 {
                 self.changes.lock().1 = Some(context.waker().clone());

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use squall_host::kernel::{self, ConnectionId, Side};
 
-use super::addresses::{Address, write_sized};
+use super::addresses::Address;
 use super::call::{Answer, Argument, Errno};
 use super::descriptors::{Description, Kind};
 use super::files::on_disk;
@@ -201,14 +201,14 @@ impl Socket {
         &self,
         world: &World,
         description: &Description,
-        arguments: [Argument; 3],
+        flags: Argument,
+        report_peer: impl FnOnce(&[u8]),
     ) -> Answer {
         let State::Listening(port) = self.state.get() else { return Err(Errno(libc::EINVAL)) };
         let limit_ns = self.limit_ns(description, 0, libc::SO_RCVTIMEO);
         let (id, peer) =
             wait_for(limit_ns, |context| polled(kernel::with(|kernel| kernel.poll_accept(port, context))))?;
-        let [place, length, flags] = arguments;
-        write_sized(&self.reported(&description.node, peer), place, length);
+        report_peer(&self.reported(&description.node, peer));
         self.another(State::Stream((id, 1))).open(world, &description.node, flags)
     }
 

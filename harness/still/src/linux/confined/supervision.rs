@@ -1,19 +1,24 @@
 //! Runs a function on a confined thread, and gives it up if it stops to make progress.
+//!
+//! A signal freezes such a thread at any instruction, also in the middle of the allocator. So the handler neither allocates nor
+//! locks. It only lends its stack, and the supervising thread takes the backtrace there, with its own thread-local storage.
 
 use std::backtrace::Backtrace;
 use std::cell::Cell;
 use std::os::unix::thread::JoinHandleExt;
 use std::panic::resume_unwind;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::Mutex;
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
 use crate::confinement::{Confinement, Stall};
 
+use super::context::{Loan, Registers};
 use super::filter;
 use super::place::Place;
-use super::world::{World, inside, is_inside, slot_of, take_slot, world};
+use super::world::{World, is_inside, slot_of, take_slot, with_world};
 
 /// The time between two looks at a run. Looks are counted, so a stop in a debugger counts as one.
 const LOOK: Duration = Duration::from_millis(100);
@@ -81,8 +86,9 @@ pub fn confine<T: Send>(
     while ended.recv_timeout(if looks > looks_max { LOOK / 20 } else { LOOK })
         == Err(RecvTimeoutError::Timeout)
     {
-        if let Some((node, backtrace)) = slot.frozen.lock().ok().and_then(|mut frozen| frozen.take()) {
-            return Err(Stall { node, place: Place::from(backtrace).to_string() });
+        // SAFETY: a frozen thread never leaves the function that has this value, and only this thread uses it from now on.
+        if let Some(frozen) = unsafe { slot.frozen.swap(std::ptr::null_mut(), Acquire).as_ref() } {
+            return Err(Stall { node: frozen.node, place: Place::from(frozen.backtrace()).to_string() });
         }
         let now = slot.beats.load(Relaxed);
         (looks, attempts) =
@@ -99,21 +105,54 @@ pub fn confine<T: Send>(
     Ok(result.unwrap_or_else(|panic| resume_unwind(panic)))
 }
 
+/// A thread that was stopped for ever in its signal handler.
+#[derive(Debug)]
+pub(super) struct Frozen {
+    node: Option<usize>,
+    loan: Loan,
+    /// The registers of the supervising thread, while it is on the frozen stack.
+    supervisor: Registers,
+    /// Only the supervising thread uses this, on either stack.
+    backtrace: Mutex<Option<Backtrace>>,
+}
+
+impl Frozen {
+    /// Returns the calls in which the thread was frozen.
+    fn backtrace(&self) -> Backtrace {
+        self.loan.wait_until_lent();
+        self.supervisor.claim();
+        // SAFETY: the frozen thread has lent its registers in `freeze`, which then only calls `capture`.
+        unsafe { self.supervisor.borrow_stack(&self.loan.registers) };
+        self.backtrace.lock().expect("no panic in `capture`").take().expect("`capture` has run")
+    }
+
+    /// Runs on the frozen stack, but in the supervising thread. It is not inlined, so that it finds the storage of that thread.
+    #[inline(never)]
+    fn capture(&self) -> ! {
+        *self.backtrace.lock().expect("no panic before this") = Some(Backtrace::force_capture());
+        // SAFETY: the supervising thread has saved its registers in `backtrace`.
+        unsafe { self.loan.registers.switch_to(&self.supervisor) };
+        unreachable!("a frozen stack is borrowed once")
+    }
+}
+
 /// Stops the current thread for ever, in a signal handler, if that is safe or can wait no longer.
 pub(super) fn freeze(is_in_library: bool) {
-    let Some(world) = world() else { return };
-    let slot = world.slot();
+    let Some((slot, node)) = with_world(|world| world.map(|world| (world.slot(), world.rules.node))) else {
+        return;
+    };
     if (is_in_library || is_inside()) && !slot.must_freeze.load(Relaxed) || IS_FROZEN.replace(true) {
         return;
     }
-    inside(|| {
-        // Other runs need not wait for this turn.
-        slot.turns.store(0, Relaxed);
-        let frozen = ((world.rules.node)(), Backtrace::force_capture());
-        slot.frozen.lock().map(|mut place| place.replace(frozen)).ok();
-        loop {
-            // SAFETY: without descriptors and a time, the call only waits.
-            unsafe { super::super::system_call::raw(libc::SYS_ppoll, [0; 6]) };
-        }
-    });
+    // Other runs need not wait for this turn.
+    slot.turns.store(0, Relaxed);
+    let frozen = Frozen {
+        node: node(),
+        loan: Loan::new(),
+        supervisor: Registers::default(),
+        backtrace: Mutex::new(None),
+    };
+    slot.frozen.store(std::ptr::from_ref(&frozen).cast_mut(), Release);
+    frozen.loan.lend();
+    frozen.capture()
 }

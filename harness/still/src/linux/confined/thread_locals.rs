@@ -8,7 +8,7 @@ use object::{Object, ObjectSymbol, ReadCache, SymbolKind};
 
 use crate::confinement::Escape;
 
-use super::world::{inside, world};
+use super::world::{World, inside, with_world};
 
 /// A thread-local variable of the program.
 struct Variable {
@@ -29,8 +29,15 @@ impl Variable {
 
 /// Records an escape if the first thread of a node has changed a thread-local variable of one of these crates.
 pub fn notice_thread_locals(crates: [&str; 2]) {
+    with_world(|world| {
+        if let Some(world) = world.filter(|world| !world.allows("thread-local")) {
+            notice_in(world, crates);
+        }
+    });
+}
+
+fn notice_in(world: &World, crates: [&str; 2]) {
     static VARIABLES: OnceLock<Vec<Variable>> = OnceLock::new();
-    let Some(world) = world().filter(|world| !world.allows("thread-local")) else { return };
     let all = inside(|| VARIABLES.get_or_init(|| read(world.driver.thread_pointer())));
     let of_crate = |own: &&str| {
         let first = all.partition_point(|variable| variable.package() < *own);

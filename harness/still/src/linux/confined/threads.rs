@@ -20,7 +20,7 @@ use super::context::Loan;
 use super::futex::{self, FutexWait};
 use super::mappings::Mappings;
 use super::place::Place;
-use super::world::{World, inside, world};
+use super::world::{World, inside, with_world};
 
 pub(super) const NS_PER_MS: u64 = 1_000_000;
 /// The work after which a thread waits for the next millisecond, so that time passes while it polls. A system call is 1.
@@ -100,13 +100,21 @@ fn decide(site: &'static str) -> u64 {
     kernel::with(|kernel| kernel.decide(site)).unwrap_or(0)
 }
 
-impl Thread {
+impl World {
     /// Returns the current thread, if it belongs to a node.
-    pub(super) fn current<'a>() -> Option<&'a Self> {
-        // SAFETY: the node keeps the thread until it has ended or never runs again.
+    pub(super) fn current_thread(&self) -> Option<&Thread> {
+        // SAFETY: the node keeps the thread until it has ended or never runs again. A thread ends only after it has left its world,
+        // so the borrow of the world ends before.
         unsafe { CURRENT.get().as_ref() }
     }
+}
 
+/// Calls `act` with the current thread, if it belongs to a node.
+pub(super) fn with_thread<R>(act: impl FnOnce(&Thread) -> R) -> Option<R> {
+    with_world(|world| world?.current_thread().map(act))
+}
+
+impl Thread {
     pub(super) fn is_dying(&self) -> bool {
         self.node.is_dying.get()
     }
@@ -114,9 +122,12 @@ impl Thread {
     /// Ends the turn of the current thread, until it is woken or its clock shows `until_ns`.
     pub(super) fn wait(&self, until_ns: u64) {
         self.until_ns.set(until_ns);
-        let world = world().expect("a thread of a node has a world");
-        // SAFETY: the driving thread has saved its registers when it began this turn.
-        unsafe { self.loan.registers.switch_to(&world.driver) }
+        assert!(std::ptr::eq(self, CURRENT.get()), "only the current thread can wait");
+        with_world(|world| {
+            let world = world.expect("a thread of a node has a world");
+            // SAFETY: this is the current thread. The driving thread has saved its registers when it began this turn.
+            unsafe { self.loan.registers.switch_to(&world.driver) }
+        });
     }
 
     /// Lets simulated time pass for the current thread.
@@ -171,31 +182,37 @@ pub(super) fn wait_for<T>(
     limit_ns: u64,
     mut attempt: impl FnMut(&mut Context<'_>) -> Poll<Result<T, Errno>>,
 ) -> Result<T, Errno> {
-    let thread = Thread::current().filter(|_| limit_ns > 0);
-    let until_ns = simulated::node_ns().saturating_add(limit_ns);
-    let mut context = Context::from_waker(thread.map_or(Waker::noop(), |thread| &thread.waker));
-    loop {
-        if let Poll::Ready(result) = attempt(&mut context) {
-            return result;
+    with_world(|world| {
+        let thread = world.and_then(World::current_thread).filter(|_| limit_ns > 0);
+        let until_ns = simulated::node_ns().saturating_add(limit_ns);
+        let mut context = Context::from_waker(thread.map_or(Waker::noop(), |thread| &thread.waker));
+        loop {
+            if let Poll::Ready(result) = attempt(&mut context) {
+                return result;
+            }
+            thread.filter(|_| simulated::node_ns() < until_ns).ok_or(Errno(libc::EAGAIN))?.wait(until_ns);
         }
-        thread.filter(|_| simulated::node_ns() < until_ns).ok_or(Errno(libc::EAGAIN))?.wait(until_ns);
-    }
+    })
 }
 
 /// Returns the node to which a thread belongs that the current one creates.
-pub(super) fn node_of_new_thread() -> Option<Rc<Node>> {
+pub(super) fn node_of_new_thread(world: &World) -> Option<Rc<Node>> {
     // SAFETY: `Process::start` sets the pointer only while its node lives.
-    unsafe { STARTING.get().as_ref() }.or(Thread::current().map(|thread| &thread.node)).cloned()
+    unsafe { STARTING.get().as_ref() }.or(world.current_thread().map(|thread| &thread.node)).cloned()
 }
 
 /// Creates a thread of a node. `create` starts a real thread with a function and its argument, and returns its id.
-pub(super) fn create(
+///
+/// # Safety
+///
+/// `start` must be safe to call with `argument` on a new thread.
+pub(super) unsafe fn create(
     world: &World,
     node: Rc<Node>,
     (start, argument): (Start, *mut c_void),
     create: impl FnOnce(Start, *mut c_void) -> Result<libc::pthread_t, c_int>,
 ) -> c_int {
-    let (flag, is_first) = (Arc::<WakeFlag>::default(), Thread::current().is_none());
+    let (flag, is_first) = (Arc::<WakeFlag>::default(), world.current_thread().is_none());
     let thread = Rc::new(Thread {
         node,
         loan: Arc::new(Loan::new()),
@@ -273,17 +290,23 @@ unsafe extern "C" fn end(round: *mut c_void) {
         unsafe { libc::pthread_setspecific(end_key(), round.wrapping_byte_add(1)) };
         return;
     }
-    let (Some(thread), Some(world)) = (Thread::current(), world()) else { return };
-    thread.has_ended.set(true);
-    thread.joiner.take().into_iter().for_each(Waker::wake);
-    // The real thread needs its second stack until it is back here.
-    let loan = Arc::clone(&thread.loan);
+    // The thread and its world may be gone when the real thread continues here, so no reference to them crosses the switch.
+    let last_turn = with_world(|world| {
+        let (world, thread) = (world?, world?.current_thread()?);
+        thread.has_ended.set(true);
+        if let Some(joiner) = thread.joiner.take() {
+            joiner.wake();
+        }
+        // The real thread needs its second stack until it is back here.
+        Some((Arc::clone(&thread.loan), &raw const world.driver))
+    });
+    let Some((loan, driver)) = last_turn else { return };
     CURRENT.set(std::ptr::null());
     simulated::unshare();
     // SAFETY: the thread leaves its world. The driving thread has saved its registers when it began this turn.
     unsafe {
         World::set_current(std::ptr::null());
-        loan.registers.switch_to(&world.driver);
+        loan.registers.switch_to(driver);
     }
 }
 
@@ -320,7 +343,8 @@ impl Process {
         unsafe impl Send for Main {}
         static DEVICES: AtomicU64 = AtomicU64::new(1 << 16);
 
-        assert!(world().is_some() && Thread::current().is_none(), "a confined run starts processes");
+        let is_driver = with_world(|world| world.is_some_and(|world| world.current_thread().is_none()));
+        assert!(is_driver, "a confined run starts processes");
         let node = Rc::new(Node {
             host,
             device: DEVICES.fetch_add(1, Relaxed),
@@ -341,11 +365,11 @@ impl Process {
 
     /// Lets the threads take turns until all wait. The clock of the host shows `now_ms`.
     pub fn run(&mut self, now_ms: u64) {
-        self.run_at(now_ms * NS_PER_MS);
+        with_world(|world| self.run_at(world.expect("a process lives within its run"), now_ms * NS_PER_MS));
     }
 
-    fn run_at(&mut self, now_ns: u64) {
-        let (node, world) = (&self.0, world().expect("a process lives within its run"));
+    fn run_at(&mut self, world: &World, now_ns: u64) {
+        let node = &self.0;
         node.now_ns.set(now_ns.max(node.now_ns.get()));
         let mut readings = 0;
         while let Some(thread) = self.next(world) {
@@ -382,17 +406,15 @@ impl Process {
     pub fn write_back(&self) {
         inside(|| self.0.mappings.write_back_all(self.0.host));
     }
-}
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        let Some(world) = world() else { return };
+    /// Lets the threads run to their ends, and abandons those that do not get there.
+    fn end(&mut self, world: &World) {
         self.0.is_dying.set(true);
         self.0.threads.borrow().iter().for_each(|thread| thread.waker.wake_by_ref());
         let mut now_ns = Some(0);
         for _ in 0..=LAST_TIMERS_MAX {
             let Some(next_ns) = now_ns else { break };
-            self.run_at(next_ns);
+            self.run_at(world, next_ns);
             let due_ns = |thread: &Rc<Thread>| match thread.flag.0.load(Relaxed) {
                 true => thread.not_before_ns.get(),
                 false => thread.until_ns.get().max(thread.not_before_ns.get()),
@@ -402,10 +424,22 @@ impl Drop for Process {
         self.0.is_dead.set(true);
         world.threads.borrow_mut().retain(|thread| !thread.node.is_dead.get());
         for thread in self.0.threads.take() {
-            thread.futex.get().into_iter().for_each(|wait| futex::note_abandoned(world, wait));
+            if let Some(wait) = thread.futex.get() {
+                futex::note_abandoned(world, wait);
+            }
             thread.loan.abandon();
             // The real thread is still on its second stack.
             std::mem::forget(Arc::clone(&thread.loan));
         }
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        with_world(|world| {
+            if let Some(world) = world {
+                self.end(world);
+            }
+        });
     }
 }

@@ -1,11 +1,9 @@
 //! The state that the threads of a confined run share, and the few words that other runs see of it.
 
-use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU64, Ordering::Relaxed};
 
 use crate::confinement::{Confinement, Escape};
 
@@ -13,6 +11,7 @@ use super::call::Errno;
 use super::context::Registers;
 use super::descriptors::Table;
 use super::place::Place;
+use super::supervision::Frozen;
 use super::threads::Thread;
 
 /// The largest number of runs at a time in one program.
@@ -31,8 +30,8 @@ pub(super) struct Slot {
     pub(super) is_disturbed: AtomicBool,
     /// True if the run is to be frozen even within a library.
     pub(super) must_freeze: AtomicBool,
-    /// The node and the place at which the run was frozen.
-    pub(super) frozen: Mutex<Option<(Option<usize>, Backtrace)>>,
+    /// The thread that was frozen, on whose stack this value stays for ever; null while the run goes on.
+    pub(super) frozen: AtomicPtr<Frozen>,
 }
 
 pub(super) static SLOTS: [Slot; SLOTS_MAX] = [const {
@@ -42,7 +41,7 @@ pub(super) static SLOTS: [Slot; SLOTS_MAX] = [const {
         beats: AtomicU64::new(0),
         is_disturbed: AtomicBool::new(false),
         must_freeze: AtomicBool::new(false),
-        frozen: Mutex::new(None),
+        frozen: AtomicPtr::new(std::ptr::null_mut()),
     }
 }; SLOTS_MAX];
 
@@ -93,10 +92,11 @@ thread_local! {
     static IS_INSIDE: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Returns the run of the current thread. The reference must not outlive the current call of the software.
-pub(super) fn world<'a>() -> Option<&'a World> {
-    // SAFETY: the pointer is set only while the world lives, and all its threads run on one kernel thread.
-    unsafe { WORLD.get().as_ref() }
+/// Calls `act` with the run of the current thread, if it belongs to one.
+pub(super) fn with_world<R>(act: impl FnOnce(Option<&World>) -> R) -> R {
+    // SAFETY: the world lives as long as a thread belongs to it and runs, and no thread leaves its world within this call. All its
+    // threads run on one kernel thread.
+    act(unsafe { WORLD.get().as_ref() })
 }
 
 /// Returns true while this crate works for the current thread. Its own calls reach the real system.
@@ -117,7 +117,7 @@ impl World {
     ///
     /// # Safety
     ///
-    /// The world must live as long as the thread belongs to it and runs.
+    /// The world must live as long as the thread belongs to it and runs. No call of [`with_world`] may be in progress.
     pub(super) unsafe fn set_current(world: *const Self) {
         WORLD.set(world);
     }
@@ -139,7 +139,7 @@ impl World {
 
     /// Records an escape of the running software, if it is the first. Returns the error for a call that is refused.
     pub(super) fn escape(&self, act: &str, remedy: &str) -> Errno {
-        if self.escape.borrow().is_none() && !Thread::current().is_some_and(Thread::is_dying) {
+        if self.escape.borrow().is_none() && !self.current_thread().is_some_and(Thread::is_dying) {
             let (node, place) = ((self.rules.node)(), Place::here().to_string());
             self.escape.replace(Some(Escape { node, act: act.into(), place, remedy: remedy.into() }));
         }
