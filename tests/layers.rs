@@ -1,7 +1,7 @@
 //! Imports go one way: each crate's modules stand in layers, and a module imports only from layers below its own.
 //!
 //! `cargo test --test all layers:: -- --nocapture` prints the layers. Code of tests may import anything, and so may
-//! `released`, which holds the earlier names of items.
+//! `compat`, which converts released types. In `harness/programs`, the layers are those of the files in its folders.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -49,8 +49,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "workloads",
         &[
-            "client decide lost_writes planted_transactions",
-            "simulated_history workload",
+            "choice client decide lost_writes planted_transactions",
+            "network_shape simulated_history workload",
             "script simulated_transactions",
             "bank config counter custom key_value log maelstrom mutex none queue registers set test_commands transactions",
         ],
@@ -58,7 +58,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/model",
         &[
-            "breach digest encoding names node vec_map",
+            "breach digest encoding machine names node vec_map",
             "explored ids protocols running",
             "role sharding",
             "server_view",
@@ -78,11 +78,11 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("harness/host", &["disk links wakeups", "kernel process", "fs hosts net"]),
-    ("harness/conductor", &["activity command machine_faults writers", "linux other_platforms"]),
+    ("harness/conductor", &["command machine_faults writers", "linux other_platforms"]),
     (
         "harness/programs",
         &[
-            "assertion_file assertions call_record debugger disk_keys figures gaps last_words messages packets payloads ports real_program sealed_machines search_path services sights stream_log",
+            "assertion_file assertions disk_keys gaps last_words messages packets payloads ports real_program sealed_machines search_path services sights stream_log",
             "calls http_conditions",
             "line_client redis_client served_workloads",
             "http_client",
@@ -98,18 +98,18 @@ const LAYERS: &[(&str, &[&str])] = &[
             "machine node",
             "client_connections",
             "clients errand maelstrom_tests peers",
-            "processes",
+            "packed processes",
             "command_clients server_node",
             "command_run",
         ],
     ),
-    ("harness/engine", &["nemesis", "sim", "system", "trial", "built_in", "driven"]),
+    ("harness/engine", &["nemesis", "facts", "sim", "system", "trial", "built_in driven"]),
     (
-        "harness/squall",
+        "harness/pipeline",
         &[
-            "clocks determinism invocation",
+            "clocks determinism figures invocation seed_text workers",
             "store story",
-            "experiment patched_tokio",
+            "experiment",
             "model_program",
             "explore programs",
             "replay shrink",
@@ -117,11 +117,9 @@ const LAYERS: &[(&str, &[&str])] = &[
             "guided mutants",
             "report",
             "pipeline",
-            "cli",
-            "testing",
-            "prelude",
         ],
     ),
+    ("harness/squall", &["testing", "prelude"]),
 ];
 
 /// The names that follow `crate::` in a source text: one for `crate::kv::KvOp`, several for `crate::{kv, value}`.
@@ -192,15 +190,16 @@ fn upward(crate_name: &str, layers: &[&str], sources: &[(String, String)]) -> Ve
     for (name, text) in sources {
         let Some(path) = name.strip_prefix(&folder) else { continue };
         let module = path.split('/').next().expect("a path").trim_end_matches(".rs");
-        if ["lib", "main", "released"].contains(&module) || path.contains("tests") {
+        if ["lib", "main", "compat", "released"].contains(&module) || path.contains("tests") {
             continue;
         }
         let Some(own) = heights.get(module) else {
             found.push(format!("{name} stands in no layer"));
             continue;
         };
-        for import in
-            imports(text).into_iter().filter(|import| import != "released" && !others.contains(import))
+        for import in imports(text)
+            .into_iter()
+            .filter(|import| !["compat", "released"].contains(&&**import) && !others.contains(import))
         {
             let target = if heights.contains_key(&*import) {
                 &import
@@ -215,9 +214,27 @@ fn upward(crate_name: &str, layers: &[&str], sources: &[(String, String)]) -> Ve
     found
 }
 
+/// Returns a source file as it would be if `harness/programs` had no folders by subject.
+fn without_folders_of_programs((name, mut text): (String, String)) -> (String, String) {
+    let Some((folder, file)) =
+        name.strip_prefix("harness/programs/src/").and_then(|path| path.split_once('/'))
+    else {
+        return (name, text);
+    };
+    // These two folders have code of their own, and the others only list their files.
+    let own = if ["clients", "network"].contains(&folder) { folder } else { "lib" };
+    let path = if file == "mod.rs" { own } else { file };
+    for subject in ["clients", "cluster", "maelstrom", "network", "running", "servers"] {
+        for letter in 'a'..='z' {
+            text = text.replace(&format!("crate::{subject}::{letter}"), &format!("crate::{letter}"));
+        }
+    }
+    (format!("harness/programs/src/{path}"), text)
+}
+
 #[test]
 fn modules_import_only_from_layers_below() {
-    let sources = sources();
+    let sources: Vec<_> = sources().into_iter().map(without_folders_of_programs).collect();
     let mut wrong = Vec::new();
     for (crate_name, layers) in LAYERS {
         let upward = upward(crate_name, layers, &sources);

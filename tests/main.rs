@@ -32,6 +32,7 @@ mod layers;
 mod life_cycle;
 mod machines;
 mod maelstrom;
+mod main_job;
 mod manual;
 mod model_programs;
 mod numbers;
@@ -58,6 +59,8 @@ mod servers;
 mod sharded;
 mod simulators;
 mod soak;
+#[cfg(unix)]
+mod stored_runs;
 mod stories;
 #[cfg(unix)]
 mod test_commands;

@@ -192,7 +192,8 @@ fn the_module_tells_failures_from_unknown_outcomes() {
     if has_program("python3") {
         let mut python = Command::new("python3");
         python.arg("-B").arg(root().join("tests/server_clients/module.py"));
-        let output = python.env("PYTHONPATH", root().join("harness/programs/src")).output().expect("it runs");
+        let output =
+            python.env("PYTHONPATH", root().join("harness/programs/src/servers")).output().expect("it runs");
         assert!(output.status.success(), "{}", stderr(&output));
     }
 }

@@ -94,3 +94,34 @@ fn seeds_draw_actions_bursts_and_keys_that_are_written_once() {
     );
     assert!((0..100).all(|seed| experiment.for_plan(&experiment.plan(seed)).is_ok()));
 }
+
+#[test]
+fn a_stop_is_a_fault_of_processes_and_can_be_selected() {
+    let Some(servers) = Replicas::new(1, "correct", "operator.stop = 'SIGTERM'") else { return };
+    let (_, text) =
+        servers.squall("soak --nemesis stop --seeds 0..2 --clients 4 --duration 2s --vacuous-max 100 --json");
+    let summary: Value =
+        serde_json::from_str(text.lines().find(|line| line.starts_with('{')).expect(&text)).expect("JSON");
+    assert_eq!(
+        summary["faults"],
+        serde_json::json!({ "process": { "injected": 2, "effective": 2 } }),
+        "{text}"
+    );
+    servers.run("at 1s: stop n1 for 100ms\non log /starts/: pause it for 1ms", "");
+    assert_in_order(&servers.file("plan.json"), &[r#""schema": 2"#, r#"{"log":"starts"}"#]);
+    assert_in_order(&servers.file("plan.json"), &[r#"{"stop":{"target":{"server":0}}}"#]);
+    assert_in_order(&servers.squall("replay results/latest").1, &["same run as stored"]);
+    let (code, text) = servers.squall("run --nemesis upgrade");
+    assert!(code == 2 && text.contains("a command for upgrade in the table [operator]"), "{text}");
+}
+
+#[test]
+fn flags_of_the_built_in_cluster_are_errors() {
+    let Some(servers) = Replicas::new(1, "correct", "") else { return };
+    for (flag, value) in [("--scenario", "deaf-leader"), ("--keys", "9"), ("--reads", "lease")] {
+        for command in ["run", "soak --seeds 0..1"] {
+            let (code, text) = servers.squall(&format!("{command} {flag} {value}"));
+            assert!(code == 2 && text.contains(&format!("{flag} is for the built-in cluster")), "{text}");
+        }
+    }
+}

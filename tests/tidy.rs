@@ -96,8 +96,83 @@ fn only_in(needle: &str, homes: &[&str]) {
 fn only_the_simulation_uses_turmoil() {
     only_in(
         "turmoil::",
-        &["harness/engine/src/sim/", "harness/engine/src/built_in/", "harness/engine/benches/", "tests/"],
+        &[
+            "harness/engine/src/sim/",
+            "harness/engine/src/trial/running_cluster.rs",
+            "harness/engine/benches/",
+            "tests/",
+        ],
     );
+}
+
+/// The fields that hold sentences for people, or names that a user chooses.
+const TEXT_FIELDS: [&str; 10] =
+    ["call", "check", "description", "detail", "message", "mode", "remark", "text", "words", "workload"];
+
+/// The methods that take a text apart.
+const PARSERS: [&str; 10] = [
+    "contains",
+    "ends_with",
+    "find",
+    "parse",
+    "rsplit",
+    "rsplit_once",
+    "split",
+    "split_once",
+    "starts_with",
+    "strip_prefix",
+];
+
+/// Returns the places at which a source text takes such a field apart, as in `event.detail.split_once(`.
+fn parsed_sentences(text: &str) -> Vec<String> {
+    let lines = code(text).lines().map(str::trim).filter(|line| !line.starts_with("//"));
+    let joined = lines.collect::<String>().replace(".as_str()", "").replace("()", "");
+    let calls = TEXT_FIELDS.iter().flat_map(|field| PARSERS.map(|parser| format!(".{field}.{parser}(")));
+    calls.filter(|call| joined.contains(call)).collect()
+}
+
+#[test]
+fn no_fact_is_read_from_a_sentence_or_a_name() {
+    // These leave out a step whose sentence says no more than another one.
+    let others = [
+        ("harness/pipeline/src/story/steps.rs", ".text.starts_with("),
+        ("harness/pipeline/src/story/steps.rs", ".text.strip_prefix("),
+    ];
+    let mut found = Vec::new();
+    for (name, text) in sources() {
+        let is_core = [
+            "harness/cli/src",
+            "harness/engine/src",
+            "harness/pipeline/src",
+            "harness/programs/src",
+            "harness/squall/src",
+        ]
+        .iter()
+        .any(|folder| name.starts_with(folder));
+        if is_core && !name.contains("/compat") && !name.contains("tests") {
+            let calls = parsed_sentences(&text).into_iter().filter(|call| !others.contains(&(&name, call)));
+            found.extend(calls.map(|call| format!("{name}: {call}")));
+        }
+    }
+    complain("a fact is a field; only the modules named compat read one from a sentence", &found);
+    assert_eq!(
+        parsed_sentences("let file = sync\n    .detail()\n    .split_once(\" syncs \");"),
+        [".detail.split_once("]
+    );
+}
+
+#[test]
+fn only_compatibility_code_knows_the_encodings_of_releases() {
+    let homes = ["harness/engine/src/compat/", "harness/pipeline/src/compat/", "tests/"];
+    only_in("sentences::", &[homes.as_slice(), &["harness/programs/src/lib.rs"]].concat());
+    only_in("Action::of(", &homes);
+    for needle in ["SERVERS_MODE", "MAELSTROM_MODE", "HOSTED_MODE", "DRIVEN_MODE", "OWN_MODE"] {
+        only_in(
+            needle,
+            &[homes.as_slice(), &["harness/engine/src/trial/mod.rs", "harness/engine/src/trial/plan.rs"]]
+                .concat(),
+        );
+    }
 }
 
 #[test]
@@ -129,12 +204,12 @@ fn only_the_store_writes_files() {
     let data = [
         "examples/systems/",
         "harness/conductor/",
-        "harness/programs/src/machine.rs",
-        "harness/programs/src/setup.rs",
-        "harness/programs/src/assertion_file.rs",
-        "harness/programs/src/site.rs",
+        "harness/programs/src/servers/machine.rs",
+        "harness/programs/src/servers/setup.rs",
+        "harness/programs/src/running/assertion_file.rs",
+        "harness/programs/src/servers/site.rs",
     ];
-    let stores = ["harness/squall/src/store", "harness/host/src/fs", "tests/", "checker/tests/"];
+    let stores = ["harness/pipeline/src/store", "harness/host/src/fs", "tests/", "checker/tests/"];
     for needle in ["fs::write", "File::create", "fs::rename", "create_dir", "OpenOptions"] {
         only_in(needle, &[stores.as_slice(), &data].concat());
     }

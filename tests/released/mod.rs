@@ -15,7 +15,7 @@ use crate::common::command::{self, stderr, stdout};
 use crate::common::needs::{can_simulate_programs, can_simulate_servers};
 use crate::tidy::root;
 
-const RELEASES: [&str; 2] = ["9e9413f", "3ce1c2e"];
+const RELEASES: [&str; 3] = ["9e9413f", "3ce1c2e", "c2abf95"];
 
 fn released(path: &str) -> PathBuf {
     root().join("tests/released").join(path)
@@ -131,7 +131,7 @@ fn every_flag_is_known() {
 
 #[test]
 fn stored_runs_replay_to_their_verdicts() {
-    for (release, count) in RELEASES.into_iter().zip([7, 11]) {
+    for (release, count) in RELEASES.into_iter().zip([7, 11, 13]) {
         let folder = workspace(Some(release));
         let mut records = files(&folder.path().join("results"));
         records.retain(|path| path.ends_with("run.json"));
@@ -158,6 +158,59 @@ fn stored_runs_replay_to_their_verdicts() {
             }
         }
     }
+}
+
+#[test]
+fn stored_failures_of_programs_open_without_the_programs() {
+    let mut opened = 0;
+    for release in RELEASES {
+        let folder = workspace(Some(release));
+        for path in
+            files(&folder.path().join("results")).into_iter().filter(|path| path.ends_with("run.json"))
+        {
+            let (stored, run) = (json(&text(&path)), path.parent().expect("a folder").display());
+            if stored["run"]["verdict"] != "invalid"
+                || !["servers", "maelstrom"].map(Value::from).contains(&stored["run"]["mode"])
+            {
+                continue;
+            }
+            let message = stored["story"]["headline"].as_str().expect("a story");
+            for (command, expected) in [
+                ("explain", message),
+                ("export --to jsonl", r#""type":"send""#),
+                ("report", ""),
+                (&format!("diff {run}"), "the same"),
+            ] {
+                let output = squall(&folder, &format!("{command} {run}/plan.json"));
+                assert!(
+                    output.status.success() && stdout(&output).contains(expected),
+                    "{command} {run}\n{}",
+                    stderr(&output)
+                );
+            }
+            assert!(path.with_file_name("report.html").exists());
+            opened += 1;
+        }
+    }
+    assert_eq!(opened, 5);
+}
+
+#[test]
+fn a_plan_of_schema_1_keeps_its_action_and_its_aimed_crash() {
+    let mut plans = files(&released("c2abf95/results/operated"));
+    plans.retain(|path| {
+        path.ends_with("plan.json") && !path.parent().is_some_and(|folder| folder.ends_with("shrunk"))
+    });
+    let stored = text(&plans[0]);
+    assert!(stored.contains("operator-stop") && stored.contains(r#""schema": 1"#));
+    let (_, plan, _) = squall::replay::read_files(&plans[0]).expect("a plan");
+    let faults: Vec<String> = plan.faults.iter().map(ToString::to_string).collect();
+    assert_eq!(faults, text(&released("inputs/operated.plan")).lines().collect::<Vec<_>>());
+    // The released type writes the same file again, also after a way through schema 2.
+    let migrated = squall::store::spec_text(&plan);
+    assert!(migrated.contains(r#""schema": 2"#) && !migrated.contains("operator-stop"));
+    let again: squall::experiment::ClusterPlan = serde_json::from_str(&migrated).expect("a plan");
+    assert_eq!(squall::store::plan_text(&again), stored);
 }
 
 #[test]
@@ -249,7 +302,8 @@ fn assert_prints(program: &str, arguments: &str, expected: &str) {
 
 #[test]
 fn rust_programs_compile_and_run() {
-    for release in RELEASES {
+    // The examples of later releases are the same.
+    for release in &RELEASES[..2] {
         for (example, arguments, expected) in [
             ("check", "inputs/stale.tsv 1 verify", "invalid: 3 operations"),
             ("objects", "queue 10 2", "enqueue"),

@@ -13,6 +13,7 @@ use squall_workloads::MaelstromWorkload;
 
 use squall_engine::built_in::built_in_workloads;
 use squall_engine::nemesis;
+use squall_engine::nemesis::ServerFault;
 use squall_pipeline::experiment::{MODES, SCENARIOS, parse_bug};
 use squall_pipeline::mutants::Lesson;
 use squall_pipeline::report::bugs_page;

@@ -7,59 +7,12 @@
 //!
 //! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
-mod assertion_file;
-mod assertions;
-mod calls;
-mod client_connections;
-mod client_protocol;
 mod clients;
-mod cluster_file;
-mod command_clients;
-mod command_run;
-mod connection;
-mod disk_keys;
-mod errand;
-
-mod gaps;
-mod hardware;
-mod http_client;
-mod http_conditions;
-mod last_words;
-mod leader;
-mod life_cycle;
-mod line_client;
-mod machine;
-mod maelstrom_tests;
-mod messages;
+mod cluster;
+mod maelstrom;
 mod network;
-mod node;
-mod node_program;
-mod operator;
-mod own_network;
-mod packed;
-mod packets;
-mod payloads;
-mod peers;
-mod placeholders;
-mod ports;
-mod processes;
-mod program_run;
-mod readiness;
-mod real_program;
-mod real_time;
-mod redis_client;
-mod sealed_machines;
-mod search_path;
-mod served_workloads;
-mod server_node;
-mod server_run;
-mod services;
-mod setup;
-mod shared_network;
-mod sights;
-mod site;
-mod stream_log;
-mod wire;
+mod running;
+mod servers;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -77,20 +30,20 @@ use squall_workloads::{
 };
 
 use clients::{Clients, WorkloadClients};
-pub use cluster_file::{ClusterFile, ClusterFileError};
+pub use cluster::cluster_file::{ClusterFile, ClusterFileError};
 
-use hardware::Hardware;
-pub use maelstrom_tests::MaelstromTestSystem;
-use packed::{AnyClients, NewClients, Packed};
-use ports::Ports;
-use program_run::ProgramRun;
-use readiness::Readiness;
+use clients::served_workloads::ServedWorkload;
+use cluster::ports::Ports;
+pub use maelstrom::maelstrom_tests::MaelstromTestSystem;
+use running::hardware::Hardware;
+use running::program_run::ProgramRun;
 #[doc(hidden)]
-pub use search_path::search_path;
-use served_workloads::ServedWorkload;
-use server_node::ServerNode;
-use server_run::ServerRun;
-use setup::Setup;
+pub use running::search_path::search_path;
+use servers::packed::{AnyClients, NewClients, Packed};
+use servers::readiness::Readiness;
+use servers::server_node::ServerNode;
+use servers::server_run::ServerRun;
+use servers::setup::Setup;
 #[doc(hidden)]
 pub use squall_engine::compat::runs::{record_calls, with_debugger};
 #[doc(hidden)]

@@ -8,9 +8,9 @@ use std::str::FromStr;
 
 use squall_checker::isolation::IsolationLevel;
 
-use super::network::{Latency, Topology};
 use super::{MaelstromStep, MaelstromWorkload, TransactionPart, kafka};
 use crate::decide::{Decide, Draw};
+use crate::network_shape::{Latency, Topology};
 use crate::workload::{ClientScript, ScriptedStep};
 
 /// The largest number of parts in a transaction.

@@ -46,7 +46,7 @@ pub struct Outcome {
     /// The history: the invocations and completions of operations, and the faults.
     pub lines: Vec<HistoryLine>,
     /// Crashes, elections and other notable events of nodes.
-    pub node_events: Vec<ServerEvent>,
+    pub node_events: Vec<NodeEvent>,
     /// The names of the servers.
     pub nodes: Vec<String>,
     /// The counts of messages, by kind of message.
@@ -56,7 +56,7 @@ pub struct Outcome {
     /// The events and states that occurred; empty for a user's own system.
     pub coverage: Coverage,
     /// Every message and event of the run, if it recorded a trace.
-    pub trace: Vec<TraceEvent>,
+    pub trace: Vec<TraceEntry>,
     /// The processor time of the run on threads and in programs of its own.
     pub processor_time: Duration,
     /// False if the run may differ when it is repeated: its programs had real time, or one was interrupted while it computed.

@@ -169,11 +169,11 @@ mod tests {
         let experiment = experiment(&format!("--workload register --reads {reads} --simulator event-loop"));
         seeds.into_iter().find_map(|seed| {
             let mut plan = experiment.spec(seed);
-            plan.faults = read(CLOCKS_SET_BACK).expect("a plan").faults;
+            plan.faults = read_plan(CLOCKS_SET_BACK).expect("a plan").faults;
             plan.limits.may_leave = true;
             plan.minima = None;
             let outcome = experiment.execute(&plan);
-            (!outcome.violations.is_empty()).then_some(outcome.outside_model)
+            outcome.first_violation().map(|_| outcome.outside_model)
         })
     }
 

@@ -128,7 +128,7 @@ fn faults_fall_on_every_step_of_the_protocol_before_any_step_gets_a_second_one()
                     pairs += 1;
                 }
                 let on = faults.into_iter().map(|fault| fault.on.expect("the fault has a trigger"));
-                steps.extend(on.map(|trigger| (trigger.event, trigger.moment)));
+                steps.extend(on.map(|trigger| (trigger.event.to_string(), trigger.moment)));
             }
             assert_eq!(steps.len(), events.len() * 3, "each once");
             assert!(events.iter().all(|event| steps.iter().any(|(aimed, _)| aimed == event)));

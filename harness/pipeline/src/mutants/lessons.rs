@@ -3,7 +3,7 @@
 //! `planted_failures.jsonl` has a shrunk plan for each hunt. This command writes it again:
 //!
 //! ```text
-//! squall mutants --finds 1 --seeds 0..500 --save-plans harness/squall/src/mutants/planted_failures.jsonl
+//! squall mutants --finds 1 --seeds 0..500 --save-plans harness/pipeline/src/mutants/planted_failures.jsonl
 //! ```
 
 use std::fmt::{self, Display, Formatter};

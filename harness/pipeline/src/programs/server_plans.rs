@@ -297,7 +297,7 @@ mod tests {
     impl Runner for Measured {
         fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
             self.1.lock().unwrap().extend((!settings.swarm).then(|| settings.config.clone()));
-            self.0.plan(seed)
+            self.0.spec(seed)
         }
 
         fn check(&self, _: &RunSpec) -> Result<(), ExperimentError> {
@@ -308,8 +308,8 @@ mod tests {
             &[]
         }
 
-        fn run(&self, plan: &RunSpec, _: RunOptions) -> RunResult {
-            self.0.run(plan)
+        fn run(&self, plan: &RunSpec, _: &RunContext) -> RunResult {
+            self.0.execute(plan)
         }
     }
 
@@ -323,13 +323,8 @@ mod tests {
     #[test]
     fn some_seeds_keep_a_server_down_through_a_restart_of_all_until_the_leader_is_cut_off() {
         let (usual, settings) = measured();
-        let plans = ServerPlans {
-            usual,
-            write_once: None,
-            keys: 5,
-            actions: (Vec::new(), 5),
-            failover_ms: 800.into(),
-        };
+        let plans =
+            ServerPlans { usual, write_once: None, actions: (Vec::new(), 5), failover_ms: 800.into() };
         let has_late_return = |seed: &u64| {
             let plan = plans.plan(&settings, *seed);
             assert_eq!(nemesis::check_plan(&plan.faults, &plan.config.topology()), Ok(()));
@@ -347,7 +342,7 @@ mod tests {
         let (system, settings) = measured();
         for seed in 0..12 {
             let (usual, actions) = (system.clone(), (Vec::new(), 5));
-            ServerPlans { usual, write_once: None, keys: 5, actions, failover_ms: OnceLock::new() }
+            ServerPlans { usual, write_once: None, actions, failover_ms: OnceLock::new() }
                 .plan(&settings, seed);
         }
         let measured = system.1.lock().unwrap();

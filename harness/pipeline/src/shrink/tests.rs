@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::experiment::tests::experiment;
-use squall_engine::nemesis::{in_words, read};
+use squall_engine::nemesis::read_plan;
 
 fn failing(bug: &str, workload: &str, cause: Option<&str>) -> RunSpec {
     let flags = format!("--workload {workload} --bug {bug} --duration 3s --simulator event-loop");
@@ -14,12 +14,16 @@ fn failing(bug: &str, workload: &str, cause: Option<&str>) -> RunSpec {
     (0..100).map(|seed| experiment.spec(seed)).find(fails).expect("a bug that is soon found")
 }
 
+fn experiment_of(plan: &RunSpec) -> Result<Experiment, crate::experiment::ExperimentError> {
+    crate::experiment::TestedSystem::built_in().experiment_of(plan)
+}
+
 fn limits(jobs: usize, runs_max: u64) -> ShrinkOptions<'static> {
     ShrinkOptions { jobs, runs_max, should_stop: &|| false, on_progress: &|_, _| () }
 }
 
 fn shrink_it(plan: &RunSpec, limits: &ShrinkOptions<'_>) -> Option<ShrunkPlan> {
-    shrink(&Experiment::from_plan(plan).expect("it can be run"), plan, limits)
+    shrink_plan(&experiment_of(plan).expect("it can be run"), plan, limits)
 }
 
 #[test]
@@ -32,7 +36,7 @@ fn a_shrunk_plan_fails_in_the_same_way_and_nothing_more_can_be_removed() {
     assert!(before.operations > 100 && after.operations <= 6 && after.faults <= 3, "{before:?}, {after:?}");
     assert!(after.clients < before.clients && after.nodes < before.nodes, "{before:?}, {after:?}");
     assert_eq!(shrunk.simulator, Simulator::EventLoop);
-    let experiment = Experiment::from_plan(&shrunk.plan).expect("it can be run");
+    let experiment = experiment_of(&shrunk.plan).expect("it can be run");
     for at in 0..shrunk.plan.faults.len() {
         let less = edits::without_faults(&shrunk.plan, at..at + 1);
         assert!(!shrunk.cause.is_in(&experiment.execute(&less)), "fault {at} is not needed");
@@ -65,7 +69,7 @@ fn a_shrinking_that_reaches_its_limit_gives_a_smaller_plan_that_is_not_minimal()
 
 #[test]
 fn a_plan_that_does_not_fail_is_not_shrunk() {
-    let plan = experiment("--nodes 3 --duration 300ms").plan(1);
+    let plan = experiment("--nodes 3 --duration 300ms").spec(1);
     assert!(shrink_it(&plan, &limits(1, RUNS_MAX)).is_none());
 }
 
@@ -90,7 +94,7 @@ fn faults_of_removed_servers_and_clients_stay_possible() {
     for cut in cuts {
         let fault = format!(r#"{{"id":1,"at_ms":0,"for_ms":9,"fault":{cut}}}"#);
         let faults = vec![serde_json::from_str(&fault).expect("a fault")];
-        let plan = RunSpec { faults, ..experiment("--duration 100ms").plan(1) };
+        let plan = RunSpec { faults, ..experiment("--duration 100ms").spec(1) };
         let smaller = sizes::with_nodes(&sizes::with_the_first_clients(&plan)[0], 3);
         assert_eq!(smaller.check(), Ok(()), "{cut}");
     }
@@ -119,7 +123,7 @@ fn snapshots_become_more_frequent_as_operations_are_removed() {
     }
     // The remaining operations keep their times.
     let fewest = plans.last().expect("there are some");
-    let after = Timetable::new(fewest, &Experiment::from_plan(fewest).expect("possible").run(fewest));
+    let after = Timetable::new(fewest, &experiment_of(fewest).expect("possible").execute(fewest));
     let invoked = |table: &Timetable, plan: &RunSpec, (client, at): (usize, usize)| {
         (plan.script[client].steps[at].id, table.operations[client][at].invoked_ms)
     };
@@ -149,7 +153,8 @@ fn edits_for_long_plans_leave_short_ones_unchanged() {
 fn shrunk_faults(mode: &str, bug: &str, faults: &str) -> String {
     let flags = format!("--mode {mode} --workload append --bug {bug} --duration 2s --simulator event-loop");
     let experiment = experiment(&flags);
-    let written = |seed| RunSpec { faults: read(faults).expect("faults").faults, ..experiment.spec(seed) };
+    let written =
+        |seed| RunSpec { faults: read_plan(faults).expect("faults").faults, ..experiment.spec(seed) };
     let fails = |plan: &RunSpec| Cause::from_result(&experiment.execute(plan)).is_some();
     let plan = (0..40).map(written).find(fails).expect("a bug that is soon found");
     let shrunk = shrink_it(&plan, &limits(2, RUNS_MAX)).expect("it fails");
@@ -159,7 +164,7 @@ fn shrunk_faults(mode: &str, bug: &str, faults: &str) -> String {
         PlanSize::from(&shrunk.plan)
     );
     assert_eq!(shrunk.plan.faults.len(), 1, "{:?}", shrunk.plan.faults);
-    in_words(&shrunk.plan.faults)
+    format!("{}\n", shrunk.plan.faults[0])
 }
 
 /// `crash it` means the server whose event fired the trigger, which no fixed time could name. So the trigger stays, while

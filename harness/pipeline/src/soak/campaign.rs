@@ -97,7 +97,7 @@ mod tests {
         let mut seen = std::collections::BTreeSet::new();
         for seed in 0..1_000 {
             let config = campaign.experiment_for(seed).experiment.settings();
-            seen.insert((config.mode.clone(), config.workload.clone()));
+            seen.insert((config.mode.to_string(), config.workload.clone()));
         }
         for (_, mode, _) in MODES {
             assert!(seen.iter().any(|(known, _)| known == mode), "{mode} is never drawn");
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn impossible_combinations_are_left_out_and_impossible_requests_are_refused() {
         let paxos_only = campaign("--mode all --bug quorum-of-half").expect("possible");
-        assert!(paxos_only.experiments.iter().all(|one| one.experiment.settings().mode == "paxos"));
+        assert!(paxos_only.experiments.iter().all(|one| one.experiment.settings().mode.name() == "paxos"));
         let error = campaign("--mode all --clients 0").expect_err("no clients").to_string();
         assert!(error.contains("clients is 0"), "{error}");
         assert!(campaign("--mode nowhere").is_err());

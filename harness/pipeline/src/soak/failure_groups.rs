@@ -207,7 +207,7 @@ mod tests {
             cycle: None,
             longest_order: Vec::new(),
         }];
-        SeedLine::new(run, &outcome, 0)
+        SeedLine::from_result(run, &outcome, 0)
     }
 
     fn stored(seed: u64, kind: &str, nemesis: Option<&str>) -> StoredFailure {

@@ -125,9 +125,9 @@ mod tests {
         let experiment = experiment("--nodes 3 --clients 3 --duration 300ms --bug hash-order-apply");
         for seed in 0..6 {
             let mut outcome = experiment.execute(&experiment.spec(seed));
-            outcome.remarks = vec!["é".repeat(10_000); 20];
+            outcome.findings.add_remarks(vec!["é".repeat(10_000); 20]);
             let run = RunLine::from_result(experiment.settings(), seed, &outcome, 1, "squall run".into());
-            let mut line = SeedLine::new(run, &outcome, 7);
+            let mut line = SeedLine::from_result(run, &outcome, 7);
             line.note_difference(&"x".repeat(10_000));
             let text = serde_json::to_string(&line).expect("plain data");
             assert!(text.len() < 16_000, "{} bytes", text.len());

@@ -410,7 +410,7 @@ fn tenths(number: f64) -> f64 {
 mod tests {
     use super::*;
     use crate::experiment::tests::experiment;
-    use squall_engine::trial::RunResult;
+
     use squall_engine::trial::record::RunLine;
 
     #[test]
@@ -433,9 +433,10 @@ mod tests {
         let outcome = experiment.execute(&experiment.spec(0));
         let mut tally = SoakTally::default();
         for remarks in [["one", "both"], ["both", "other"]] {
-            let outcome = RunResult { remarks: remarks.map(String::from).into(), ..outcome.clone() };
+            let mut outcome = outcome.clone();
+            outcome.findings.add_remarks(remarks.map(String::from));
             let run = RunLine::from_result(experiment.settings(), 0, &outcome, 1, String::new());
-            tally.add(&SeedLine::new(run, &outcome, 1));
+            tally.add(&SeedLine::from_result(run, &outcome, 1));
         }
         assert_eq!(tally.common_remarks, Some(BTreeSet::from(["both".into()])));
     }

@@ -58,18 +58,18 @@ pub(crate) fn text_of_schema<T: Serialize>(schema: u32, plan: &RunSpec<T>) -> St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::experiment::ClusterPlan;
+
     use crate::experiment::tests::experiment;
 
     #[test]
     fn a_written_plan_is_read_back_unchanged() {
         let experiment = experiment("--clients 2 --ops 4");
         for seed in 0..8 {
-            let plan = experiment.plan(seed);
-            let text = plan_text(&plan);
-            assert_eq!(serde_json::from_str::<ClusterPlan>(&text).expect("its own text"), plan);
+            let plan = experiment.spec(seed);
+            let text = spec_text(&plan);
+            assert_eq!(serde_json::from_str::<RunSpec>(&text).expect("its own text"), plan);
             assert_eq!(
-                plan_text(&ClusterPlan { faults: Vec::new(), script: Vec::new(), ..plan }).lines().count(),
+                spec_text(&RunSpec { faults: Vec::new(), script: Vec::new(), ..plan }).lines().count(),
                 30
             );
         }

@@ -8,14 +8,14 @@ use crate::experiment::tests::experiment;
 use squall_engine::trial::record::RunLine;
 
 /// Calls `test` with the files of a small run.
-fn with_small_run(test: impl FnOnce(&RunFiles<'_>)) {
+fn with_small_run(test: impl FnOnce(&StoredRun<'_>)) {
     let experiment = experiment("--nodes 3 --clients 2 --duration 200ms --nemesis none");
-    let plan = experiment.spec(0x2a);
-    let outcome = experiment.execute_traced(&plan);
-    let line = RunLine::from_result(&plan.config, plan.seed, &outcome, 0, String::new());
+    let plan = experiment.plan(0x2a);
+    let outcome = experiment.run_traced(&plan);
+    let line = RunLine::new(&plan.config, plan.seed, &outcome, 0, String::new());
     let record = RunRecord::new("build".into(), "now".into(), line, plan.config.clone(), &outcome);
-    let text = spec_text(&plan);
-    test(&RunFiles {
+    let text = plan_text(&plan);
+    test(&StoredRun {
         record: &record,
         plan: &text,
         outcome: &outcome,
@@ -182,7 +182,7 @@ fn a_failed_write_leaves_nothing_behind() {
             fs::create_dir(unfinished.join("run.json")).expect("in the way");
             String::new()
         };
-        let run = RunFiles { report: &report, ..*run };
+        let run = StoredRun { report: &report, ..*run };
         let error = Store::write_shrunk(root.path(), &run).expect_err("in the way").to_string();
         assert!(error.starts_with("cannot write"), "{error}");
         assert_eq!(names(root.path()), Vec::<String>::new());

@@ -1,0 +1,455 @@
+//! Calls as requests of HTTP, which a cluster file describes, and the meaning of their responses.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use serde::Deserialize;
+use serde_json::{Value as Json, json};
+use squall_checker::Value;
+
+use crate::clients::calls::{Call, Reply, register_value, shortened};
+use crate::clients::http_conditions::{Conditions, Pointer, Response};
+use crate::clients::served_workloads::SERVED_WORKLOADS;
+
+/// The most headers of a response.
+const HEADERS_MAX: usize = 64;
+/// The requests that the workload `register` uses if a file has them.
+const OPTIONAL: [&str; 3] = ["cas", "create", "delete"];
+const PLACEHOLDERS: [&str; 6] = ["key", "value", "from", "to", "amount", "version"];
+
+/// The requests by the names of their functions. `create` is the compare-and-set of a key that must be absent.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct HttpProtocol(BTreeMap<String, HttpRequest>);
+
+/// A request with placeholders, and the meaning of its response.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct HttpRequest {
+    get: Option<String>,
+    put: Option<String>,
+    post: Option<String>,
+    delete: Option<String>,
+    /// The body, as a form.
+    form: Option<String>,
+    /// The body, as JSON.
+    json: Option<String>,
+    /// The place of the value in the response. Without it, the body is the value.
+    value: Option<Pointer>,
+    /// True if that value is in base64.
+    base64: bool,
+    /// The place of the key's version in the response to a read.
+    version: Option<Pointer>,
+    /// The responses which say that the key is absent.
+    missing: Conditions,
+    /// Those which say that the condition of the call did not hold.
+    refused: Conditions,
+    /// Those which say that the call certainly had no effect.
+    failed: Conditions,
+    /// Those which report an error, although their status says success.
+    error: Conditions,
+}
+
+/// The next step of a call.
+#[derive(Debug, PartialEq)]
+pub(crate) enum HttpStep {
+    /// The call needs this further request.
+    Request(Vec<u8>),
+    Reply(Reply),
+}
+
+impl HttpProtocol {
+    /// Returns true if the file has a request for this function.
+    pub(crate) fn has(&self, function: &str) -> bool {
+        self.0.contains_key(function)
+    }
+
+    /// Returns a sentence about a mistake in the description; `None` if there is none.
+    pub(crate) fn mistake(&self) -> Option<String> {
+        let required = SERVED_WORKLOADS.iter().flat_map(|(_, functions)| functions.iter().copied());
+        let known: Vec<_> = required.chain(OPTIONAL).collect();
+        for (name, request) in &self.0 {
+            if !known.contains(&name.as_str()) {
+                return Some(format!("client.{name} is unknown; the requests are {}", known.join(", ")));
+            }
+            let count = request.targets().count();
+            if count != 1 {
+                return Some(format!(
+                    "client.{name} needs one path, as in {{ get = \"/keys/{{key}}\" }}, not {count}"
+                ));
+            }
+            let is_misspelt = |place: &&str| {
+                request.fill(|_| Some(String::new())).any(|text| text.contains(&format!("{{{place}:")))
+            };
+            if let Some(place) = PLACEHOLDERS.into_iter().find(is_misspelt) {
+                return Some(format!("client.{name} has an unknown encoding; write {{{place}:base64}}"));
+            }
+            let has_version = self.0.get("read").is_some_and(|read| read.version.is_some());
+            if request.needs_version() && (name != "cas" || !has_version) {
+                return Some(format!(
+                    "client.{name} has {{version}}, which only cas has, and only if client.read has `version`"
+                ));
+            }
+        }
+        let has_one = |functions: &[&str]| functions.iter().any(|function| self.has(function));
+        let mut begun = SERVED_WORKLOADS.iter().filter(|(_, functions)| has_one(functions)).peekable();
+        if begun.peek().is_none() {
+            return Some("[client] needs the requests of a workload, such as read and write".into());
+        }
+        begun.find_map(|(workload, functions)| {
+            let lacking = functions.iter().find(|function| !self.has(function))?;
+            Some(format!("client.{lacking} is missing, which the workload {workload} needs"))
+        })
+    }
+
+    fn request_for(&self, call: &Call) -> Option<&HttpRequest> {
+        self.0.get(if matches!(call, Call::Cas { from: Value::Nil, .. }) {
+            "create"
+        } else {
+            call.function()
+        })
+    }
+
+    /// Returns the first request of a call. `None` if the file has none.
+    pub(crate) fn request(&self, call: &Call) -> Option<Vec<u8>> {
+        let request = self.request_for(call)?;
+        Some(if request.needs_version() { self.0.get("read")? } else { request }.bytes(call, None))
+    }
+
+    /// Returns the step that follows the bytes received for a call's first request or, with `is_second`, for its second. `None` if
+    /// more must come. `has_ended` is true if the server has closed the connection.
+    pub(crate) fn step(
+        &self,
+        call: &Call,
+        is_second: bool,
+        received: &[u8],
+        has_ended: bool,
+    ) -> Option<HttpStep> {
+        let request = self.request_for(call)?;
+        let response = match parse_response(received, has_ended)? {
+            Ok(response) => response,
+            Err(error) => {
+                return Some(HttpStep::Reply(Reply::Info(format!("the answer is not HTTP: {error}"))));
+            }
+        };
+        Some(match (call, request.reply(call, &response)) {
+            (Call::Cas { key, from, .. }, _) if request.needs_version() && !is_second => {
+                let read = self.0.get("read")?;
+                let version = read.version.as_ref()?.find(&response);
+                HttpStep::Reply(match (read.reply(&Call::Read(key.clone()), &response), version) {
+                    (Reply::Ok(value), version) => match (register_value(&value), version) {
+                        (Some(value), _) if value != *from => Reply::Ok(json!(false)),
+                        (Some(_), Some(version)) => {
+                            return Some(HttpStep::Request(request.bytes(call, Some(version))));
+                        }
+                        _ => Reply::Unusable(format!(
+                            "found no value with a version in {}; see `value` and `version` of client.read",
+                            shortened(&response.body)
+                        )),
+                    },
+                    (Reply::Info(error), _) => Reply::Fail(error),
+                    (other, _) => other,
+                })
+            }
+            // A newer version may have the same value, so this is no observation.
+            (_, Reply::Ok(Json::Bool(false))) if is_second => {
+                HttpStep::Reply(Reply::Declined("the version has changed".into()))
+            }
+            (_, reply) => HttpStep::Reply(reply),
+        })
+    }
+}
+
+/// Returns the response in these bytes. `None` if more must come.
+fn parse_response(received: &[u8], has_ended: bool) -> Option<Result<Response, httparse::Error>> {
+    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+    let mut response = httparse::Response::new(&mut headers);
+    let head = match response.parse(received) {
+        Ok(httparse::Status::Complete(head)) => head,
+        Ok(httparse::Status::Partial) => return None,
+        Err(error) => return Some(Err(error)),
+    };
+    let body = match body_length(&response) {
+        Some(length) => received[head..].get(..length)?,
+        None if has_ended => &received[head..],
+        None => return None,
+    };
+    Some(Ok(Response::new(response.code.unwrap_or_default(), String::from_utf8_lossy(body).into())))
+}
+
+/// Returns true if these bytes are one whole response, whose server offers to keep the connection.
+pub(crate) fn keeps_connection(received: &[u8]) -> bool {
+    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+    let mut response = httparse::Response::new(&mut headers);
+    let Ok(httparse::Status::Complete(head)) = response.parse(received) else { return false };
+    header(&response, "connection").is_some_and(|offer| offer.eq_ignore_ascii_case("keep-alive"))
+        && body_length(&response) == Some(received.len() - head)
+}
+
+fn header<'a>(response: &httparse::Response<'_, 'a>, name: &str) -> Option<&'a str> {
+    let header = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+    std::str::from_utf8(header.value).ok().map(str::trim)
+}
+
+fn body_length(response: &httparse::Response<'_, '_>) -> Option<usize> {
+    header(response, "content-length")?.parse().ok()
+}
+
+/// Returns a text without its quotes, and other JSON as it is written.
+fn plain(json: &Json) -> String {
+    json.as_str().map_or_else(|| json.to_string(), str::to_owned)
+}
+
+impl HttpRequest {
+    /// Returns the methods with their paths.
+    fn targets(&self) -> impl Iterator<Item = (&'static str, &String)> {
+        let targets =
+            [("GET", &self.get), ("PUT", &self.put), ("POST", &self.post), ("DELETE", &self.delete)];
+        targets.into_iter().filter_map(|(method, path)| Some((method, path.as_ref()?)))
+    }
+
+    /// Returns the path and the body, with the placeholders for which `text_of` has a text filled in.
+    fn fill(&self, text_of: impl Fn(&str) -> Option<String>) -> impl Iterator<Item = String> {
+        let texts = self.targets().map(|(_, path)| path).chain(self.form.as_ref().or(self.json.as_ref()));
+        texts.map(move |text| {
+            PLACEHOLDERS.iter().fold(text.clone(), |text, place| match text_of(place) {
+                Some(own) => text
+                    .replace(&format!("{{{place}}}"), &own)
+                    .replace(&format!("{{{place}:base64}}"), &BASE64.encode(&own)),
+                None => text,
+            })
+        })
+    }
+
+    fn needs_version(&self) -> bool {
+        self.fill(|_| None).any(|text| text.contains("{version}") || text.contains("{version:base64}"))
+    }
+
+    fn bytes(&self, call: &Call, version: Option<&Json>) -> Vec<u8> {
+        let mut texts = self.fill(|place| match (place, call) {
+            ("key", _) => call.key().map(ToString::to_string),
+            ("value", Call::Cas { to, .. }) | ("to", Call::Transfer { to, .. }) => Some(to.to_string()),
+            ("from", Call::Cas { from, .. } | Call::Transfer { from, .. }) => Some(from.to_string()),
+            ("from", Call::Poll(_, offset)) => Some(offset.to_string()),
+            ("amount", Call::Transfer { amount, .. }) => Some(amount.to_string()),
+            ("value", _) if !call.value().is_null() => Some(call.value().to_string()),
+            ("value" | "from", _) => Some(String::new()),
+            ("version", _) => version.map(plain),
+            _ => None,
+        });
+        let (path, body) = (texts.next().unwrap_or_default(), texts.next().unwrap_or_default());
+        let (method, _) = self.targets().next().expect("the file was checked");
+        let kind = match (&self.form, &self.json) {
+            (Some(_), _) => "Content-Type: application/x-www-form-urlencoded\r\n",
+            (None, Some(_)) => "Content-Type: application/json\r\n",
+            (None, None) => "",
+        };
+        // Responses to this version have no chunks.
+        let head = format!("{method} {path} HTTP/1.0\r\nHost: squall\r\nConnection: keep-alive\r\n{kind}");
+        format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).into()
+    }
+
+    fn reply(&self, call: &Call, response: &Response) -> Reply {
+        let text = || format!("status {}: {}", response.status, shortened(&response.body));
+        let all = [&self.missing, &self.refused, &self.failed, &self.error];
+        if self.failed.hold(response) {
+            Reply::Fail(text())
+        } else if self.error.hold(response) {
+            Reply::Info(text())
+        } else if self.refused.hold(response) {
+            if call.has_condition() { Reply::Ok(json!(false)) } else { Reply::Fail(text()) }
+        } else if call.is_read() && self.missing.hold(response) {
+            Reply::Ok(Json::Null)
+        } else if !response.is_success()
+            || response.json.is_none() && all.into_iter().any(Conditions::need_json)
+        {
+            Reply::Info(text())
+        } else if call.returns_data() {
+            self.returned(call, response)
+        } else if response.json == Some(json!(false)) {
+            Reply::Unusable(format!(
+                "got false for {}; if it had no effect, add refused = {{ is = false }}",
+                call.function()
+            ))
+        } else {
+            Reply::Ok(json!(true))
+        }
+    }
+
+    /// Returns the value in a successful response.
+    fn returned(&self, call: &Call, response: &Response) -> Reply {
+        // Such a text stays a text unless it is a list or an object.
+        let parsed = |text: &str| match serde_json::from_str(text) {
+            Ok(json @ (Json::Array(_) | Json::Object(_) | Json::Null)) => json,
+            _ => json!(text.trim()),
+        };
+        let found = match &self.value {
+            None => parsed(&response.body),
+            Some(place) => match place.find(response) {
+                Some(found) => found.clone(),
+                None => {
+                    return Reply::Info(format!("the response has no value: {}", shortened(&response.body)));
+                }
+            },
+        };
+        if !self.base64 || found.is_null() {
+            return Reply::Ok(found);
+        }
+        match found.as_str().and_then(|text| BASE64.decode(text).ok()) {
+            Some(bytes) => Reply::Ok(parsed(&String::from_utf8_lossy(&bytes))),
+            None => Reply::Unusable(format!(
+                "got {} for {}, which is not base64; see its `value` and `base64`",
+                shortened(&found.to_string()),
+                call.function()
+            )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ETCD: &str = r#"
+        read = { get = "/v2/keys/{key}", value = "/node/value", missing = 404 }
+        write = { put = "/v2/keys/{key}", form = "value={value}" }
+        cas = { put = "/v2/keys/{key}?prevValue={from}", form = "value={value}", refused = [404, 412] }
+    "#;
+    const IN_BODIES: &str = r#"
+        read = { post = "/r", json = '{"key":"{key:base64}"}', value = "/kvs/0", base64 = true, missing = { lacks = "/kvs" }, error = { has = "/error" } }
+        write = { post = "/w", failed = [429, { status = 503, contains = "no leader" }, { has = "/code", is = 7 }] }
+        cas = { post = "/c", refused = { lacks = "/succeeded" } }
+    "#;
+    const VERSIONS: &str = r#"
+        read = { get = "/{key}", value = "/0/Value", version = "/0/Index", missing = 404 }
+        write = { put = "/{key}" }
+        cas = { put = "/{key}?cas={version}", json = "{value}", refused = { is = false } }
+    "#;
+
+    fn http(text: &str) -> HttpProtocol {
+        toml::from_str(text).expect("a description")
+    }
+
+    fn read() -> Call {
+        Call::Read("x".into())
+    }
+
+    fn write() -> Call {
+        Call::Write("x".into(), 1.into())
+    }
+
+    fn cas(from: Value) -> Call {
+        Call::Cas { key: "x".into(), from, to: 2.into() }
+    }
+
+    fn step(text: &str, call: &Call, is_second: bool, status: u16, body: &str) -> HttpStep {
+        let response = format!("HTTP/1.0 {status} X\r\n\r\n{body}");
+        http(text).step(call, is_second, response.as_bytes(), true).expect("it is complete")
+    }
+
+    /// Returns the value of the reply, or else its kind.
+    fn reply(text: &str, call: &Call, status: u16, body: &str) -> String {
+        match step(text, call, false, status, body) {
+            HttpStep::Reply(Reply::Ok(value)) => value.to_string(),
+            HttpStep::Reply(other) => format!("{other:?}").split('(').next().expect("a name").into(),
+            HttpStep::Request(bytes) => String::from_utf8_lossy(&bytes).into(),
+        }
+    }
+
+    #[test]
+    fn requests_are_filled_in() {
+        let request = http(ETCD).request(&cas(1.into())).expect("a request");
+        assert_eq!(
+            String::from_utf8(request).expect("a text"),
+            "PUT /v2/keys/x?prevValue=1 HTTP/1.0\r\nHost: squall\r\nConnection: keep-alive\r\n\
+             Content-Type: application/x-www-form-urlencoded\r\nContent-Length: 7\r\n\r\nvalue=2"
+        );
+        assert_eq!(http(ETCD).request(&cas(Value::Nil)), None, "there is no `create`");
+        assert!(http(IN_BODIES).request(&read()).expect("a request").ends_with(br#"{"key":"eA=="}"#));
+    }
+
+    #[test]
+    fn an_answer_is_complete_when_its_body_is() {
+        let whole = b"HTTP/1.0 200 OK\r\nContent-Length: 22\r\n\r\n{\"node\":{\"value\":\"7\"}}";
+        for end in 0..whole.len() {
+            assert_eq!(http(ETCD).step(&read(), false, &whole[..end], true), None, "{end}");
+        }
+        assert_eq!(
+            http(ETCD).step(&read(), false, whole, false),
+            Some(HttpStep::Reply(Reply::Ok(json!("7"))))
+        );
+    }
+
+    #[test]
+    fn a_connection_is_kept_only_if_the_server_offers_it_and_nothing_is_left_to_read() {
+        for (rest, is_kept) in [
+            ("Connection: Keep-Alive\r\nContent-Length: 1\r\n\r\n7", true),
+            ("Connection: keep-alive\r\nContent-Length: 1\r\n\r\n7\r\n", false),
+            ("Connection: keep-alive\r\n\r\n7", false),
+            ("Connection: close\r\nContent-Length: 1\r\n\r\n7", false),
+            ("Content-Length: 1\r\n\r\n7", false),
+        ] {
+            assert_eq!(keeps_connection(format!("HTTP/1.1 200 OK\r\n{rest}").as_bytes()), is_kept, "{rest}");
+        }
+    }
+
+    #[test]
+    fn statuses_and_bodies_say_what_has_happened() {
+        let cas = cas(1.into());
+        for (text, call, status, body, expected) in [
+            (ETCD, &read(), 404, "", "null"),
+            (ETCD, &cas, 412, "", "false"),
+            (ETCD, &cas, 200, "false", "Unusable"),
+            (ETCD, &write(), 500, "", "Info"),
+            (IN_BODIES, &read(), 200, r#"{"kvs":["Nw=="]}"#, "\"7\""),
+            (IN_BODIES, &read(), 200, r#"{"kvs":["7!"]}"#, "Unusable"),
+            (IN_BODIES, &read(), 200, "{}", "null"),
+            (IN_BODIES, &read(), 503, "{}", "Info"),
+            (IN_BODIES, &read(), 200, r#"{"error":"later"}"#, "Info"),
+            (IN_BODIES, &write(), 503, "no leader", "Fail"),
+            (IN_BODIES, &write(), 503, "timeout", "Info"),
+            (IN_BODIES, &write(), 200, r#"{"code":7}"#, "Fail"),
+            (IN_BODIES, &write(), 200, r#"{"code":0}"#, "true"),
+            (IN_BODIES, &cas, 200, "{}", "false"),
+            (IN_BODIES, &cas, 200, r#"{"succeeded":true}"#, "true"),
+            (IN_BODIES, &cas, 200, r#"{"hea"#, "Info"),
+        ] {
+            assert_eq!(reply(text, call, status, body), expected, "{call:?}: {status} {body}");
+        }
+    }
+
+    #[test]
+    fn a_cas_by_version_reads_first() {
+        let cas = cas(1.into());
+        assert!(http(VERSIONS).request(&cas).expect("a request").starts_with(b"GET /x "));
+        assert!(reply(VERSIONS, &cas, 200, r#"[{"Value":1,"Index":9}]"#).starts_with("PUT /x?cas=9 "));
+        assert_eq!(reply(VERSIONS, &cas, 200, r#"[{"Value":3,"Index":9}]"#), "false");
+        assert_eq!(reply(VERSIONS, &cas, 200, r#"[{"Value":1}]"#), "Unusable");
+        assert_eq!(reply(VERSIONS, &cas, 500, ""), "Fail");
+        assert_eq!(step(VERSIONS, &cas, true, 200, "true"), HttpStep::Reply(Reply::Ok(json!(true))));
+        assert!(matches!(step(VERSIONS, &cas, true, 200, "false"), HttpStep::Reply(Reply::Declined(_))));
+    }
+
+    #[test]
+    fn mistakes_are_described() {
+        for (text, expected) in [
+            ("read = { value = '/a' }", "client.read needs one path"),
+            ("read = { get = '/' }", "client.write is missing"),
+            ("reed = { get = '/' }", "client.reed is unknown"),
+            ("", "needs the requests of a workload"),
+            ("read = { get = '/{key:b64}' }", "write {key:base64}"),
+            ("cas = { put = '/{version}' }", "only if client.read has `version`"),
+            ("read = { get = '/', value = 'a.b' }", "no JSON Pointer"),
+            ("read = { get = '/', missing = { lack = '/a' } }", "unknown field `lack`"),
+            ("read = { get = '/', missing = {} }", "a condition needs"),
+        ] {
+            let mistake = toml::from_str(text)
+                .map_or_else(|error| Some(error.to_string()), |http: HttpProtocol| http.mistake());
+            assert!(
+                mistake.as_ref().is_some_and(|mistake| mistake.contains(expected)),
+                "{text}: {mistake:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! The lines of JSON by which Squall speaks to a client program: one for each call, and one for its reply.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::{Value as Json, json};
+
+use crate::clients::calls::{Call, Reply, shortened};
+use crate::running::assertions::is_library_output;
+
+/// The line by which a client program answers.
+#[derive(Deserialize)]
+struct AnswerLine {
+    #[serde(rename = "type")]
+    kind: AnswerKind,
+    error: Option<String>,
+    #[serde(flatten)]
+    fields: BTreeMap<String, Json>,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum AnswerKind {
+    Ok,
+    Fail,
+    Info,
+    Unsupported,
+}
+
+/// Returns the line of a call.
+pub(crate) fn request(call: &Call) -> Vec<u8> {
+    let line = json!({"type": "invoke", "f": call.function(), "key": call.key(), "value": call.value()});
+    format!("{line}\n").into()
+}
+
+/// Returns the finished lines of a client program that are not empty.
+fn output_lines(received: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
+    let lines = received.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"));
+    lines.map(|line| String::from_utf8_lossy(line.trim_ascii())).filter(|line| !line.is_empty())
+}
+
+/// Removes the lines that a library prints for its program from the beginning of a client's output.
+fn remove_library_output(received: &mut Vec<u8>) {
+    while let Some(end) = received.iter().position(|byte| *byte == b'\n') {
+        let line = String::from_utf8_lossy(received[..end].trim_ascii());
+        if !line.is_empty() && !is_library_output(&line) {
+            return;
+        }
+        received.drain(..=end);
+    }
+}
+
+/// Returns the reply in the output of a program, which owes one to `call` or else none. `None` if no line is complete.
+///
+/// Any further line makes the client unusable, because later answers would belong to the wrong calls.
+pub(crate) fn reply(call: Option<&Call>, received: &mut Vec<u8>) -> Option<Reply> {
+    const ADVICE: &str =
+        "a client writes one answer per operation to its standard output, and logs to standard error";
+    remove_library_output(received);
+    let (mut call, mut reply) = (call, None);
+    for line in output_lines(received) {
+        let complaint = match (serde_json::from_str::<AnswerLine>(&line), call.take()) {
+            (Ok(answer), Some(call)) => {
+                reply = Some(answer.into_reply(call, &line));
+                continue;
+            }
+            (Ok(_), None) => "wrote a second answer to an operation".to_owned(),
+            (Err(error), _) => format!("wrote a line that is no answer ({error})"),
+        };
+        return Some(Reply::Unusable(format!("{complaint}: {}; {ADVICE}", shortened(&line))));
+    }
+    reply
+}
+
+impl AnswerLine {
+    fn into_reply(mut self, call: &Call, line: &str) -> Reply {
+        let (function, error) = (call.function(), self.error.unwrap_or_default());
+        let unusable = |how| Reply::Unusable(format!("answered {function} {how}: {}", shortened(line)));
+        let mut differs = |field, asked| self.fields.remove(field).is_some_and(|named| named != asked);
+        if differs("f", json!(function)) | differs("key", json!(call.key())) {
+            return unusable("with another \"f\" or \"key\" than that of the request");
+        }
+        match (self.kind, self.fields.remove("value")) {
+            (AnswerKind::Fail, _) => Reply::Fail(error),
+            (AnswerKind::Info, _) => Reply::Info(error),
+            (AnswerKind::Unsupported, _) => Reply::Unusable(format!(
+                "has no function {function}; add it to the client, or choose another --workload"
+            )),
+            (AnswerKind::Ok, _) if !error.is_empty() => unusable("with \"ok\" and an error"),
+            (AnswerKind::Ok, Some(value)) => Reply::Ok(value),
+            // Only a register is absent without a value. Another field may be the value under a wrong name.
+            (AnswerKind::Ok, None)
+                if call.returns_data() && !(matches!(call, Call::Read(_)) && self.fields.is_empty()) =>
+            {
+                unusable("without a \"value\"")
+            }
+            (AnswerKind::Ok, None) => Reply::Ok(Json::Null),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answer(call: &Call, line: &str) -> Option<Reply> {
+        reply(Some(call), &mut line.into())
+    }
+
+    #[test]
+    fn programs_answer_as_in_a_recorded_history() {
+        let cas = Call::Cas { key: "x".into(), from: 1.into(), to: 2.into() };
+        assert_eq!(request(&cas).last(), Some(&b'\n'));
+        let line: Json = serde_json::from_slice(&request(&cas)).expect("JSON");
+        assert_eq!(line, json!({"type": "invoke", "f": "cas", "key": "x", "value": [1, 2]}));
+        let read = Call::Read("x".into());
+        assert_eq!(answer(&read, r#"{"type": "ok", "value": 7}"#), None, "the line has no end");
+        assert_eq!(answer(&read, "{\"type\": \"ok\", \"value\": 7}\n"), Some(Reply::Ok(json!(7))));
+        assert_eq!(answer(&read, "{\"type\": \"ok\", \"f\": \"read\"}\n"), Some(Reply::Ok(Json::Null)));
+        assert!(matches!(answer(&cas, "{\"type\": \"fail\"}\n"), Some(Reply::Fail(_))));
+        assert!(matches!(answer(&cas, "{\"type\": \"info\"}\n"), Some(Reply::Info(_))));
+    }
+
+    #[test]
+    fn doubtful_lines_make_the_client_unusable() {
+        let (read, list) = (Call::Read("x".into()), Call::ReadList("x".into()));
+        for (call, line) in [
+            (&read, "yes"),
+            (&read, r#"{"type": "ok", "result": 7}"#),
+            (&read, r#"{"type": "ok", "key": "y", "value": 7}"#),
+            (&read, r#"{"type": "ok", "value": null, "error": "timeout"}"#),
+            (&read, "{\"type\": \"ok\"}\n{\"type\": \"ok\"}"),
+            (&list, r#"{"type": "ok"}"#),
+            (&list, r#"{"type": "unsupported"}"#),
+        ] {
+            assert!(matches!(answer(call, &format!("{line}\n")), Some(Reply::Unusable(_))), "{line}");
+        }
+    }
+}

@@ -1,0 +1,298 @@
+//! The clients of a server: they turn operations into requests, and answers into results.
+//!
+//! A client is a connection of Squall's own, or a program of the user that gets operations as lines of JSON.
+
+pub(crate) mod calls;
+pub(crate) mod client_connections;
+pub(crate) mod client_protocol;
+pub(crate) mod command_clients;
+pub(crate) mod command_run;
+pub(crate) mod http_client;
+pub(crate) mod http_conditions;
+pub(crate) mod line_client;
+pub(crate) mod redis_client;
+pub(crate) mod served_workloads;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use squall_checker::Spec;
+use squall_engine::driven::{Blame, RequestId};
+use squall_engine::facts::GapCause;
+use squall_workloads::OpError;
+
+use crate::clients::calls::{Call, Reply, shortened};
+use crate::clients::client_connections::{ClientConnection, KeptConnections, closed};
+use crate::clients::client_protocol::ClientProtocol;
+use crate::clients::http_client::{HttpStep, keeps_connection};
+use crate::servers::machine::{Machine, MachineProgram};
+
+use crate::clients::served_workloads::{OpOf, ServedWorkload};
+
+/// The most programs of clients on one machine.
+const PROGRAMS_MAX: usize = 100;
+/// The time after an operation's timeout at which its connection is closed, or its program ended.
+const ABANDON: Duration = Duration::from_secs(5);
+/// The most bytes of an answer.
+const ANSWER_BYTES_MAX: usize = 16 << 20;
+
+/// The result of an operation on a server with such clients.
+pub(crate) type ResultOf<C> = Result<<<C as Clients>::Spec as Spec>::Ret, OpError>;
+
+/// The clients of a server.
+pub(crate) trait Clients: fmt::Debug + Sized + 'static {
+    /// The specification of their operations.
+    type Spec: Spec<State: 'static> + 'static;
+
+    /// Begins an operation.
+    ///
+    /// # Errors
+    ///
+    /// If the operation has ended already.
+    fn request(
+        &mut self,
+        id: RequestId,
+        op: <Self::Spec as Spec>::Op,
+        machine: &mut Machine,
+    ) -> Result<(), OpError>;
+
+    /// Lets the programs of clients run. Returns the results that are complete, and whether a program has done anything that the
+    /// server may notice.
+    fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, ResultOf<Self>)>, bool);
+
+    /// Returns the time at which a program of a client continues by itself.
+    fn continues_at(&self, machine: &Machine) -> Option<Duration>;
+}
+
+/// The clients of a workload whose operations are calls.
+#[derive(Debug)]
+pub(crate) struct WorkloadClients<W: ServedWorkload> {
+    workload: W,
+    operations: BTreeMap<RequestId, OpOf<W>>,
+    callers: Callers,
+}
+
+impl<W: ServedWorkload> WorkloadClients<W> {
+    /// Creates the clients of a server. The history counts an operation as indeterminate after `timeout`.
+    pub(crate) fn new(workload: W, protocol: ClientProtocol, timeout: Duration) -> Self {
+        let callers = Callers {
+            protocol,
+            timeout,
+            requests: BTreeMap::new(),
+            idle: Vec::new(),
+            kept: KeptConnections::default(),
+        };
+        Self { workload, operations: BTreeMap::new(), callers }
+    }
+
+    fn result(&self, op: &OpOf<W>, reply: Reply, machine: &mut Machine) -> ResultOf<Self> {
+        let call = self.workload.call(op);
+        let complaint = match reply {
+            Reply::Ok(value) => match self.workload.decode(op, &value) {
+                Ok(result) => return result,
+                Err(shape) => {
+                    format!(
+                        "answered {} with {}; it must be {shape}",
+                        call.function(),
+                        shortened(&value.to_string())
+                    )
+                }
+            },
+            Reply::Fail(text) => return Err(OpError::Definite(text)),
+            Reply::Declined(text) => return Err(OpError::Refused(text)),
+            Reply::Info(text) if call.is_read() => return Err(OpError::Definite(text)),
+            Reply::Info(text) => return Err(OpError::Indeterminate(text)),
+            Reply::Unusable(complaint) => complaint,
+        };
+        // The system under test is not to blame for the output of its client.
+        machine.fail_for(
+            Blame::Gap(GapCause::Client),
+            "client-output",
+            format!("has a client that {complaint}"),
+        );
+        Err(OpError::Indeterminate(complaint))
+    }
+}
+
+impl<W: ServedWorkload> Clients for WorkloadClients<W> {
+    type Spec = W::Spec;
+
+    fn request(&mut self, id: RequestId, op: OpOf<W>, machine: &mut Machine) -> Result<(), OpError> {
+        if let Err(reply) = self.callers.begin(id, self.workload.call(&op), machine) {
+            return self.result(&op, reply, machine).map(drop);
+        }
+        self.operations.insert(id, op);
+        Ok(())
+    }
+
+    fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, ResultOf<Self>)>, bool) {
+        let (replies, has_acted) = self.callers.advance(machine);
+        let result = |(id, reply)| {
+            let op = self.operations.remove(&id).expect("each request has an operation");
+            (id, self.result(&op, reply, machine))
+        };
+        (replies.into_iter().map(result).collect(), has_acted)
+    }
+
+    fn continues_at(&self, machine: &Machine) -> Option<Duration> {
+        let programs = self.callers.requests.values().filter_map(|request| match &request.way {
+            Way::Program(running) => running.program.continues_at(machine.now),
+            Way::Connection(_) | Way::SecondConnection(_) => None,
+        });
+        programs.min()
+    }
+}
+
+/// The connections and programs that make calls to one server.
+#[derive(Debug)]
+struct Callers {
+    protocol: ClientProtocol,
+    timeout: Duration,
+    requests: BTreeMap<RequestId, Request>,
+    /// The programs that wait for the next call.
+    idle: Vec<MachineProgram>,
+    kept: KeptConnections,
+}
+
+/// A call without a reply.
+#[derive(Debug)]
+struct Request {
+    call: Call,
+    way: Way,
+    received: Vec<u8>,
+    abandoned_at: Duration,
+}
+
+/// The way of a request to the server.
+#[derive(Debug)]
+enum Way {
+    Connection(ClientConnection),
+    /// The connection of a compare-and-set that has read the version.
+    SecondConnection(ClientConnection),
+    Program(Box<MachineProgram>),
+}
+
+impl Callers {
+    /// Begins a call. The error is its reply, if it has ended already.
+    fn begin(&mut self, id: RequestId, call: Call, machine: &mut Machine) -> Result<(), Reply> {
+        let way = match &self.protocol {
+            ClientProtocol::Redis => Way::Connection(self.kept.send(&redis_client::request(&call), machine)?),
+            ClientProtocol::Http(http) => {
+                let bytes = http.request(&call).ok_or_else(|| match call {
+                    Call::Cas { .. } | Call::Delete(_) => {
+                        Reply::Declined("the cluster's file has no request for this".into())
+                    }
+                    _ => Reply::Unusable(format!("has no request {}; add it to [client]", call.function())),
+                })?;
+                Way::Connection(self.kept.send(&bytes, machine)?)
+            }
+            ClientProtocol::Command { command } => {
+                let mut running = match self.idle.pop() {
+                    Some(mut running) => {
+                        line_client::reply(None, &mut machine.run(&mut running).0).map_or(Ok(running), Err)?
+                    }
+                    None if self.requests.len() >= PROGRAMS_MAX => {
+                        return Err(Reply::Fail(format!("{PROGRAMS_MAX} clients wait for answers")));
+                    }
+                    None => machine
+                        .client_command(command.words())
+                        .and_then(|command| machine.start(command))
+                        .map_err(|error| Reply::Unusable(format!("does not start: {error}")))?,
+                };
+                running.program.write_input(&line_client::request(&call));
+                Way::Program(running.into())
+            }
+        };
+        let abandoned_at = machine.now.steady + self.timeout + ABANDON;
+        self.requests.insert(id, Request { call, way, received: Vec::new(), abandoned_at });
+        Ok(())
+    }
+
+    /// Returns the replies that are complete, and whether a client has done anything that the server may notice.
+    fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, Reply)>, bool) {
+        let (mut replies, mut has_acted) = (Vec::new(), false);
+        for (id, request) in &mut self.requests {
+            let (mut reply, acted) = request.advance(&self.protocol, &mut self.kept, machine);
+            let is_too_long = request.received.len() > ANSWER_BYTES_MAX;
+            if reply.is_none() && (is_too_long || machine.now.steady >= request.abandoned_at) {
+                if let Way::Program(running) = &mut request.way {
+                    running.program.stop();
+                }
+                reply = Some(if is_too_long {
+                    Reply::Unusable(format!("has an answer of more than {} MiB", ANSWER_BYTES_MAX >> 20))
+                } else {
+                    Reply::Info("timed out".into())
+                });
+                has_acted = true;
+            }
+            replies.extend(reply.map(|reply| (*id, reply)));
+            has_acted |= acted;
+        }
+        let ended: Vec<_> = replies.iter().filter_map(|(id, _)| self.requests.remove(id)).collect();
+        // A server with few workers may give each to one connection, and would never get to a new one.
+        let may_keep = !self.requests.values().any(Request::has_new_connection);
+        for Request { way, received, .. } in ended {
+            match way {
+                Way::Program(running) => self.idle.extend(running.program.is_running().then_some(*running)),
+                Way::Connection(connection) | Way::SecondConnection(connection) => {
+                    if may_keep && keeps_connection(&received) {
+                        self.kept.add(connection);
+                    } else if matches!(self.protocol, ClientProtocol::Http(_)) {
+                        has_acted |= self.kept.end(connection);
+                    }
+                }
+            }
+        }
+        (replies, has_acted)
+    }
+}
+
+impl Request {
+    fn has_new_connection(&self) -> bool {
+        matches!(&self.way, Way::Connection(way) | Way::SecondConnection(way) if way.is_new)
+    }
+
+    /// Reads what has arrived. Returns the reply when it is complete, and whether the client has done anything.
+    fn advance(
+        &mut self,
+        protocol: &ClientProtocol,
+        kept: &mut KeptConnections,
+        machine: &mut Machine,
+    ) -> (Option<Reply>, bool) {
+        let is_second = matches!(self.way, Way::SecondConnection(_));
+        let connection = match &mut self.way {
+            Way::Connection(way) | Way::SecondConnection(way) => &mut way.connection,
+            Way::Program(running) => {
+                let (output, has_acted) = machine.run(running);
+                self.received.extend(output);
+                let reply = line_client::reply(Some(&self.call), &mut self.received);
+                return match running.program.failure() {
+                    Some((_, text)) if !matches!(reply, Some(Reply::Unusable(_))) => {
+                        (Some(Reply::Unusable(text + &running.program.stop())), has_acted)
+                    }
+                    _ => (reply, has_acted),
+                };
+            }
+        };
+        let read = if machine.may_have_sent { connection.read() } else { None };
+        let Some(sent) = read else { return (None, false) };
+        self.received.extend(sent.bytes);
+        let has_ended = sent.has_ended || sent.is_broken;
+        let step = match protocol {
+            ClientProtocol::Http(http) => http.step(&self.call, is_second, &self.received, has_ended),
+            _ => redis_client::reply(&self.call, &self.received).map(HttpStep::Reply),
+        };
+        match step {
+            None => (has_ended.then(closed), false),
+            Some(HttpStep::Reply(reply)) => (Some(reply), false),
+            Some(HttpStep::Request(bytes)) => {
+                self.received.clear();
+                (
+                    kept.send(&bytes, machine).map(|second| self.way = Way::SecondConnection(second)).err(),
+                    true,
+                )
+            }
+        }
+    }
+}

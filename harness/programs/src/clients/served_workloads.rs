@@ -1,0 +1,253 @@
+//! The workloads that servers can run: the call for each operation, and the result for each returned value.
+//!
+//! A value of another shape than its function's has no result. It is never taken for an empty list or an absent key.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use serde_json::Value as Json;
+use squall_checker::kv::{KvOp, KvRet};
+use squall_checker::models::counter::{CounterAction, CounterOp, CounterRet};
+use squall_checker::models::set::{SetAction, SetOp, SetRet};
+use squall_checker::models::{BankAction, BankRet, LogAction, LogOp, LogRet};
+use squall_checker::{Spec, Value};
+use squall_workloads::transactions::{MicroOp, TransactionOp, TransactionRet};
+use squall_workloads::{
+    BankWorkload, CounterWorkload, Flavour, KeyValue, LogWorkload, OpError, SetWorkload, Transactions,
+    Workload,
+};
+
+use crate::clients::calls::{Call, integer, register_value};
+
+/// The names of the workloads, each with the functions that a client must have for it.
+pub(crate) const SERVED_WORKLOADS: [(&str, &[&str]); 7] = [
+    ("register", &["read", "write"]),
+    ("append", &["append", "read_list"]),
+    ("transactions", &["txn"]),
+    ("bank", &["transfer", "read_balances"]),
+    ("set", &["add", "read_set"]),
+    ("counter", &["increment", "read_counter"]),
+    ("log", &["send", "poll"]),
+];
+
+pub(crate) type OpOf<W> = <<W as Workload>::Spec as Spec>::Op;
+
+/// The result of an operation; or the shape that the returned value should have had, in words.
+type Decoded<R> = Result<Result<R, OpError>, &'static str>;
+
+/// A workload whose operations are calls.
+pub(crate) trait ServedWorkload:
+    Workload<Spec: Spec<State: 'static> + 'static> + Clone + Debug + Send
+{
+    /// Returns the call that carries out an operation.
+    fn call(&self, op: &OpOf<Self>) -> Call;
+
+    /// Returns the result of an operation whose call has returned this value.
+    fn decode(&self, op: &OpOf<Self>, value: &Json) -> Decoded<<Self::Spec as Spec>::Ret>;
+}
+
+/// Returns the integers of a list. Null is the empty list.
+fn integers(value: &Json) -> Result<Arc<[Value]>, &'static str> {
+    let items = if value.is_null() { Some(&[][..]) } else { value.as_array().map(Vec::as_slice) };
+    let integers = items.and_then(|items| items.iter().map(|item| integer(item).map(Value::Int)).collect());
+    integers.ok_or("a list of integers")
+}
+
+/// Returns `done` unless the value of a write suggests that it was not made.
+fn acknowledged<R>(value: &Json, done: R) -> Result<R, &'static str> {
+    if *value == false { Err("null; a write without an effect is a failure") } else { Ok(done) }
+}
+
+impl ServedWorkload for KeyValue {
+    fn call(&self, op: &KvOp) -> Call {
+        match op.clone() {
+            KvOp::Get { key } if self.flavour() == Flavour::Append => Call::ReadList(key),
+            KvOp::Get { key } => Call::Read(key),
+            KvOp::Put { key, value } => Call::Write(key, value),
+            KvOp::Cas { key, expected, new } => Call::Cas { key, from: expected, to: new },
+            KvOp::Delete { key } => Call::Delete(key),
+            KvOp::Append { key, value } => Call::Append(key, value),
+        }
+    }
+
+    fn decode(&self, op: &KvOp, value: &Json) -> Decoded<KvRet> {
+        Ok(Ok(match op {
+            KvOp::Get { .. } if self.flavour() == Flavour::Register => {
+                KvRet::Value(register_value(value).ok_or("an integer or null")?)
+            }
+            KvOp::Get { .. } => {
+                let list = integers(value)?;
+                KvRet::Value(if list.is_empty() { Value::Nil } else { Value::List(list) })
+            }
+            KvOp::Cas { .. } if *value == false => KvRet::Mismatch(None),
+            KvOp::Cas { .. } if *value == 0 => return Err("true or false"),
+            _ => acknowledged(value, KvRet::Done)?,
+        }))
+    }
+}
+
+impl ServedWorkload for Transactions {
+    fn call(&self, op: &TransactionOp) -> Call {
+        Call::Txn(Arc::clone(op))
+    }
+
+    fn decode(&self, op: &TransactionOp, value: &Json) -> Decoded<TransactionRet> {
+        const SHAPE: &str = "the steps of the request, with a list of integers in the place of each null";
+        let steps = value.as_array().filter(|steps| steps.len() == op.len()).ok_or(SHAPE)?;
+        let mut lists = Vec::new();
+        for (asked, step) in op.iter().zip(steps) {
+            match (asked, step.as_array().map(Vec::as_slice)) {
+                // Null would be the request itself, sent back unread.
+                (MicroOp::Read { key }, Some([function, named, list]))
+                    if function == "r" && *named == **key && !list.is_null() =>
+                {
+                    lists.push(Value::List(integers(list).map_err(|_| SHAPE)?));
+                }
+                (MicroOp::Append { key, element }, Some([function, named, appended]))
+                    if function == "append" && *named == **key && appended == element => {}
+                _ => return Err(SHAPE),
+            }
+        }
+        Ok(Ok(lists.into()))
+    }
+}
+
+impl ServedWorkload for BankWorkload {
+    fn call(&self, op: &BankAction) -> Call {
+        let accounts = self.keys();
+        let opening_balance = self.spec().total.unwrap_or_default() / i64::from(accounts);
+        match op.clone() {
+            BankAction::Transfer { from, to, amount } => Call::Transfer { from, to, amount, opening_balance },
+            BankAction::Read => Call::ReadBalances { accounts, opening_balance },
+        }
+    }
+
+    fn decode(&self, op: &BankAction, value: &Json) -> Decoded<BankRet> {
+        if *op != BankAction::Read {
+            let is_made = value.as_bool().ok_or("true or false")?;
+            return Ok(is_made
+                .then_some(BankRet::Done)
+                .ok_or(OpError::Refused("the balance is too low".into())));
+        }
+        let balances = value.as_array().filter(|balances| balances.len() == self.keys() as usize);
+        let account = |(account, balance): (i64, &Json)| Some((Value::Int(account), integer(balance)?));
+        let balances = balances.and_then(|balances| (0..).zip(balances).map(account).collect());
+        Ok(Ok(BankRet::Balances(balances.ok_or("a list with one integer for each account")?)))
+    }
+}
+
+impl ServedWorkload for SetWorkload {
+    fn call(&self, op: &SetOp) -> Call {
+        match &op.action {
+            SetAction::Add { element } => Call::Add(Arc::clone(&op.key), element.clone()),
+            SetAction::Read => Call::ReadSet(Arc::clone(&op.key)),
+        }
+    }
+
+    fn decode(&self, op: &SetOp, value: &Json) -> Decoded<SetRet> {
+        match op.action {
+            SetAction::Add { .. } => acknowledged(value, SetRet::Done).map(Ok),
+            SetAction::Read => Ok(Ok(SetRet::Elements(integers(value)?))),
+        }
+    }
+}
+
+impl ServedWorkload for CounterWorkload {
+    fn call(&self, op: &CounterOp) -> Call {
+        match op.action {
+            CounterAction::Add { amount } => Call::Increment(Arc::clone(&op.key), amount),
+            CounterAction::Read => Call::ReadCounter(Arc::clone(&op.key)),
+        }
+    }
+
+    fn decode(&self, op: &CounterOp, value: &Json) -> Decoded<CounterRet> {
+        match op.action {
+            CounterAction::Add { .. } => acknowledged(value, CounterRet::Done).map(Ok),
+            CounterAction::Read if value.is_null() => Ok(Ok(CounterRet::Sum(0))),
+            CounterAction::Read => Ok(Ok(CounterRet::Sum(integer(value).ok_or("an integer or null")?))),
+        }
+    }
+}
+
+impl ServedWorkload for LogWorkload {
+    fn call(&self, op: &LogOp) -> Call {
+        let key = Arc::clone(&op.key);
+        match &op.action {
+            LogAction::Send { value } => Call::Send(key, value.clone()),
+            LogAction::Poll { from } => Call::Poll(key, *from),
+            // Squall keeps the positions. The poll only shows that the server answers.
+            LogAction::Assign => Call::Poll(key, 0),
+        }
+    }
+
+    fn decode(&self, op: &LogOp, value: &Json) -> Decoded<LogRet> {
+        Ok(Ok(match op.action {
+            LogAction::Send { .. } => {
+                let offset = integer(value).and_then(|offset| offset.try_into().ok());
+                LogRet::Offset(offset.ok_or("the offset of the record, from 0")?)
+            }
+            LogAction::Poll { .. } => LogRet::Records(integers(value)?),
+            LogAction::Assign => LogRet::Done,
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use squall_workloads::{append, bank, counter, log, register, set, transactions};
+
+    use super::*;
+
+    /// Checks that the first values have a result and the others have none.
+    fn assert_shapes<W: ServedWorkload>(workload: &W, op: &OpOf<W>, right: &Json, wrong: &Json) {
+        for (values, is_right) in [(right, true), (wrong, false)] {
+            for value in values.as_array().expect("a list of cases") {
+                assert_eq!(workload.decode(op, value).is_ok(), is_right, "{op:?}: {value}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_value_of_another_shape_has_no_result() {
+        let key: Arc<str> = "x".into();
+        let get = KvOp::Get { key: key.clone() };
+        assert_shapes(&register(1), &get, &json!([7, "7", null, "junk"]), &json!([[7], {}, true, 7.5]));
+        let (lists, no_lists) =
+            (json!([[], null, [1, "2"]]), json!([7, "", "1,2", [[1]], [null], {}, false]));
+        assert_shapes(&append(1), &get, &lists, &no_lists);
+        assert_shapes(&set(1), &SetOp::new("x", SetAction::Read), &lists, &no_lists);
+        assert_shapes(&log(1), &LogOp::new("x", LogAction::Poll { from: 0 }), &lists, &no_lists);
+        let send = LogOp::new("x", LogAction::Send { value: 1.into() });
+        assert_shapes(&log(1), &send, &json!([0, "3"]), &json!([null, -1, [0, 1]]));
+        let sum = CounterOp::new("x", CounterAction::Read);
+        assert_shapes(&counter(1), &sum, &json!([null, 3, "3"]), &json!([[3], "", 3.5]));
+        let put = KvOp::Put { key: key.clone(), value: 1.into() };
+        assert_shapes(&register(1), &put, &json!([null, 1, "OK"]), &json!([false]));
+        assert_shapes(
+            &bank(2, 5),
+            &BankAction::Read,
+            &json!([[4, 6]]),
+            &json!([null, [10], [[0, 4], [1, 6]]]),
+        );
+        let transfer = BankAction::Transfer { from: 0.into(), to: 1.into(), amount: 1 };
+        assert_shapes(&bank(2, 5), &transfer, &json!([true, false]), &json!([null, 0, 1]));
+        let txn = [MicroOp::Append { key: key.clone(), element: 1 }, MicroOp::Read { key }].into();
+        let wrong = json!([
+            [["append", "x", 1], ["r", "x", null]],
+            [["append", "x", 1], ["r", "y", [1]]],
+            [["append", "x", 2], ["r", "x", [1]]],
+            [["r", "x", [1]]],
+            [null, [1]],
+        ]);
+        assert_shapes(&transactions(1), &txn, &json!([[["append", "x", 1], ["r", "x", [1]]]]), &wrong);
+    }
+
+    #[test]
+    fn false_means_that_the_condition_did_not_hold() {
+        let cas = KvOp::Cas { key: "x".into(), expected: 1.into(), new: 2.into() };
+        assert_eq!(register(1).decode(&cas, &json!(false)), Ok(Ok(KvRet::Mismatch(None))));
+        assert_eq!(register(1).decode(&cas, &json!(null)), Ok(Ok(KvRet::Done)));
+        assert!(register(1).decode(&cas, &json!(0)).is_err());
+    }
+}

@@ -1,0 +1,9 @@
+//! The file that describes a cluster of servers, table by table.
+
+pub(crate) mod cluster_file;
+pub(crate) mod disk_keys;
+pub(crate) mod leader;
+pub(crate) mod life_cycle;
+pub(crate) mod operator;
+pub(crate) mod placeholders;
+pub(crate) mod ports;

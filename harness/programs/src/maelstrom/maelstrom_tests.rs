@@ -1,0 +1,92 @@
+//! Runs a test of Maelstrom on a cluster of programs.
+
+use std::sync::{Arc, Mutex};
+
+use squall_engine::driven::driven;
+use squall_engine::released_run_functions;
+use squall_engine::sim::MessageCounts;
+use squall_engine::trial::{RunContext, RunResult, RunSpec, Simulator, SystemUnderTest};
+use squall_workloads::maelstrom::MaelstromStep;
+use squall_workloads::{Decide, MaelstromTest};
+
+use crate::maelstrom::node::{Names, NodeRun, ProgramNode};
+use crate::running::hardware::Hardware;
+use crate::running::program_run::ProgramRun;
+use crate::{MaelstromSystem, program_context};
+
+/// A cluster of programs under a [`MaelstromTest`]. [`MaelstromSystem::for_tests`] creates it.
+#[derive(Clone, Debug)]
+pub struct MaelstromTestSystem(MaelstromSystem);
+
+impl MaelstromSystem {
+    /// Returns this cluster as the system of a [`MaelstromTest`].
+    pub fn for_tests(self) -> MaelstromTestSystem {
+        MaelstromTestSystem(self)
+    }
+
+    pub(crate) fn run_test(
+        &self,
+        test: &MaelstromTest,
+        plan: &RunSpec<MaelstromStep>,
+        context: &RunContext,
+    ) -> RunResult {
+        let folder = tempfile::Builder::new().prefix("squall-nodes-").tempdir();
+        let folder = folder
+            .unwrap_or_else(|error| panic!("the nodes have no directory for their assertions: {error}"));
+        let pace = test.pace();
+        let names = Names { first: pace.map_or(1, |pace| pace.first_node), nodes: plan.config.nodes.into() };
+        let programs = ProgramRun::new(self.is_in_real_time, context);
+        let run = Arc::new(NodeRun {
+            test: test.clone(),
+            command: (*self.command).clone(),
+            hardware: Hardware::new(&programs, plan, context.options, None),
+            programs,
+            names,
+            clients: plan.config.clients,
+            decide: Decide::new(plan.key),
+            folder: folder.path().to_owned(),
+            shared: Mutex::default(),
+        });
+        let of_nodes = Arc::clone(&run);
+        let system = driven(plan.config.nodes, move |boot| ProgramNode::new(&boot, &of_nodes));
+        let system = system.server_latency(pace.map(|pace| pace.latency)).with_machines(run.hardware.clone());
+        let mut outcome =
+            system.run_spec(test, &names.to_world(plan), &program_context(context, self.is_in_real_time));
+        names.rename(&mut outcome);
+        let transits = std::mem::take(&mut run.shared().transits).into_iter();
+        outcome
+            .messages
+            .extend(transits.map(|(kind, sent)| (kind, MessageCounts { sent, ..Default::default() })));
+
+        run.programs.complete(outcome)
+    }
+}
+
+impl SystemUnderTest<MaelstromTest> for MaelstromTestSystem {
+    fn mode(&self) -> String {
+        self.0.mode()
+    }
+
+    fn nodes(&self) -> u32 {
+        self.0.nodes
+    }
+
+    fn can_have(&self, nodes: u32) -> bool {
+        self.0.can_have(nodes)
+    }
+
+    released_run_functions!(MaelstromTest);
+
+    fn run_spec(
+        &self,
+        test: &MaelstromTest,
+        plan: &RunSpec<MaelstromStep>,
+        context: &RunContext,
+    ) -> RunResult {
+        self.0.run_test(test, plan, context)
+    }
+
+    fn default_simulator(&self) -> Simulator {
+        self.0.default_simulator()
+    }
+}

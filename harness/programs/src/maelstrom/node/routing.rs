@@ -1,0 +1,223 @@
+//! The way of the lines that a program writes: to nodes, to services and to clients.
+//!
+//! As in Maelstrom, the sender that a message names need only exist, and any node may answer a client. So a node can forward a
+//! request to its leader, or to a service, under the name of the client.
+
+use std::time::Duration;
+
+use serde_json::{Value as Json, json};
+use squall_engine::driven::Blame;
+use squall_engine::driven::Io;
+use squall_workloads::decide::Draw;
+use squall_workloads::{MaelstromWorkload, OpError};
+
+use super::shared::OpenRequest;
+use super::{LOGGED_LINE_MAX, Line, PREPARING_CLIENT, ProgramNode, Stage, cut, shortened};
+use crate::maelstrom::messages::{kind, result};
+use crate::maelstrom::services::Services;
+use crate::running::assertions::is_library_output;
+
+/// The time of a message to a service, or from one, in milliseconds, unless the user has set the latency.
+const SERVICE_MS: std::ops::RangeInclusive<u64> = 1..=3;
+
+/// A message between a node and a service, or of a node to itself.
+#[derive(Debug)]
+pub(super) enum Transit {
+    /// It arrives at the node.
+    ToNode(String),
+    /// It arrives at a service. The random numbers decide about the answer.
+    ToService { service: String, source: String, body: Json, draw: Draw },
+}
+
+impl ProgramNode {
+    /// Handles a line that the program has written to its standard output.
+    pub(super) fn handle_line(&mut self, line: &str, io: &mut Io<Self>) {
+        if is_library_output(line) {
+            return;
+        }
+        let Ok(message @ Json::Object(_)) = serde_json::from_str(line) else {
+            let text = format!(
+                "wrote a line to its standard output that is no message: {}; write logs to standard error",
+                shortened(line)
+            );
+            return self.fail("output", text, io);
+        };
+        let (Some(source), Some(target), body @ Json::Object(_)) =
+            (message["src"].as_str(), message["dest"].as_str(), &message["body"])
+        else {
+            let name = ["src", "dest"].into_iter().find(|name| !message[name].is_string());
+            let (name, expected) = name.map_or(("body", "an object"), |name| (name, "a name such as \"n1\""));
+            let text = format!("wrote a message whose field `{name}` is not {expected}: {}", shortened(line));
+            return self.fail("output", text, io);
+        };
+        if self.pace().is_some_and(|pace| pace.logs_sent) {
+            io.event("log", cut(&format!("sends {line}"), LOGGED_LINE_MAX));
+        }
+        if let Some(text) = self.run.count_message() {
+            return match self.pace() {
+                // The user has chosen the rate and the topology, so many messages are no mistake of the program.
+                Some(_) => self.fail_for(Blame::Bound, "storm", text + "; lower --rate or --time-limit", io),
+                None => self.fail("storm", text, io),
+            };
+        }
+        if !self.exists(target) {
+            let text = format!(
+                "sent a message to {target:?}, which does not exist{}",
+                self.run.names.advice(target)
+            );
+            return self.fail("destination", text, io);
+        }
+        // Some libraries answer `init` before they have noted their name.
+        let is_init_ok = matches!(self.stage, Stage::Initializing(_)) && body["type"] == "init_ok";
+        if !self.exists(source) && (self.pace().is_some() || !is_init_ok) {
+            let text = format!(
+                "sent a message whose field `src` is {source:?}, which does not exist: {}",
+                shortened(line)
+            );
+            return self.fail("source", text, io);
+        }
+        let line = if message.get("id").is_some() { line.to_owned() } else { self.run.with_id(line) };
+        self.route(source, target, body, &line, io);
+    }
+
+    /// Returns true if a node, a service or a client has this name.
+    fn exists(&self, name: &str) -> bool {
+        self.run.names.number(name).is_some()
+            || Services::has(name)
+            || name == PREPARING_CLIENT
+            || self.shared().requests.contains_key(name)
+    }
+
+    /// Sends a message on its way to a target that exists.
+    fn route(&mut self, source: &str, target: &str, body: &Json, line: &str, io: &mut Io<Self>) {
+        match self.run.names.number(target) {
+            Some(node) if node == self.number => {
+                self.run.count_transit("to itself");
+                let mut draw = self.draw();
+                self.send_after(self.latency_ms(&mut draw), Transit::ToNode(line.to_owned()));
+            }
+            Some(node) => {
+                io.send(node, Line { text: line.into(), kind: kind(&self.run.test, body) });
+                if self.stage != Stage::Ready && !self.run.test.is_first_revision() {
+                    self.has_asked_nodes = true;
+                    self.release();
+                }
+            }
+            None if Services::has(target) => {
+                self.run.count_transit(target);
+                let mut draw = self.draw();
+                let latency_ms = self.latency_ms(&mut draw);
+                let (service, source, body) = (target.to_owned(), source.to_owned(), body.clone());
+                self.send_after(latency_ms, Transit::ToService { service, source, body, draw });
+            }
+            None if target == PREPARING_CLIENT => self.handle_preparation(body, io),
+            None => self.handle_answer(target, body, io),
+        }
+    }
+
+    /// Handles the answer to `init` or `topology`.
+    fn handle_preparation(&mut self, body: &Json, io: &mut Io<Self>) {
+        let request = match self.stage {
+            Stage::Initializing(_) => "init",
+            Stage::Connecting(_) => "topology",
+            _ => return,
+        };
+        if request == "topology" && body["type"] == "init_ok" {
+            return;
+        }
+        if body["type"] != format!("{request}_ok") {
+            let shown = shortened(&body.to_string());
+            return self.fail(
+                "init",
+                format!("answered `{request}` with {shown}: the field `type` must be \"{request}_ok\""),
+                io,
+            );
+        }
+        if self.pace().is_some() && body["in_reply_to"] != self.last_id {
+            let shown = shortened(&body.to_string());
+            let text = format!(
+                "answered `{request}` with {shown}: the field `in_reply_to` must be {}",
+                self.last_id
+            );
+            return self.fail("init", text, io);
+        }
+        self.shared().initialized.insert(self.number);
+        if request == "init" && self.run.test.workload() == MaelstromWorkload::Broadcast {
+            self.stage = Stage::Initialized;
+        } else {
+            self.stage = Stage::Ready;
+            self.shared().ready.insert(self.number);
+            self.release();
+        }
+    }
+
+    /// Handles the answer to a request of a client.
+    fn handle_answer(&mut self, client: &str, body: &Json, io: &mut Io<Self>) {
+        let shown = || shortened(&body.to_string());
+        let Some(message_id) = body["in_reply_to"].as_u64() else {
+            let text = "sent a client a message without `in_reply_to`, which says what it answers";
+            return self.fail("answer", format!("{text}: {}", shown()), io);
+        };
+        // Nodes may answer twice, or after the client has given up.
+        let open = self.shared().requests.get_mut(client).and_then(|requests| requests.remove(&message_id));
+        let Some(OpenRequest { id, node, op, body: request }) = open else { return };
+        let result = result(&self.run.test, &op, &request, body).unwrap_or_else(|mistake| {
+            self.fail("answer", format!("answered {op} with {}: {mistake}", shown()), io);
+            Err(OpError::Indeterminate("the answer makes no sense".into()))
+        });
+        if node == self.number {
+            io.reply(id, result)
+        } else {
+            io.reply_for_other(id, self.run.clients, result)
+        }
+    }
+
+    /// Returns the random numbers for a message that is sent now. They do not depend on earlier messages, so that a smaller plan
+    /// decides as before.
+    fn draw(&mut self) -> Draw {
+        let now_ms = u64::try_from(self.now.steady.as_millis()).expect("a time of this century");
+        self.drawn = if self.drawn.0 == now_ms { (now_ms, self.drawn.1 + 1) } else { (now_ms, 0) };
+        self.run.decide.at("maelstrom.service", &[self.number, now_ms, self.drawn.1])
+    }
+
+    fn latency_ms(&self, draw: &mut Draw) -> u64 {
+        match self.pace() {
+            Some(pace) => pace.latency.draw_ms(draw),
+            None => draw.range(SERVICE_MS),
+        }
+    }
+
+    fn send_after(&mut self, latency_ms: u64, transit: Transit) {
+        self.transits_begun += 1;
+        let at = self.now.steady + Duration::from_millis(latency_ms);
+        self.transits.insert((at, self.transits_begun), transit);
+    }
+
+    /// Delivers a message whose time has come. The program gets those of services even before it has answered `init`.
+    pub(super) fn arrive(&mut self, transit: Transit, io: &mut Io<Self>) {
+        let (service, source, body, mut draw) = match transit {
+            Transit::ToNode(line) => return self.write(&line),
+            Transit::ToService { service, source, body, draw } => (service, source, body, draw),
+        };
+        let mut answer = self.shared().services.handle(&service, &source, &body, &mut draw);
+        io.note(format!("asks {service}: {} → {}", in_words(&body), in_words(&answer)));
+        answer["in_reply_to"] = body["msg_id"].clone();
+        if self.run.test.is_first_revision() {
+            answer["msg_id"] = json!(self.next_id());
+        }
+        let line = self.run.line(&service, &source, &answer);
+        if source == self.name() {
+            self.run.count_transit(&service);
+            self.send_after(self.latency_ms(&mut draw), Transit::ToNode(line));
+        } else if !Services::has(&source) {
+            self.route(&service, &source, &answer, &line, io);
+        }
+    }
+}
+
+/// Describes the body of a message to or from a service: `cas key "sum" from 3 to 5`.
+fn in_words(body: &Json) -> String {
+    let field = |name: &&str| Some(format!(" {name} {}", body.get(name)?));
+    let fields: String = ["key", "value", "from", "to", "ts", "text"].iter().filter_map(field).collect();
+    shortened(&format!("{}{fields}", body["type"].as_str().unwrap_or("?")))
+}

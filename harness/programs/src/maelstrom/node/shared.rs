@@ -1,0 +1,109 @@
+//! What the nodes of a run share: the test, the services, and the requests that wait for an answer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use serde_json::{Value as Json, json};
+use squall_conductor::Command;
+use squall_engine::driven::RequestId;
+use squall_workloads::maelstrom::MaelstromOp;
+use squall_workloads::{Decide, MaelstromTest};
+
+use super::Names;
+use crate::maelstrom::services::Services;
+use crate::running::hardware::Hardware;
+use crate::running::program_run::ProgramRun;
+
+/// The number of messages at which a run ends. At Maelstrom's pace, the user chooses how many there are.
+const MESSAGES_MAX: u64 = 500_000;
+const PACED_MESSAGES_MAX: u64 = 5_000_000;
+
+/// A run of programs that speak Maelstrom's protocol.
+#[derive(Debug)]
+pub(crate) struct NodeRun {
+    pub(crate) test: MaelstromTest,
+    pub(crate) command: Command,
+    pub(crate) programs: Arc<ProgramRun>,
+    pub(crate) hardware: Arc<Hardware>,
+    pub(crate) names: Names,
+    pub(crate) clients: u32,
+    pub(crate) decide: Decide,
+    /// The directory in which the programs write their assertions, in real time.
+    pub(crate) folder: PathBuf,
+    pub(crate) shared: Mutex<Shared>,
+}
+
+/// The state that the nodes of a run change.
+#[derive(Debug, Default)]
+pub(crate) struct Shared {
+    pub(super) services: Services,
+    /// The nodes that have answered `init`, and those that take requests.
+    pub(super) initialized: BTreeSet<u64>,
+    pub(super) ready: BTreeSet<u64>,
+    /// The requests without an answer, by the name of each client so far and the id of the message.
+    pub(super) requests: BTreeMap<String, BTreeMap<u64, OpenRequest>>,
+    /// The number of messages that the simulated network does not carry, by the name of their service.
+    pub(crate) transits: BTreeMap<String, u64>,
+    messages: u64,
+    last_id: u64,
+}
+
+/// A request without an answer.
+#[derive(Debug)]
+pub(super) struct OpenRequest {
+    pub(super) id: RequestId,
+    /// The node that has received it.
+    pub(super) node: u64,
+    pub(super) op: MaelstromOp,
+    pub(super) body: Json,
+}
+
+impl NodeRun {
+    pub(crate) fn shared(&self) -> MutexGuard<'_, Shared> {
+        self.shared.lock().expect("no panic while the nodes use it")
+    }
+
+    /// Returns the line of a message.
+    pub(super) fn line(&self, source: &str, target: &str, body: &Json) -> String {
+        self.with_id(&json!({"src": source, "dest": target, "body": body}).to_string())
+    }
+
+    /// Adds the field `id` to the line of a message, as Maelstrom does, if the test has its pace. The other bytes stay.
+    pub(super) fn with_id(&self, line: &str) -> String {
+        if self.test.pace().is_none() {
+            return line.to_owned();
+        }
+        let mut shared = self.shared();
+        shared.last_id += 1;
+        line.replacen('{', &format!("{{\"id\":{},", shared.last_id), 1)
+    }
+
+    /// Counts a message of a program. Returns a sentence if it is the last that a run may have.
+    pub(super) fn count_message(&self) -> Option<String> {
+        let mut shared = self.shared();
+        shared.messages += 1;
+        let limit = if self.test.pace().is_some() { PACED_MESSAGES_MAX } else { MESSAGES_MAX };
+        (shared.messages == limit)
+            .then(|| format!("sent the {limit}th message of the run: the nodes flood the network"))
+    }
+
+    /// Counts a message that the simulated network does not carry.
+    pub(super) fn count_transit(&self, kind: &str) {
+        *self.shared().transits.entry(kind.to_owned()).or_default() += 1;
+    }
+
+    /// Returns the neighbours of every node, as the message `topology` has them.
+    pub(super) fn topology(&self) -> Json {
+        let (names, pace) = (self.names.all(), self.test.pace());
+        let neighbours = |place| -> Json {
+            let mut places =
+                pace.map(|pace| pace.topology).unwrap_or_default().neighbours(place, names.len());
+            if pace.is_none() {
+                places.sort_unstable();
+            }
+            places.into_iter().map(|place| names[place].as_str()).collect()
+        };
+        names.iter().enumerate().map(|(place, name)| (name.clone(), neighbours(place))).collect()
+    }
+}

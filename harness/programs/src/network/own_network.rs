@@ -1,0 +1,145 @@
+//! The network of a node whose machines have addresses of their own. No packet leaves a machine but through its [wire](Wire).
+
+use std::io;
+use std::net::{IpAddr, SocketAddrV4};
+use std::sync::Arc;
+use std::time::Duration;
+
+use squall_conductor::Routes;
+
+use crate::cluster::ports::{Ports, Target, client_address, server_address};
+use crate::network::connection::Connection;
+use crate::network::packets::Datagram;
+use crate::network::wire::{Departure, Wire};
+use crate::network::{Launch, Network, Outgoing, Side};
+use crate::running::node_program::NodeProgram;
+use crate::servers::server_run::ServerRun;
+
+/// The ports from which Squall's own clients connect. They lie below those that programs get.
+const SOURCES: std::ops::Range<u16> = 10_000..30_000;
+
+#[derive(Debug)]
+pub(crate) struct OwnNetwork {
+    run: Arc<ServerRun>,
+    node: u32,
+    server: Wire,
+    /// The wire of the clients' machine, from the start of its first program, and its routes.
+    clients: Option<Wire>,
+    client_routes: Routes,
+    /// The port from which a client of Squall has connected last.
+    source: u16,
+}
+
+impl OwnNetwork {
+    pub(crate) fn new(run: &Arc<ServerRun>, node: u32) -> Result<Self, String> {
+        let server = Wire::new(server_address(node));
+        Ok(Self {
+            run: Arc::clone(run),
+            node,
+            server: server.map_err(|error| run.programs.gaps.note_launch(node.into(), &error))?,
+            clients: None,
+            client_routes: Routes::default(),
+            source: SOURCES.start,
+        })
+    }
+
+    fn wires(&self) -> impl Iterator<Item = &Wire> {
+        [&self.server].into_iter().chain(&self.clients)
+    }
+
+    /// Returns the wire of this node's machine with an address, or with the group that the address stands for.
+    fn wire_to(&self, address: IpAddr) -> Option<&Wire> {
+        if address == client_address(self.node) { self.clients.as_ref() } else { Some(&self.server) }
+    }
+
+    /// Returns the nodes that a packet to an address reaches.
+    fn nodes_at(&self, address: IpAddr) -> Vec<u32> {
+        let is_group = matches!(address, IpAddr::V4(address) if address.is_multicast() || address.octets()[2..] == [255; 2]);
+        let is_reached = |node: &u32| {
+            address == server_address(*node)
+                || address == client_address(*node)
+                || is_group && *node != self.node
+        };
+        let nodes: Vec<_> = (1..=self.run.cluster.machines()).filter(is_reached).collect();
+        if nodes.is_empty() && !is_group {
+            let text =
+                format!("n{} has tried to reach {address}, which is no machine of the cluster", self.node);
+            self.run.programs.gaps.remark(text);
+        }
+        nodes
+    }
+}
+
+impl Network for OwnNetwork {
+    fn ports(&self) -> &Ports {
+        &self.run.ports
+    }
+
+    fn start(&mut self, side: Side, program: &mut NodeProgram, launch: &Launch<'_>) -> Result<(), String> {
+        if side == Side::Clients && self.clients.is_none() {
+            let wire = Wire::new(client_address(self.node));
+            self.clients =
+                Some(wire.map_err(|error| self.run.programs.gaps.note_launch(self.node.into(), &error))?);
+        }
+        let (card, routes) = match (side, &self.clients) {
+            (Side::Clients, Some(wire)) => (wire.card(), &self.client_routes),
+            _ => (self.server.card(), self.run.routes(self.node)),
+        };
+        card.enter(|| launch(program))?;
+        program
+            .simulated()
+            .expect("only simulated time has addresses")
+            .join_own_network(routes, self.node, &card);
+        Ok(())
+    }
+
+    fn note_turn(&mut self, side: Side, _program: &mut NodeProgram, now: Duration) {
+        self.clients.as_ref().filter(|_| side == Side::Clients).unwrap_or(&self.server).listen(now);
+    }
+
+    fn take_outgoing(&mut self) -> Vec<Outgoing> {
+        let mut outgoing = Vec::new();
+        for departure in self.wires().flat_map(Wire::take_departures) {
+            match departure {
+                Departure::Connection(from, to, stream) => {
+                    let node = self.nodes_at((*to.ip()).into()).pop();
+                    outgoing.extend(
+                        node.map(|node| Outgoing::Connection(node, Target::Between(from, to), stream.into())),
+                    );
+                }
+                Departure::Datagram(datagram) => {
+                    let nodes = self.nodes_at(datagram.to.ip()).into_iter();
+                    outgoing.extend(nodes.map(|node| Outgoing::Datagram(node, datagram.clone())));
+                }
+                Departure::Lost(words) => self.run.programs.gaps.note(format!("n{} {words}", self.node)),
+            }
+        }
+        outgoing
+    }
+
+    fn take_has_delivered(&mut self) -> bool {
+        self.wires().filter(|wire| wire.take_has_delivered()).count() > 0
+    }
+
+    fn deliver(&mut self, datagram: &Datagram) {
+        self.wire_to(datagram.to.ip()).into_iter().for_each(|wire| wire.deliver(datagram));
+    }
+
+    fn connect(&mut self, target: Target) -> io::Result<Connection> {
+        let (from, to) = match target {
+            Target::Between(from, to) => (from, to),
+            Target::Port(kind) => {
+                let to = SocketAddrV4::new(server_address(self.node), self.run.ports.of(self.node, kind));
+                let ports = (self.source + 1..SOURCES.end).chain(SOURCES);
+                let mut sources = ports.map(|port| SocketAddrV4::new(client_address(self.node), port));
+                let from = sources.find(|from| !self.server.has_connection(*from, to));
+                let from = from.ok_or(io::ErrorKind::AddrInUse)?;
+                self.source = from.port();
+                (from, to)
+            }
+            Target::Address(_) => unreachable!("only nodes that share a network send this"),
+        };
+        let wire = self.wire_to((*to.ip()).into()).ok_or(io::ErrorKind::ConnectionRefused)?;
+        Ok(wire.connect(from, to)?.into())
+    }
+}

@@ -1,0 +1,153 @@
+//! The network of a node that shares the loopback interface with all others.
+//!
+//! When a program connects to another server, the connection ends here. In simulated time, the conductor leads it to one listener. In
+//! real time, there is a listener for each port of the others, and the programs get these ports.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::time::Duration;
+
+use squall_conductor::{Routes, Traffic, isolate_network, widen};
+
+use crate::cluster::ports::{PortKind, Ports, Target};
+use crate::network::connection::{Connection, relay};
+use crate::network::packets::Datagram;
+use crate::network::{Launch, Network, Outgoing, Side};
+use crate::running::node_program::NodeProgram;
+use crate::servers::server_run::ServerRun;
+
+/// The first port of the listeners for redirected connections, one for each node.
+const LISTENERS: u16 = 23_000;
+/// The first port from which connections come to a server, and the number of these ports for each node. All lie below those that
+/// the kernel chooses for the connections that programs open.
+const SOURCES: u16 = 10_000;
+const SOURCES_PER_NODE: u16 = 1_000;
+
+#[derive(Debug)]
+pub(crate) struct SharedNetwork {
+    run: Arc<ServerRun>,
+    node: u32,
+    ports: Ports,
+    /// The listeners for connections to others. In real time, each is for one port.
+    listeners: Vec<(TcpListener, Option<(u32, PortKind)>)>,
+    outgoing: Vec<Outgoing>,
+    /// The number of connections that were opened to the server.
+    sources: u16,
+}
+
+impl SharedNetwork {
+    /// Opens the listeners for connections to other servers.
+    pub(crate) fn new(run: &Arc<ServerRun>, node: u32) -> io::Result<Self> {
+        let (ports, listeners, outgoing) = (run.ports.clone(), Vec::new(), Vec::new());
+        let mut network = Self { run: Arc::clone(run), node, ports, listeners, outgoing, sources: 0 };
+        let listen = |listener: TcpListener| {
+            listener.set_nonblocking(true)?;
+            widen(&listener);
+            io::Result::Ok(listener)
+        };
+        if !run.is_in_real_time() {
+            isolate_network().map_err(io::Error::other)?;
+            network.listeners.push((listen(relay(network.listener_port())?)?, None));
+        } else if !run.cluster.is_direct {
+            for (place, _) in run.ports.of_others(node) {
+                let listener = listen(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?)?;
+                network.ports.replace(place, listener.local_addr()?.port());
+                network.listeners.push((listener, Some(place)));
+            }
+        }
+        Ok(network)
+    }
+
+    fn listener_port(&self) -> u16 {
+        LISTENERS + u16::try_from(self.node).expect("few nodes")
+    }
+
+    /// Opens a connection from a port that no other connection has.
+    fn open(&mut self, to: SocketAddr) -> io::Result<Connection> {
+        if self.run.is_in_real_time() {
+            return Connection::open(to, 0);
+        }
+        let node = u16::try_from(self.node).expect("few nodes");
+        let mut source = || {
+            self.sources = (self.sources + 1) % SOURCES_PER_NODE;
+            SOURCES + node * SOURCES_PER_NODE + self.sources
+        };
+        // A connection that has lasted for long may still have a port.
+        let is_taken = |result: &io::Result<_>| {
+            result.as_ref().is_err_and(|error: &io::Error| error.kind() == io::ErrorKind::AddrInUse)
+        };
+        let mut opened = (0..SOURCES_PER_NODE).map(|_| Connection::open(to, source()));
+        opened.find(|result| !is_taken(result)).unwrap_or_else(|| Err(io::ErrorKind::AddrInUse.into()))
+    }
+}
+
+impl Network for SharedNetwork {
+    fn ports(&self) -> &Ports {
+        &self.ports
+    }
+
+    fn start(&mut self, _side: Side, program: &mut NodeProgram, launch: &Launch<'_>) -> Result<(), String> {
+        launch(program)?;
+        if let Some(program) = program.simulated() {
+            program.join_network(self.run.routes(self.node), self.node, self.listener_port());
+        }
+        Ok(())
+    }
+
+    fn note_turn(&mut self, _side: Side, program: &mut NodeProgram, _now: Duration) {
+        let connection =
+            |accepted: io::Result<(TcpStream, _)>| accepted.and_then(|(socket, _)| Connection::new(socket));
+        if let Some(program) = program.simulated() {
+            for traffic in program.take_traffic() {
+                self.outgoing.extend(match traffic {
+                    // Without a connection, the program has given up already.
+                    Traffic::Connection { node, to } => {
+                        connection(self.listeners[0].0.accept()).ok().map(|connection| {
+                            Outgoing::Connection(node, self.ports.target(node, to), connection)
+                        })
+                    }
+                    Traffic::Datagram { node, from, to, bytes } => Some(Outgoing::Datagram(
+                        node,
+                        Datagram { from, to, bytes: bytes.into(), is_icmp: false },
+                    )),
+                });
+            }
+            return;
+        }
+        for (listener, to) in &self.listeners {
+            let (node, kind) = to.expect("in real time, each listener is for one port");
+            let accepted = std::iter::from_fn(|| connection(listener.accept()).ok());
+            self.outgoing.extend(
+                accepted.map(|connection| Outgoing::Connection(node, Target::Port(kind), connection)),
+            );
+        }
+    }
+
+    fn take_outgoing(&mut self) -> Vec<Outgoing> {
+        std::mem::take(&mut self.outgoing)
+    }
+
+    fn deliver(&mut self, Datagram { from, to, bytes, .. }: &Datagram) {
+        if let Err(error) = Routes::deliver(*from, *to, bytes) {
+            let text = format!(
+                "UDP to n{} was not delivered: {error}; Squall needs the capability NET_RAW",
+                self.node
+            );
+            self.run.programs.gaps.note(text);
+        }
+    }
+
+    fn connect(&mut self, target: Target) -> io::Result<Connection> {
+        let usual = |port| (Ipv4Addr::LOCALHOST, port).into();
+        match target {
+            Target::Port(kind) => self.open(usual(self.run.ports.of(self.node, kind))),
+            // The sender was not refused, so it does not try IPv4 by itself.
+            Target::Address(address) if address.is_ipv6() => {
+                self.open(address).or_else(|_| self.open(usual(address.port())))
+            }
+            Target::Address(address) => self.open(address),
+            Target::Between(..) => unreachable!("only nodes with addresses of their own send this"),
+        }
+    }
+}

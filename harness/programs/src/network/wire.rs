@@ -1,0 +1,390 @@
+//! The cable of a machine that has an address of its own. It turns the machine's packets into connections and datagrams, and back.
+//!
+//! Squall is the TCP peer of every connection here, in the name of the machine at the other end. It confirms bytes at once and loses
+//! no packet, so the timers of the kernel, which run in real time, have nothing to do. Only the first packet of a connection waits:
+//! `connect` returns when the other machine has accepted.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::rc::Rc;
+use std::time::Duration;
+
+use smoltcp::iface::{Config, Interface, SocketHandle, SocketSet};
+use smoltcp::phy::{Checksum, Device, DeviceCapabilities, Medium, RxToken, TxToken};
+use smoltcp::socket::tcp::{RecvError, Socket, SocketBuffer, State};
+use smoltcp::time::Instant;
+use smoltcp::wire::{HardwareAddress, IpCidr};
+use squall_conductor::{LaunchError, NetworkCard};
+
+use crate::network::packets::{Datagram, PACKET_BYTES_MAX, Packet};
+
+/// The bytes that are under way on a connection, in each direction.
+const WINDOW_BYTES: usize = 65_535;
+/// The address of the cable's own stack, which no machine sees.
+const ROUTER: Ipv4Addr = Ipv4Addr::new(10, 0, 255, 254);
+
+/// The addresses of a connection: that on the machine, and that of the other end.
+type Pair = (SocketAddrV4, SocketAddrV4);
+
+/// Something that a machine has begun to send.
+#[derive(Debug)]
+pub(crate) enum Departure {
+    /// A connection from an address to another one. It waits to be accepted, and is refused when it is dropped before.
+    Connection(SocketAddrV4, SocketAddrV4, WireStream),
+    Datagram(Datagram),
+    /// Something that the cable cannot carry, in words that follow the name of a node.
+    Lost(String),
+}
+
+/// The cable of a machine.
+#[derive(Debug)]
+pub(crate) struct Wire(Rc<RefCell<Stack>>);
+
+struct Stack {
+    card: NetworkCard,
+    interface: Interface,
+    sockets: SocketSet<'static>,
+    queues: Queues,
+    now: Instant,
+    /// The connections, each with a number that an earlier one with the same addresses did not have.
+    ends: BTreeMap<Pair, (u64, End)>,
+    opened: u64,
+    /// The sequence number of the last request with each pair of addresses.
+    requests: BTreeMap<Pair, i32>,
+    new_connections: Vec<(Pair, u64)>,
+    departures: Vec<Departure>,
+    has_delivered: bool,
+}
+
+impl fmt::Debug for Stack {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Stack").field("ends", &self.ends).finish_non_exhaustive()
+    }
+}
+
+/// Squall's end of a connection.
+#[derive(Debug)]
+enum End {
+    /// The machine has asked for the connection, by this packet.
+    Requested(Vec<u8>),
+    Open(SocketHandle),
+}
+
+impl Wire {
+    /// Creates the network of a machine with this address.
+    pub(crate) fn new(address: Ipv4Addr) -> Result<Self, LaunchError> {
+        let mut queues = Queues::default();
+        let mut interface = Interface::new(Config::new(HardwareAddress::Ip), &mut queues, Instant::ZERO);
+        interface
+            .update_ip_addrs(|own| own.push(IpCidr::new(ROUTER.into(), 0)).expect("room for an address"));
+        interface.routes_mut().add_default_ipv4_route(ROUTER).expect("room for a route");
+        interface.set_any_ip(true);
+        Ok(Self(Rc::new(RefCell::new(Stack {
+            card: NetworkCard::new(address)?,
+            interface,
+            sockets: SocketSet::new(Vec::new()),
+            queues,
+            now: Instant::ZERO,
+            ends: BTreeMap::new(),
+            opened: 0,
+            requests: BTreeMap::new(),
+            new_connections: Vec::new(),
+            departures: Vec::new(),
+            has_delivered: false,
+        }))))
+    }
+
+    pub(crate) fn card(&self) -> NetworkCard {
+        self.0.borrow().card.clone()
+    }
+
+    /// Takes what the machine has sent until this time, and confirms it.
+    pub(crate) fn listen(&self, now: Duration) {
+        let mut stack = self.0.borrow_mut();
+        stack.now = Instant::ZERO + now.into();
+        stack.exchange();
+    }
+
+    /// Returns what the machine has begun to send since the last call.
+    pub(crate) fn take_departures(&self) -> Vec<Departure> {
+        let mut stack = self.0.borrow_mut();
+        let connection = |(pair, number): (Pair, u64)| {
+            Departure::Connection(pair.0, pair.1, WireStream { stack: Rc::clone(&self.0), pair, number })
+        };
+        let connections: Vec<_> = stack.new_connections.drain(..).map(connection).collect();
+        connections.into_iter().chain(stack.departures.drain(..)).collect()
+    }
+
+    /// Returns true if a packet has reached the machine since the last call.
+    pub(crate) fn take_has_delivered(&self) -> bool {
+        std::mem::take(&mut self.0.borrow_mut().has_delivered)
+    }
+
+    pub(crate) fn deliver(&self, datagram: &Datagram) {
+        let mut stack = self.0.borrow_mut();
+        stack.queues.to_machine.push(datagram.packet());
+        stack.exchange();
+    }
+
+    /// Opens a connection from an address to one of the machine.
+    pub(crate) fn connect(&self, from: SocketAddrV4, to: SocketAddrV4) -> io::Result<WireStream> {
+        let (mut guard, pair) = (self.0.borrow_mut(), (to, from));
+        let stack = &mut *guard;
+        // The other machine has forgotten an earlier connection with these addresses.
+        stack.remove(pair);
+        let mut socket = new_socket();
+        socket.connect(stack.interface.context(), to, from).map_err(|_| io::ErrorKind::InvalidInput)?;
+        let handle = stack.sockets.add(socket);
+        let number = stack.insert(pair, End::Open(handle));
+        stack.exchange();
+        let is_accepted = stack.sockets.get::<Socket<'_>>(handle).may_send();
+        drop(guard);
+        let stream = WireStream { stack: Rc::clone(&self.0), pair, number };
+        if is_accepted { Ok(stream) } else { Err(io::ErrorKind::ConnectionRefused.into()) }
+    }
+
+    /// Returns true if a connection has these addresses.
+    pub(crate) fn has_connection(&self, from: SocketAddrV4, to: SocketAddrV4) -> bool {
+        self.0.borrow().ends.contains_key(&(to, from))
+    }
+}
+
+fn new_socket() -> Socket<'static> {
+    let buffer = || SocketBuffer::new(vec![0; WINDOW_BYTES]);
+    let mut socket = Socket::new(buffer(), buffer());
+    socket.set_ack_delay(None);
+    socket.set_nagle_enabled(false);
+    socket
+}
+
+impl Stack {
+    fn insert(&mut self, pair: Pair, end: End) -> u64 {
+        self.opened += 1;
+        self.ends.insert(pair, (self.opened, end));
+        self.opened
+    }
+
+    /// Forgets a connection. Unless it has ended, the machine sees it refused or reset.
+    fn remove(&mut self, pair: Pair) {
+        match self.ends.remove(&pair) {
+            // No socket listens for this packet.
+            Some((_, End::Requested(packet))) => self.answer(packet),
+            Some((_, End::Open(handle))) => {
+                let socket = self.sockets.get_mut::<Socket<'_>>(handle);
+                if socket.is_active() {
+                    socket.abort();
+                    self.send();
+                }
+                self.sockets.remove(handle);
+            }
+            None => {}
+        }
+    }
+
+    fn answer(&mut self, packet: Vec<u8>) {
+        self.queues.from_machine.push_back(packet);
+        self.send();
+    }
+
+    /// Lets the sockets handle the packets of the machine, and sends it one packet for each that has any. Returns false if there
+    /// was none.
+    fn send(&mut self) -> bool {
+        self.interface.poll(self.now, &mut self.queues, &mut self.sockets);
+        let has_sent = !self.queues.to_machine.is_empty();
+        for packet in self.queues.to_machine.drain(..) {
+            if let Err(error) = self.card.send(&packet) {
+                self.departures.push(Departure::Lost(format!("did not get a packet: {error}")));
+            }
+        }
+        self.has_delivered |= has_sent;
+        has_sent
+    }
+
+    /// Moves packets in both directions until neither side has any.
+    fn exchange(&mut self) {
+        self.send();
+        loop {
+            let packets = self.card.receive().unwrap_or_else(|error| {
+                self.departures.push(Departure::Lost(format!("has lost packets: {error}")));
+                Vec::new()
+            });
+            let is_silent = packets.is_empty();
+            packets.into_iter().for_each(|packet| self.sort(packet));
+            if !self.send() && is_silent {
+                return;
+            }
+        }
+    }
+
+    /// Puts a packet of the machine where it belongs.
+    fn sort(&mut self, packet: Vec<u8>) {
+        match Packet::parse(&packet) {
+            Packet::Request(from, to, sequence) => {
+                let pair = (from, to);
+                // The kernel repeats a request in real time, so a repetition may come after the answer.
+                if self.requests.insert(pair, sequence) != Some(sequence) {
+                    // The machine has forgotten an earlier connection with these addresses, and must not hear of it.
+                    if let Some((_, End::Open(handle))) = self.ends.remove(&pair) {
+                        self.sockets.remove(handle);
+                    }
+                    let number = self.insert(pair, End::Requested(packet));
+                    self.new_connections.push((pair, number));
+                }
+            }
+            Packet::Segment => self.queues.from_machine.push_back(packet),
+            Packet::Datagram(datagram) => self.departures.push(Departure::Datagram(datagram)),
+            Packet::Ignored => {}
+            Packet::Unknown(what) => self.departures.push(Departure::Lost(format!("sends {what}"))),
+        }
+    }
+}
+
+/// A connection of a machine, as a socket that never blocks.
+#[derive(Debug)]
+pub(crate) struct WireStream {
+    stack: Rc<RefCell<Stack>>,
+    pair: Pair,
+    number: u64,
+}
+
+impl WireStream {
+    /// Completes the connection that the machine has asked for.
+    pub(crate) fn accept(&self) {
+        let mut stack = self.stack.borrow_mut();
+        let Some((number, End::Requested(packet))) = stack.ends.get(&self.pair) else { return };
+        let (packet, mut socket) = (packet.clone(), new_socket());
+        if *number != self.number || socket.listen(self.pair.1).is_err() {
+            return;
+        }
+        let handle = stack.sockets.add(socket);
+        stack.ends.insert(self.pair, (self.number, End::Open(handle)));
+        stack.answer(packet);
+        stack.exchange();
+        let socket = stack.sockets.get_mut::<Socket<'_>>(handle);
+        // The program has given up meanwhile.
+        if socket.is_listening() {
+            socket.abort();
+        }
+    }
+
+    /// Lets the machine see the end of the connection behind all bytes.
+    pub(crate) fn end(&self) {
+        if self.with(|socket| socket.may_send().then(|| socket.close())).is_ok_and(|closed| closed.is_some())
+        {
+            self.stack.borrow_mut().exchange();
+        }
+    }
+
+    /// Returns true if a read would not block.
+    pub(crate) fn is_readable(&self) -> bool {
+        self.with(|socket| socket.can_recv() || !socket.may_recv())
+            .unwrap_or_else(|error| error.kind() != io::ErrorKind::WouldBlock)
+    }
+
+    /// Returns true if the machine has got all bytes, or takes no more.
+    pub(crate) fn is_flushed(&self) -> bool {
+        self.with(|socket| socket.send_queue() == 0 || socket.state() == State::Closed).unwrap_or(true)
+    }
+
+    /// Calls a function with the socket of the connection, if that is accepted and still known.
+    fn with<R>(&self, act: impl FnOnce(&mut Socket<'static>) -> R) -> io::Result<R> {
+        let stack = &mut *self.stack.borrow_mut();
+        match stack.ends.get(&self.pair).filter(|(number, _)| *number == self.number) {
+            Some((_, End::Open(handle))) => Ok(act(stack.sockets.get_mut(*handle))),
+            Some((_, End::Requested(..))) => Err(io::ErrorKind::WouldBlock.into()),
+            None => Err(io::ErrorKind::ConnectionReset.into()),
+        }
+    }
+
+    /// Returns the result of a transfer, after the machine has learnt of it.
+    fn complete(&self, count: usize) -> io::Result<usize> {
+        if count == 0 {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        self.stack.borrow_mut().exchange();
+        Ok(count)
+    }
+}
+
+impl Read for WireStream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let (was_filling, read) =
+            self.with(|socket| (socket.recv_queue() > WINDOW_BYTES / 4, socket.recv_slice(buffer)))?;
+        match read {
+            // The machine hears of the room only if it may have waited for it.
+            Ok(count @ 1..) if !was_filling => Ok(count),
+            Ok(count) => self.complete(count),
+            Err(RecvError::Finished) => Ok(0),
+            Err(RecvError::InvalidState) => Err(io::ErrorKind::ConnectionReset.into()),
+        }
+    }
+}
+
+impl Write for WireStream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let count = self.with(|socket| socket.send_slice(bytes))?;
+        self.complete(count.map_err(|_| io::ErrorKind::ConnectionReset)?)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for WireStream {
+    fn drop(&mut self) {
+        let mut stack = self.stack.borrow_mut();
+        if stack.ends.get(&self.pair).is_some_and(|(number, _)| *number == self.number) {
+            stack.remove(self.pair);
+        }
+    }
+}
+
+/// The packets between the sockets and the machine.
+#[derive(Debug, Default)]
+struct Queues {
+    from_machine: VecDeque<Vec<u8>>,
+    to_machine: Vec<Vec<u8>>,
+}
+
+struct Received(Vec<u8>);
+struct Room<'a>(&'a mut Vec<Vec<u8>>);
+
+impl Device for Queues {
+    type RxToken<'a> = Received;
+    type TxToken<'a> = Room<'a>;
+
+    fn receive(&mut self, _now: Instant) -> Option<(Received, Room<'_>)> {
+        Some((Received(self.from_machine.pop_front()?), Room(&mut self.to_machine)))
+    }
+
+    fn transmit(&mut self, _now: Instant) -> Option<Room<'_>> {
+        Some(Room(&mut self.to_machine))
+    }
+
+    fn capabilities(&self) -> DeviceCapabilities {
+        let mut capabilities = DeviceCapabilities::default();
+        (capabilities.medium, capabilities.max_transmission_unit) = (Medium::Ip, PACKET_BYTES_MAX);
+        // The machine leaves its checksums to the device.
+        capabilities.checksum.tcp = Checksum::Tx;
+        capabilities
+    }
+}
+
+impl RxToken for Received {
+    fn consume<R, F: FnOnce(&[u8]) -> R>(self, read: F) -> R {
+        read(&self.0)
+    }
+}
+
+impl TxToken for Room<'_> {
+    fn consume<R, F: FnOnce(&mut [u8]) -> R>(self, length: usize, write: F) -> R {
+        let mut packet = vec![0; length];
+        let result = write(&mut packet);
+        self.0.push(packet);
+        result
+    }
+}

@@ -1,0 +1,275 @@
+//! The disks and processors of the nodes' machines, on which the simulated world lets its faults act.
+//!
+//! A machine joins when its first program starts. In real time there is none, and such faults do not happen.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use squall_conductor::{
+    DiskConditions, DiskRules, FileDamage, Program, SealedMachine, StallChoice, Stalls, Tearing,
+};
+use squall_engine::facts::{Happening, WaitReason};
+use squall_engine::nemesis::{Action, DiskEffect, DiskLoss, Family, Fault, FaultId};
+use squall_engine::nemesis::{CueEvent, ServerFault};
+use squall_engine::sim::{MachineNews, ServerMachines};
+use squall_engine::trial::{RunOptions, RunSpec};
+use squall_workloads::Decide;
+
+use crate::cluster::cluster_file::ClusterFile;
+use crate::cluster::disk_keys::FileSystem;
+use crate::cluster::leader::Traffic;
+use crate::cluster::operator::Agenda;
+use crate::running::program_run::ProgramRun;
+
+/// The calls at which threads stall. Each fault draws one of these choices.
+const STALL_CHOICES: [StallChoice; 4] =
+    [StallChoice::Calls(30), StallChoice::Calls(100), StallChoice::Places(8), StallChoice::Places(24)];
+
+/// The hardware of all nodes of a run.
+#[derive(Debug)]
+pub(crate) struct Hardware {
+    run: Arc<ProgramRun>,
+    /// The file system of the disks; `None` if the nodes have no simulated disk.
+    file_system: Option<FileSystem>,
+    /// The shortest and the longest time of a sync.
+    sync_ns: (u64, u64),
+    decide: Decide,
+    /// True if the run records all stalls and syncs, and true if a trigger waits for a line of a log.
+    is_traced: bool,
+    awaits_lines: bool,
+    /// The actions that the operator can take on the first nodes, which are so many.
+    actions: Vec<Action>,
+    servers: u32,
+    traffic: Mutex<Traffic>,
+    machines: Mutex<BTreeMap<usize, NodeHardware>>,
+}
+
+/// The machine of a node, and the faults that are active there.
+#[derive(Debug, Default)]
+struct NodeHardware {
+    machine: Option<SealedMachine>,
+    conditions: DiskConditions,
+    stalls: Option<Stalls>,
+    agenda: Agenda,
+    /// The lines of output that the simulated world has not taken yet.
+    lines: Vec<String>,
+}
+
+impl Hardware {
+    pub(crate) fn new<T>(
+        run: &Arc<ProgramRun>,
+        plan: &RunSpec<T>,
+        options: RunOptions,
+        cluster: Option<&ClusterFile>,
+    ) -> Arc<Self> {
+        let servers = cluster.map_or(0, |cluster| cluster.servers);
+        let operator =
+            cluster.filter(|_| run.real_time.is_none()).map(|cluster| &cluster.life_cycle.operator);
+        Arc::new(Self {
+            run: Arc::clone(run),
+            file_system: cluster.map(|cluster| cluster.disk),
+            is_traced: options.trace,
+            awaits_lines: plan
+                .faults
+                .iter()
+                .flat_map(|fault| &fault.on)
+                .any(|on| matches!(on.event, CueEvent::Line { .. })),
+            actions: operator.map(|operator| operator.actions()).unwrap_or_default(),
+            servers,
+            traffic: Mutex::new(Traffic::new(servers)),
+            sync_ns: (plan.config.sync_min_ms * 1_000_000, plan.config.sync_max_ms * 1_000_000),
+            decide: Decide::new(plan.key),
+            machines: Mutex::default(),
+        })
+    }
+
+    /// Lets faults reach a program of the node with this number, from 1. The files that its machine has before its first such
+    /// program are durable.
+    pub(crate) fn install(&self, node: u64, machine: &SealedMachine, program: &mut Program) {
+        let server = usize::try_from(node - 1).expect("few nodes");
+        let is_new = self.machine(server).is_none();
+        self.change(server, |own| own.machine = Some(machine.clone()));
+        program.allow_stalls();
+        if self.is_traced || tracing::enabled!(tracing::Level::DEBUG) {
+            program.describe_spans();
+        }
+        let Some(file_system) = self.file_system else { return };
+        let rules = match file_system {
+            FileSystem::Ext4 => DiskRules::Ext4,
+            FileSystem::Strict => DiskRules::Strict,
+        };
+        if is_new && let Err(error) = machine.settle_disk(rules) {
+            self.run.gaps.note(format!("the disk of n{node} was not simulated: {error}"));
+        }
+        program.follow_disk(self.sync_ns.0..=self.sync_ns.1);
+    }
+
+    /// Returns true if the disk of the node with this number lacks its first files: it is new, or was wiped.
+    pub(crate) fn is_blank(&self, node: u32) -> bool {
+        self.machine(node as usize - 1).is_none()
+    }
+
+    /// Reads or changes the steps of the operator on the node with this number.
+    pub(crate) fn agenda<R>(&self, node: u32, act: impl FnOnce(&mut Agenda) -> R) -> R {
+        act(&mut self.machines().entry(node as usize - 1).or_default().agenda)
+    }
+
+    /// Notes new lines of output of the node with this number.
+    pub(crate) fn note_lines(&self, node: u32, lines: Vec<String>) {
+        if self.awaits_lines {
+            self.machines().entry(node as usize - 1).or_default().lines.extend(lines);
+        }
+    }
+
+    /// Notes that so many bytes of a server have reached another, each by its number.
+    pub(crate) fn note_traffic(&self, from: u64, to: u32, bytes: usize) {
+        let from = usize::try_from(from - 1).expect("few nodes");
+        self.traffic().note((from, to as usize - 1), bytes, squall_engine::sim::elapsed());
+    }
+
+    fn traffic(&self) -> MutexGuard<'_, Traffic> {
+        self.traffic.lock().expect("no panic while it is in use")
+    }
+
+    fn machines(&self) -> MutexGuard<'_, BTreeMap<usize, NodeHardware>> {
+        self.machines.lock().expect("no panic while they are in use")
+    }
+
+    fn machine(&self, server: usize) -> Option<SealedMachine> {
+        self.machines().get(&server)?.machine.clone()
+    }
+
+    fn change(&self, server: usize, change: impl FnOnce(&mut NodeHardware)) {
+        let mut machines = self.machines();
+        let own = machines.entry(server).or_default();
+        change(own);
+        if let Some(machine) = &own.machine {
+            machine.set_disk_conditions(own.conditions);
+            machine.set_stalls(own.stalls);
+        }
+    }
+}
+
+impl ServerMachines for Hardware {
+    fn supports_server_fault(&self, fault: &ServerFault) -> bool {
+        let is_possible = fault.action().is_some_and(|action| self.actions.contains(&action));
+        if !is_possible {
+            let name = fault.name();
+            self.run.gaps.remark(format!(
+                "the fault {name} did not happen: it needs simulated time, and its command in [operator]"
+            ));
+        }
+        is_possible
+    }
+
+    fn supports(&self, fault: &Fault) -> bool {
+        match fault.family() {
+            Family::Disk => self.file_system.is_some() && self.run.real_time.is_none(),
+            Family::Clock => self.run.real_time.is_none(),
+            _ => true,
+        }
+    }
+
+    fn can_stall(&self) -> bool {
+        self.run.real_time.is_none()
+    }
+
+    fn set_disk_effects(&self, server: usize, effects: &[DiskEffect]) {
+        let delay_ms = |effect: &DiskEffect| match effect {
+            DiskEffect::SlowSync { delay_ms } => *delay_ms,
+            _ => 0,
+        };
+        let conditions = DiskConditions {
+            sync_delay_ns: effects.iter().map(delay_ms).sum::<u64>() * 1_000_000,
+            syncs_fail: effects.contains(&DiskEffect::FailedSync),
+            syncs_lie: effects.contains(&DiskEffect::LyingSync),
+            is_full: effects.contains(&DiskEffect::Full),
+        };
+        self.change(server, |own| own.conditions = conditions);
+    }
+
+    fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>) {
+        let stalls = stalls.map(|(fault, longest_us)| {
+            let mut draw = self.decide.at("machine.stalls", &[server as u64, fault.into()]);
+            Stalls { key: draw.u64(), longest_ns: longest_us * 1_000, choice: *draw.pick(&STALL_CHOICES) }
+        });
+        self.change(server, |own| own.stalls = stalls);
+    }
+
+    fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<Happening> {
+        self.traffic().forget(server);
+        let tearing = match (loss, self.file_system) {
+            (DiskLoss::Nothing, _) | (_, None) => return Vec::new(),
+            (DiskLoss::Unsynced, _) => Tearing::None,
+            (DiskLoss::Torn, _) => Tearing::Sectors,
+        };
+        let (node, gaps) = (server as u64 + 1, &self.run.gaps);
+        if self.run.real_time.is_some() {
+            gaps.remark("in real time, a power loss only ends the processes, and loses no writes".into());
+        }
+        let Some(machine) = self.machine(server) else { return Vec::new() };
+        match machine.lose_power(self.decide.at("machine.power", &[node, starts]).u64(), tearing) {
+            Ok(None) => {}
+            Ok(Some(file)) => gaps.remark(format!(
+                "n{node} has synced {}, but a power loss only reaches the files in {{dir}}; keep its data there",
+                file.display()
+            )),
+            Err(error) => gaps.note(format!("the power loss of n{node} was not simulated: {error}")),
+        }
+        machine.take_lost_changes().into_iter().map(Happening::Lost).collect()
+    }
+
+    fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {
+        let damage = match effect {
+            DiskEffect::BitFlip => FileDamage::BitFlip,
+            DiskEffect::Truncate { records } => FileDamage::LostWrites(records),
+            _ => FileDamage::Wipe,
+        };
+        let node = server as u64 + 1;
+        let seed = self.decide.at("machine.damage", &[node, fault.into()]).u64();
+        let machine = self.machine(server)?;
+        self.change(server, |own| drop(own.machine.take_if(|_| damage == FileDamage::Wipe)));
+        machine.damage_disk(seed, damage).unwrap_or_else(|error| {
+            self.run.gaps.note(format!("the damage to the disk of n{node} was not simulated: {error}"));
+            None
+        })
+    }
+
+    fn begin(&self, server: usize, id: FaultId, fault: &ServerFault) -> bool {
+        let Some(action) = fault.action().filter(|_| server < self.servers as usize) else { return false };
+        self.machines().entry(server).or_default().agenda.begin(id, action)
+    }
+
+    fn end(&self, server: usize, id: FaultId) {
+        if let Some(own) = self.machines().get_mut(&server) {
+            own.agenda.end(id);
+        }
+    }
+
+    fn likely_leader(&self) -> Option<usize> {
+        self.traffic().hub()
+    }
+
+    fn take_news(&self, server: usize) -> MachineNews {
+        let lines =
+            self.machines().get_mut(&server).map(|own| std::mem::take(&mut own.lines)).unwrap_or_default();
+        let Some(machine) = self.machine(server) else {
+            return MachineNews { lines, ..MachineNews::default() };
+        };
+        let (waits, disk_error) = (machine.take_waits(), machine.take_disk_error());
+        let activity = machine.take_activity();
+        MachineNews {
+            is_disk_disturbed: activity.is_disk_disturbed,
+            disk_error: disk_error.map(Happening::DiskError),
+            has_stalled: waits
+                .iter()
+                .any(|wait| matches!(wait.reason, WaitReason::Stall { is_by_fault: true, .. })),
+            events: waits.into_iter().map(Happening::Wait).collect(),
+            lines,
+            has_begun_sync: activity.has_begun_sync,
+            has_synced_after_stall: activity.has_synced_after_stall,
+            is_syncing: activity.is_syncing,
+            has_renamed: activity.has_renamed,
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! What every program needs while it runs, whatever it speaks: its time, its hardware, its output and its assertions.
+
+pub(crate) mod assertion_file;
+pub(crate) mod assertions;
+pub(crate) mod gaps;
+pub(crate) mod hardware;
+pub(crate) mod last_words;
+pub(crate) mod node_program;
+pub(crate) mod program_run;
+pub(crate) mod real_program;
+pub(crate) mod real_time;
+pub(crate) mod sealed_machines;
+pub(crate) mod search_path;
+pub(crate) mod sights;
+pub(crate) mod stream_log;

@@ -1,0 +1,225 @@
+//! The program of a node, in simulated or in real time: what it wrote to its standard error last, and its end.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use squall_conductor::{Command, End, Program, SealedMachine};
+use squall_engine::driven::{DrivenNode, Io};
+
+use crate::running::last_words::LastWords;
+use crate::running::program_run::ProgramRun;
+use crate::running::real_program::RealProgram;
+use crate::running::real_time::TURN;
+use crate::running::stream_log::StreamLog;
+
+/// The time of a node.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct NodeTime {
+    /// The time by a clock that never jumps.
+    pub(crate) steady: Duration,
+    /// The time by which the wall clock is ahead, in nanoseconds.
+    wall_ahead_ns: i64,
+}
+
+impl NodeTime {
+    pub(crate) fn of<N: DrivenNode>(io: &Io<N>) -> Self {
+        let nanoseconds = |time: Duration| i64::try_from(time.as_nanos()).expect("a time of this century");
+        Self { steady: io.steady(), wall_ahead_ns: nanoseconds(io.now()) - nanoseconds(io.steady()) }
+    }
+
+    /// Returns the first time of a node whose wall clock is behind by so many nanoseconds.
+    pub(crate) fn behind(nanoseconds: i64) -> Self {
+        Self { steady: Duration::ZERO, wall_ahead_ns: -nanoseconds }
+    }
+
+    fn steady_ns(self) -> u64 {
+        u64::try_from(self.steady.as_nanos()).expect("a time of this century")
+    }
+}
+
+/// The program of a node, before, while and after it runs.
+#[derive(Debug)]
+pub(crate) struct NodeProgram {
+    run: Arc<ProgramRun>,
+    node: u64,
+    /// The log of its streams, unless they have a meaning for the caller.
+    log: Option<StreamLog>,
+    /// True if its standard output is a log like its standard error.
+    is_server: bool,
+    running: Option<Running>,
+    /// The end of what the program has written to its standard error, and a server to both streams.
+    errors: LastWords,
+    /// What it has written there in its last turn.
+    pub(crate) new_errors: Vec<u8>,
+    /// The lines that its last turn has added to its log.
+    pub(crate) new_lines: Vec<String>,
+}
+
+#[derive(Debug)]
+enum Running {
+    Simulated(Box<Program>),
+    Real(RealProgram),
+}
+
+impl NodeProgram {
+    pub(crate) fn new(run: &Arc<ProgramRun>) -> Self {
+        Self {
+            run: Arc::clone(run),
+            node: 0,
+            log: None,
+            is_server: false,
+            running: None,
+            errors: LastWords::default(),
+            new_errors: Vec::new(),
+            new_lines: Vec::new(),
+        }
+    }
+
+    /// Logs the streams under a name. `is_server` is false if the standard output has answers.
+    pub(crate) fn logged(mut self, name: String, is_server: bool) -> Self {
+        (self.log, self.is_server) = (Some(StreamLog::new(name)), is_server);
+        self
+    }
+
+    /// Starts a program of this node on a machine, which it has in simulated time only.
+    ///
+    /// # Errors
+    ///
+    /// The reason why it does not start.
+    pub(crate) fn start_on(
+        &mut self,
+        machine: Option<&SealedMachine>,
+        command: &Command,
+        seed: u64,
+        node: u64,
+        now: NodeTime,
+    ) -> Result<(), String> {
+        self.node = node;
+        let running = match (machine, &self.run.real_time) {
+            (Some(machine), _) => Program::launch_on(machine, command, seed, now.steady_ns())
+                .map(|program| Running::Simulated(program.into())),
+            (None, time) => RealProgram::launch(command).map(|program| {
+                time.as_ref().expect("simulated time needs a machine").join(
+                    node,
+                    program.signals(),
+                    now.steady,
+                );
+                Running::Real(program)
+            }),
+        };
+        self.running = Some(running.map_err(|error| self.run.gaps.note_launch(node, &error))?);
+        let wants_calls = StreamLog::wants_calls() || self.run.calls.is_some();
+        self.simulated().filter(|_| wants_calls).into_iter().for_each(Program::log_calls);
+        Ok(())
+    }
+
+    /// Returns true if the program has started and was not stopped.
+    pub(crate) fn is_running(&self) -> bool {
+        self.running.is_some()
+    }
+
+    /// Returns the program, if it runs in simulated time.
+    pub(crate) fn simulated(&mut self) -> Option<&mut Program> {
+        if let Some(Running::Simulated(program)) = &mut self.running { Some(program) } else { None }
+    }
+
+    /// Adds bytes to the program's standard input.
+    pub(crate) fn write_input(&mut self, bytes: &[u8]) {
+        match &mut self.running {
+            Some(Running::Simulated(program)) => program.write_input(bytes),
+            Some(Running::Real(program)) => program.write_input(bytes),
+            None => {}
+        }
+    }
+
+    /// Lets the program run at a time until it waits, and returns what it has written to its standard output.
+    pub(crate) fn run(&mut self, now: NodeTime) -> Vec<u8> {
+        let [output, errors] = match &mut self.running {
+            Some(Running::Simulated(program)) => {
+                if self.log.as_ref().is_none_or(StreamLog::is_of_server) {
+                    if let Some(stop) = &self.run.debugger
+                        && program.end().is_none()
+                    {
+                        stop.offer(self.node, || program.give_to_debugger());
+                    }
+                }
+                program.set_wall_offset_ns(now.wall_ahead_ns);
+                program.run(now.steady_ns());
+                if let Some(what) = program.unsupported() {
+                    self.run.gaps.note_unsupported(self.node, what);
+                }
+                let (name, calls) = (StreamLog::name(self.log.as_ref()), program.take_logged_calls());
+                StreamLog::add_calls(name, &calls);
+                self.run.calls.iter().for_each(|all| all.add(self.node, name, &calls));
+                [program.take_output(), program.take_errors()]
+            }
+            Some(Running::Real(program)) => program.take_output(),
+            None => return Vec::new(),
+        };
+        let has_ended = self.end().is_some();
+        self.new_lines = self.log.iter_mut().flat_map(|log| log.add([&output, &errors], has_ended)).collect();
+        match &self.log {
+            Some(_) if self.is_server => {
+                self.new_lines.iter().for_each(|line| self.run.sights.note_line(line))
+            }
+            Some(_) => {}
+            None => String::from_utf8_lossy(&errors).lines().for_each(|line| self.run.sights.note_line(line)),
+        }
+        if self.is_server {
+            self.errors.add(&output, now.steady);
+        }
+        self.errors.add(&errors, now.steady);
+        self.new_errors = errors;
+        output
+    }
+
+    /// Returns the number of turns that the program has had in simulated time. Without a new one, it has done nothing. In real time,
+    /// it may do something at any time.
+    pub(crate) fn turns(&self) -> Option<u64> {
+        if let Some(Running::Simulated(program)) = &self.running { Some(program.turns()) } else { None }
+    }
+
+    /// Returns the time at which the program continues by itself. `None` if it waits for others.
+    pub(crate) fn continues_at(&self, now: NodeTime) -> Option<Duration> {
+        match self.running.as_ref()? {
+            Running::Simulated(program) => program.next_deadline_ns().map(Duration::from_nanos),
+            Running::Real(_) => Some(now.steady + TURN),
+        }
+    }
+
+    /// Returns the way in which the program ended by itself.
+    pub(crate) fn end(&self) -> Option<&End> {
+        match self.running.as_ref()? {
+            Running::Simulated(program) => program.end(),
+            Running::Real(program) => program.end(),
+        }
+    }
+
+    /// Returns the way in which the program ended by itself: the name of the failure, and a description.
+    pub(crate) fn failure(&self) -> Option<(&'static str, String)> {
+        match self.end()? {
+            end @ (End::Exited(_) | End::Killed(_)) => Some(("exit", end.to_string())),
+            End::Stuck(reason) => Some(("stuck", format!("was ended: {reason}"))),
+        }
+    }
+
+    /// Ends the program after a failure. Returns what it wrote last, to follow the description of the failure.
+    pub(crate) fn stop(&mut self) -> String {
+        self.running = None;
+        self.last_words()
+    }
+
+    /// Returns what the program wrote last, to follow a sentence about it.
+    pub(crate) fn last_words(&self) -> String {
+        self.errors.text()
+    }
+}
+
+impl Drop for NodeProgram {
+    fn drop(&mut self) {
+        let was_interrupted = self.simulated().is_some_and(|program| program.was_interrupted());
+        let calls_digest = self.simulated().map_or(0, |program| program.digest());
+        self.running = None;
+        self.run.note_end(was_interrupted, calls_digest);
+    }
+}

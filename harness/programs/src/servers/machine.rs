@@ -1,0 +1,364 @@
+//! The machine of a server: its files and its network, and the start of programs there.
+
+use std::fs;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use squall_conductor::{Command, SealedMachine};
+use squall_engine::driven::Blame;
+
+use crate::clients::client_protocol::Words;
+use crate::cluster::cluster_file::ClusterFile;
+use crate::cluster::leader::LeaderSign;
+use crate::cluster::life_cycle::Task;
+use crate::cluster::operator::{Agenda, Step};
+use crate::cluster::ports::{PortKind, Ports, Target};
+use crate::network::connection::Connection;
+use crate::network::own_network::OwnNetwork;
+use crate::network::packets::Datagram;
+use crate::network::shared_network::SharedNetwork;
+use crate::network::{Network, Outgoing, Side};
+use crate::running::assertion_file::AssertionFile;
+use crate::running::node_program::{NodeProgram, NodeTime};
+use crate::running::stream_log::SERVER;
+use crate::servers::readiness::{Lack, Signs};
+use crate::servers::server_run::ServerRun;
+use crate::servers::setup::set_up_on_host;
+use crate::servers::site::Site;
+
+/// The time between two attempts to reach a server in real time that has shown no sign of life.
+const PROBE: Duration = Duration::from_millis(500);
+/// One of so many connections between machines with addresses does not survive a cut of the network.
+const CONNECTIONS_PER_RESET: u64 = 4;
+
+/// The name of the machine that all clients of a run have in common.
+const CLIENTS: &str = "clients";
+
+/// A program on the machine of a server or of its clients, with its assertions.
+#[derive(Debug)]
+pub(crate) struct MachineProgram {
+    pub(crate) program: NodeProgram,
+    side: Side,
+    assertions: AssertionFile,
+}
+
+/// The machine of a server.
+#[derive(Debug)]
+pub(crate) struct Machine {
+    run: Arc<ServerRun>,
+    pub(crate) number: u32,
+    pub(crate) restarts: u64,
+    /// The network, from the moment at which the machine [boots](Self::boot).
+    network: Option<Box<dyn Network>>,
+    /// True if a program has sent something to another node.
+    has_reached_others: bool,
+    /// The time of the last attempt to reach the server, in real time.
+    probed: Duration,
+    /// The number of the run's election that the server has won last; 0 for none.
+    pub(crate) election: u64,
+    /// The number of programs that were started.
+    started: u64,
+    /// The time of the current turn.
+    pub(crate) now: NodeTime,
+    /// True if a program may have sent something since the connections were read.
+    pub(crate) may_have_sent: bool,
+    /// A failure of a program besides its end: a broken assertion.
+    failure: Option<(Blame, &'static str, String)>,
+}
+
+impl Machine {
+    pub(crate) fn new(run: &Arc<ServerRun>, number: u32, restarts: u64) -> Self {
+        Self {
+            run: Arc::clone(run),
+            number,
+            restarts,
+            network: None,
+            has_reached_others: false,
+            probed: Duration::ZERO,
+            election: 0,
+            started: 0,
+            now: NodeTime::default(),
+            may_have_sent: false,
+            failure: None,
+        }
+    }
+
+    pub(crate) fn cluster(&self) -> &ClusterFile {
+        &self.run.cluster
+    }
+
+    /// Returns the description of the cluster without borrowing the machine.
+    pub(crate) fn shared_cluster(&self) -> Arc<ClusterFile> {
+        Arc::clone(&self.run.cluster)
+    }
+
+    fn network(&mut self) -> &mut dyn Network {
+        self.network.as_deref_mut().expect("the machine has booted")
+    }
+
+    fn ports(&self) -> &Ports {
+        self.network.as_deref().map_or(&self.run.ports, Network::ports)
+    }
+
+    /// Begins a turn at this time. In real time, this waits for it.
+    pub(crate) fn begin_turn(&mut self, now: NodeTime) {
+        self.now = now;
+        self.run.programs.begin_turn(self.number.into(), now.steady);
+    }
+
+    /// Gives the machine its network, and its disk what the setup or the last crash has left.
+    pub(crate) fn boot(&mut self) -> Result<(), String> {
+        let (run, number) = (Arc::clone(&self.run), self.number);
+        let network: Result<Box<dyn Network>, _> = if run.ports.has_own_addresses() {
+            OwnNetwork::new(&run, number).map(|network| Box::new(network) as _)
+        } else {
+            SharedNetwork::new(&run, number)
+                .map(|network| Box::new(network) as _)
+                .map_err(|error| error.to_string())
+        };
+        self.network = Some(network.map_err(|error| format!("has no network: {error}"))?);
+        let site = self.site(Side::Server)?;
+        let set_up = match (&site.machine, self.restarts) {
+            (Some(machine), _) if run.hardware.is_blank(number) => {
+                run.setup.install(&run.cluster, number, machine)
+            }
+            (None, 0) => set_up_on_host(&run.cluster, number, self.ports(), &site.data),
+            _ => Ok(()),
+        };
+        set_up.inspect_err(|error| run.programs.gaps.note(error.clone()))
+    }
+
+    /// Starts the server, or the sidecar with this number.
+    pub(crate) fn start_service(&mut self, index: usize) -> Result<MachineProgram, String> {
+        let name = if index == 0 { SERVER.into() } else { format!("sidecar {index}") };
+        let is_upgraded = self.run.hardware.agenda(self.number, |agenda| agenda.is_upgraded);
+        let command =
+            self.command(Side::Server, self.cluster().services(self.number, is_upgraded)[index].words())?;
+        self.start_at(Side::Server, name, command)
+    }
+
+    /// Starts the command of this key of the cluster's file.
+    pub(crate) fn start_errand(&mut self, key: &str, words: &Words) -> Result<MachineProgram, String> {
+        let command =
+            self.site(Side::Server)?.with_python_module(self.command(Side::Server, words.words())?)?;
+        self.start_at(Side::Server, key.into(), command)
+    }
+
+    /// Returns the command of a client's program: these words, with the names and addresses of this server.
+    pub(crate) fn client_command(&self, words: &[String]) -> Result<Command, String> {
+        self.site(Side::Clients)?.with_python_module(self.command(Side::Clients, words)?)
+    }
+
+    fn command(&self, side: Side, words: &[String]) -> Result<Command, String> {
+        Ok(self.run.cluster.command(words, self.number, &self.site(side)?.data, self.ports()))
+    }
+
+    /// Returns the site of the server or of the clients, and creates it if it is new.
+    fn site(&self, side: Side) -> Result<Site, String> {
+        let ServerRun { cluster, programs, ports, folder, .. } = &*self.run;
+        let name = if side == Side::Server { format!("n{}", self.number) } else { CLIENTS.into() };
+        if let Some(folder) = folder {
+            let data = folder.join(name);
+            fs::create_dir_all(&data).map_err(|error| format!("has no folder for its data: {error}"))?;
+            return Ok(Site::on_host(data, folder.join("assertions")));
+        }
+        let create = |name: &str, files: &_| {
+            let machine = SealedMachine::in_current_network(name, files)?;
+            if ports.has_own_addresses() {
+                let nodes = (1..=cluster.machines()).map(|node| format!("{} n{node}\n", ports.host(node)));
+                let hosts =
+                    format!("127.0.0.1 localhost\n127.0.1.1 {CLIENTS}\n{}", nodes.collect::<String>());
+                machine
+                    .name_hosts(&hosts)
+                    .unwrap_or_else(|error| programs.gaps.note(format!("{name} knows no names: {error}")));
+            }
+            Ok(machine)
+        };
+        let machine = programs.machines.get(&name, || cluster.all_commands(ports), create);
+        Ok(Site::sealed(machine.map_err(|error| programs.gaps.note_launch(self.number.into(), &error))?))
+    }
+
+    /// Starts the program of a client.
+    pub(crate) fn start(&mut self, command: Command) -> Result<MachineProgram, String> {
+        self.start_at(Side::Clients, format!("client {}", self.started), command)
+    }
+
+    fn start_at(&mut self, side: Side, log_name: String, command: Command) -> Result<MachineProgram, String> {
+        self.started += 1;
+        let (site, node, now) = (self.site(side)?, self.number.into(), self.now);
+        let name = format!("n{node}-{}-{}", self.restarts, self.started);
+        let (command, assertions) = site.with_assertions(&name, command)?;
+        let seed = self.run.decide.at("server.program", &[node, self.restarts, self.started]).u64();
+        let mut program = NodeProgram::new(&self.run.programs).logged(log_name, side == Side::Server);
+        let launch =
+            |program: &mut NodeProgram| program.start_on(site.machine.as_ref(), &command, seed, node, now);
+        self.network().start(side, &mut program, &launch)?;
+        if let Some((machine, program)) =
+            site.machine.as_ref().zip(program.simulated()).filter(|_| side == Side::Server)
+        {
+            self.run.hardware.install(node, machine, program);
+        }
+        Ok(MachineProgram { program, side, assertions })
+    }
+
+    /// Lets a program run until it waits. Returns what it has written to its standard output, and whether it has done anything.
+    pub(crate) fn run(&mut self, running: &mut MachineProgram) -> (Vec<u8>, bool) {
+        let before = running.program.turns();
+        let output = running.program.run(self.now);
+        let has_acted = before.is_some() && running.program.turns() != before;
+        self.may_have_sent |= has_acted || before.is_none();
+        if has_acted || before.is_none() {
+            let now = self.now.steady;
+            self.network().note_turn(running.side, &mut running.program, now);
+        }
+        let lines = std::mem::take(&mut running.program.new_lines);
+        if running.side == Side::Server && !lines.is_empty() {
+            if let Some(LeaderSign::Text(text)) = self.cluster().leader_sign(self.number)
+                && lines.iter().any(|line| line.contains(text))
+            {
+                self.election = self.run.elections.fetch_add(1, Ordering::Relaxed) + 1;
+            }
+            self.run.hardware.note_lines(self.number, lines);
+        }
+        for line in running.assertions.take_lines() {
+            if let Some(broken) = self.run.programs.note_assertion(&line) {
+                self.failure.get_or_insert((Blame::Node, "assertion", broken));
+            }
+        }
+        (output, has_acted)
+    }
+
+    /// Returns what programs have begun to send to other machines since the last call.
+    pub(crate) fn take_outgoing(&mut self) -> Vec<Outgoing> {
+        let outgoing = self.network().take_outgoing();
+        self.has_reached_others |= !outgoing.is_empty();
+        outgoing
+    }
+
+    /// Returns true if something may have reached a program since the last call.
+    pub(crate) fn take_has_delivered(&mut self) -> bool {
+        let has_delivered = self.network().take_has_delivered();
+        self.may_have_sent |= has_delivered;
+        has_delivered
+    }
+
+    /// Delivers a datagram of another machine.
+    pub(crate) fn deliver(&mut self, datagram: &Datagram) {
+        self.network().deliver(datagram);
+    }
+
+    /// Returns true if the connection with this identity sends bytes again that a cut of the network has lost.
+    pub(crate) fn repeats_lost_bytes(&self, id: [u64; 3]) -> bool {
+        self.run.ports.has_own_addresses()
+            && self.run.decide.at("server.repeats", &id).below(CONNECTIONS_PER_RESET) > 0
+    }
+
+    /// Reads or changes the signs of life of the server.
+    pub(crate) fn signs<R: Default>(&self, act: impl FnOnce(&mut Signs) -> R) -> R {
+        self.run.readiness.with(self.number, act).unwrap_or_default()
+    }
+
+    /// Notes that the server listens, if it has begun to.
+    pub(crate) fn check_listening(&mut self) {
+        if !self.signs(|signs| matches!(signs.lack, Some(Lack::Listener(_)))) {
+            return;
+        }
+        let (run, node) = (Arc::clone(&self.run), self.number);
+        let port = run.cluster.serves_clients(node).then(|| run.ports.of(node, PortKind::Client));
+        let mut is_listening =
+            run.routes(node).has_listened(node, port) || port.is_none() && self.has_reached_others;
+        if run.is_in_real_time() && self.now.steady >= self.probed + PROBE {
+            self.probed = self.now.steady;
+            is_listening |= self.connect(PortKind::Client).is_ok()
+                || port.is_none() && self.connect(PortKind::Peer).is_ok();
+        }
+        if let Some(port) =
+            port.filter(|port| run.ports.has_own_addresses() && run.routes(node).is_only_local(*port))
+        {
+            let words = format!(
+                "listened at {}:{port}, only at localhost; bind 0.0.0.0 or {{host}}",
+                run.ports.host(node)
+            );
+            self.signs(|signs| signs.lack = Some(Lack::Listener(words)));
+        } else if is_listening {
+            let is_checked = node <= run.cluster.servers && run.cluster.life_cycle.ready.is_some();
+            self.signs(|signs| signs.lack = is_checked.then_some(Lack::Success(None)));
+        }
+    }
+
+    /// Returns the task that this node has now.
+    pub(crate) fn task(&self) -> Option<Task> {
+        self.run.readiness.task(self.number)
+    }
+
+    /// Notes the end of an attempt at a task: its success, or words about its failure.
+    pub(crate) fn note_attempt(&self, task: Task, result: Result<(), String>) {
+        self.run.readiness.note_attempt(self.number, task, result);
+    }
+
+    /// Returns true if this server is the last one that has said that it has become the leader.
+    pub(crate) fn is_leader(&self) -> bool {
+        self.election > 0 && self.election == self.run.elections.load(Ordering::Relaxed)
+    }
+
+    /// Notes whether the server says that it leads.
+    pub(crate) fn set_leading(&mut self, is_leading: bool) {
+        if !is_leading {
+            self.election = 0;
+        } else if !self.is_leader() {
+            self.election = self.run.elections.fetch_add(1, Ordering::Relaxed) + 1;
+        }
+    }
+
+    /// Notes bytes that another node has sent to this one.
+    pub(crate) fn note_bytes(&self, from: u64, bytes: &[u8]) {
+        self.run.programs.sights.note_message(bytes);
+        self.run.hardware.note_traffic(from, self.number, bytes.len());
+    }
+
+    /// Returns the step that the operator takes on this node now.
+    pub(crate) fn step(&self) -> Option<Step> {
+        self.run.hardware.agenda(self.number, Agenda::step)
+    }
+
+    pub(crate) fn finish_step(&self) {
+        self.run.hardware.agenda(self.number, Agenda::finish_step);
+    }
+
+    /// Returns true if clients must still wait for the cluster.
+    pub(crate) fn is_cluster_forming(&self) -> bool {
+        self.run.readiness.is_forming()
+    }
+
+    /// Adds a remark about this node to the outcome of the run, in words that follow its name.
+    pub(crate) fn remark(&self, words: &str) {
+        self.run.programs.gaps.remark(format!("n{} {words}", self.number));
+    }
+
+    /// Returns the failure of a program that still runs.
+    pub(crate) fn take_failure(&mut self) -> Option<(Blame, &'static str, String)> {
+        self.failure.take()
+    }
+
+    /// Notes that a program which Squall needs has failed.
+    pub(crate) fn fail(&mut self, kind: &'static str, text: String) {
+        self.fail_for(Blame::Node, kind, text);
+    }
+
+    /// Notes a failure for which the server may not be to blame.
+    pub(crate) fn fail_for(&mut self, blame: Blame, kind: &'static str, text: String) {
+        self.failure.get_or_insert((blame, kind, text));
+    }
+
+    /// Opens a connection to one of the server's two ports.
+    pub(crate) fn connect(&mut self, kind: PortKind) -> io::Result<Connection> {
+        self.connect_to(Target::Port(kind))
+    }
+
+    /// Opens a connection to the server.
+    pub(crate) fn connect_to(&mut self, target: Target) -> io::Result<Connection> {
+        self.network().connect(target)
+    }
+}

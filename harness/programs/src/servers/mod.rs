@@ -1,0 +1,11 @@
+//! A server as a node of the simulated world: its machine, its processes, and its setup.
+
+pub(crate) mod errand;
+pub(crate) mod machine;
+pub(crate) mod packed;
+pub(crate) mod processes;
+pub(crate) mod readiness;
+pub(crate) mod server_node;
+pub(crate) mod server_run;
+pub(crate) mod setup;
+pub(crate) mod site;

@@ -1,0 +1,106 @@
+//! Operations, results and clients of any workload, as the nodes of servers pass them on.
+//!
+//! The simulated world is compiled once for each type of node. With these types, all workloads of servers share one.
+
+use std::any::Any;
+use std::fmt::{self, Debug};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use squall_checker::Spec;
+use squall_engine::driven::RequestId;
+use squall_workloads::OpError;
+
+use crate::clients::Clients;
+use crate::running::program_run::ProgramRun;
+use crate::servers::machine::Machine;
+
+trait AnyValue: Any + Debug + Send + Sync {}
+
+impl<T: Any + Debug + Send + Sync> AnyValue for T {}
+
+/// An operation or a result. It is shown, compared and written by the text of its `Debug`.
+#[derive(Clone)]
+pub(crate) struct Packed(Arc<dyn AnyValue>);
+
+impl Packed {
+    pub(crate) fn new<T: Any + Debug + Send + Sync>(value: T) -> Self {
+        Self(Arc::new(value))
+    }
+
+    pub(crate) fn into_inner<T: Any + Clone>(self) -> T {
+        let value: &dyn Any = &*self.0;
+        value.downcast_ref::<T>().expect("a run has one workload").clone()
+    }
+}
+
+impl Debug for Packed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl PartialEq for Packed {
+    fn eq(&self, other: &Self) -> bool {
+        format!("{self:?}") == format!("{other:?}")
+    }
+}
+
+impl Serialize for Packed {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&format_args!("{self:?}"))
+    }
+}
+
+impl<'de> Deserialize<'de> for Packed {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer).map(Self::new)
+    }
+}
+
+/// Names the types of a node's operations and results. The workload's own specification judges the history, so this one
+/// allows nothing.
+#[derive(Debug)]
+pub(crate) struct PackedSpec;
+
+impl Spec for PackedSpec {
+    type Op = Packed;
+    type Ret = Packed;
+    type State = ();
+
+    fn init(&self) {}
+
+    fn step(&self, (): &(), _: &Packed, _: Option<&Packed>) -> Option<()> {
+        None
+    }
+}
+
+/// The clients on one server, whatever their workload is. See [`Clients`].
+pub(crate) trait AnyClients: Debug {
+    fn request(&mut self, id: RequestId, op: Packed, machine: &mut Machine) -> Result<(), OpError>;
+
+    fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, PackedResult)>, bool);
+
+    fn continues_at(&self, machine: &Machine) -> Option<Duration>;
+}
+
+type PackedResult = Result<Packed, OpError>;
+
+/// Creates the clients of a server when it starts.
+pub(crate) type NewClients = Box<dyn Fn(&Arc<ProgramRun>) -> Box<dyn AnyClients> + Send + Sync>;
+
+impl<C: Clients> AnyClients for C {
+    fn request(&mut self, id: RequestId, op: Packed, machine: &mut Machine) -> Result<(), OpError> {
+        Clients::request(self, id, op.into_inner(), machine)
+    }
+
+    fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, PackedResult)>, bool) {
+        let (results, has_acted) = Clients::advance(self, machine);
+        (results.into_iter().map(|(id, result)| (id, result.map(Packed::new))).collect(), has_acted)
+    }
+
+    fn continues_at(&self, machine: &Machine) -> Option<Duration> {
+        Clients::continues_at(self, machine)
+    }
+}

@@ -1,0 +1,195 @@
+//! The processes on the machine of a server: the server, its sidecars, and the commands that check it and that its operator runs.
+
+use std::time::Duration;
+
+use crate::cluster::leader::LeaderSign;
+use crate::cluster::life_cycle::Task;
+use crate::cluster::operator::Step;
+use crate::servers::errand::{Errand, Pace};
+use crate::servers::machine::{Machine, MachineProgram};
+
+/// The time after which a process that has ended starts again, if the cluster's file says so.
+const RESTART: Duration = Duration::from_secs(1);
+/// The times of a check of readiness, and of the commands of an operator.
+const CHECK: Pace = Pace { limit: Duration::from_secs(5), pause: Duration::from_millis(200) };
+/// The times of the question whether a server leads.
+const LEADER_CHECK: Pace = Pace { limit: Duration::from_secs(2), pause: Duration::from_millis(500) };
+/// The time in which a server must end when it is asked to.
+const STOP_MAX: Duration = Duration::from_secs(5);
+/// The time between two looks at the step of an operator.
+const LOOK: Duration = Duration::from_millis(10);
+
+/// The name of a failure and its description.
+pub(crate) type Failure = (&'static str, String);
+
+/// A process that runs, or the time at which it starts.
+#[derive(Debug)]
+enum Process {
+    Running(Box<MachineProgram>),
+    Due(Duration),
+}
+
+/// The processes of a node, from its start to its crash.
+#[derive(Debug)]
+pub(crate) struct Processes {
+    /// The server, then its sidecars.
+    services: Vec<Process>,
+    /// The commands for the task that the node has, for the question whether it leads, and for the step of its operator.
+    task: Errand,
+    leader_check: Errand,
+    operator: Errand,
+    /// The time at which the server was asked to end, and true if the command for that is done.
+    stopping: Option<(Duration, bool)>,
+}
+
+impl Processes {
+    pub(crate) fn new(machine: &Machine) -> Self {
+        let services = machine.cluster().services(machine.number, false).len();
+        Self {
+            services: (0..services).map(|_| Process::Due(Duration::ZERO)).collect(),
+            task: Errand::default(),
+            leader_check: Errand::default(),
+            operator: Errand::default(),
+            stopping: None,
+        }
+    }
+
+    /// Starts the processes that are due, and lets all run. Returns true if one may have woken another.
+    pub(crate) fn advance(&mut self, machine: &mut Machine) -> Result<bool, Failure> {
+        let mut has_woken = false;
+        let may_start = matches!(machine.step(), None | Some(Step::Transfer | Step::Remove));
+        for (index, process) in self.services.iter_mut().enumerate() {
+            if may_start && matches!(process, Process::Due(time) if *time <= machine.now.steady) {
+                *process =
+                    Process::Running(machine.start_service(index).map_err(|error| ("start", error))?.into());
+            }
+            if let Process::Running(running) = process {
+                has_woken |= machine.run(running).1 && index > 0;
+            }
+        }
+        self.attempt_task(machine);
+        self.check_leader(machine);
+        has_woken |= self.operate(machine);
+        for errand in [&mut self.task, &mut self.leader_check, &mut self.operator] {
+            has_woken |= std::mem::take(&mut errand.has_acted);
+        }
+        Ok(has_woken)
+    }
+
+    /// Runs the command of the node's task until it succeeds.
+    fn attempt_task(&mut self, machine: &mut Machine) {
+        let Some(task) = machine.task() else { return };
+        let cluster = machine.shared_cluster();
+        let words = cluster.life_cycle.command(task).expect("a task has a command");
+        let pace = if task == Task::Ready { CHECK } else { Pace { limit: Duration::MAX, ..CHECK } };
+        if let Some(result) = self.task.advance(machine, (task.key(), words), pace) {
+            machine.note_attempt(task, result);
+        }
+    }
+
+    fn check_leader(&mut self, machine: &mut Machine) {
+        if let Some(LeaderSign::Command { command }) = machine.shared_cluster().leader_sign(machine.number)
+            && let Some(result) = self.leader_check.advance(machine, ("leader", command), LEADER_CHECK)
+        {
+            machine.set_leading(result.is_ok());
+        }
+    }
+
+    /// Works on the step of the operator. Returns true if that has changed something.
+    fn operate(&mut self, machine: &mut Machine) -> bool {
+        let Some(step) = machine.step() else { return false };
+        let cluster = machine.shared_cluster();
+        let operator = &cluster.life_cycle.operator;
+        let (key, words) = match step {
+            Step::Stop => return self.stop(machine),
+            Step::Transfer => ("transfer", &operator.transfer),
+            Step::Remove => ("remove", &operator.remove),
+            Step::Add => ("add", &operator.add),
+            Step::Hold(_) | Step::Upgrade => return false,
+        };
+        let words = words.as_ref().expect("only actions with commands begin");
+        match self.operator.advance(machine, (key, words), CHECK) {
+            Some(Err(_)) if step != Step::Transfer => {}
+            Some(_) => machine.finish_step(),
+            None => {}
+        }
+        false
+    }
+
+    /// Asks the server to end, and ends its sidecars when it has. Returns true if that has changed something.
+    fn stop(&mut self, machine: &mut Machine) -> bool {
+        let (cluster, now) = (machine.shared_cluster(), machine.now.steady);
+        let (operator, is_first) = (&cluster.life_cycle.operator, self.stopping.is_none());
+        let (since, has_asked) = self.stopping.get_or_insert((now, false));
+        if let (Process::Running(server), Some(words)) = (&mut self.services[0], &operator.stop)
+            && server.program.end().is_none()
+        {
+            if now <= *since + STOP_MAX {
+                match (operator.signal(), server.program.simulated()) {
+                    _ if *has_asked => {}
+                    (Some(signal), Some(program)) => {
+                        program.signal(signal);
+                        *has_asked = true;
+                    }
+                    _ => *has_asked = self.operator.advance(machine, ("stop", words), CHECK).is_some(),
+                }
+                return is_first;
+            }
+            machine.remark(&format!("did not end within {STOP_MAX:?} after `stop`, and was killed"));
+        }
+        (self.stopping, self.operator) = (None, Errand::default());
+        self.services.fill_with(|| Process::Due(now));
+        machine.may_have_sent = true;
+        machine.set_leading(false);
+        machine.finish_step();
+        true
+    }
+
+    /// Returns the failure of a process that has ended. One that starts again is no failure.
+    pub(crate) fn failure(&mut self, machine: &Machine) -> Option<Failure> {
+        let may_end = matches!(machine.step(), Some(Step::Remove | Step::Stop));
+        for (index, process) in self.services.iter_mut().enumerate() {
+            let Process::Running(running) = process else { continue };
+            let failure = running.program.failure().filter(|(kind, _)| !may_end || *kind != "exit");
+            let Some((kind, text)) = failure else { continue };
+            let text = if index == 0 { text } else { format!("has a sidecar that {text}") };
+            if kind != "exit" || !machine.cluster().life_cycle.restarts {
+                return Some((kind, text + &running.program.stop()));
+            }
+            machine.remark(&format!("{text}, and was started again"));
+            *process = Process::Due(machine.now.steady + RESTART);
+        }
+        None
+    }
+
+    /// Returns the time at which a process continues by itself.
+    pub(crate) fn continues_at(&self, machine: &Machine) -> Option<Duration> {
+        let (step, soon) = (machine.step(), machine.now.steady + LOOK);
+        let next = |process: &Process| match process {
+            Process::Running(running) => running.program.continues_at(machine.now),
+            Process::Due(time) => Some(*time).filter(|_| step.is_none()),
+        };
+        let has_check =
+            matches!(machine.cluster().leader_sign(machine.number), Some(LeaderSign::Command { .. }));
+        let errands = [(&self.task, machine.task().is_some()), (&self.leader_check, has_check)];
+        let errands = errands.into_iter().filter(|(_, is_due)| *is_due);
+        let of_operator = step.map(|_| {
+            self.operator
+                .continues_at(machine)
+                .filter(|time| *time > machine.now.steady)
+                .unwrap_or(soon)
+                .min(soon)
+        });
+        let errands = errands.filter_map(|(errand, _)| errand.continues_at(machine));
+        self.services.iter().filter_map(next).chain(errands).chain(of_operator).min()
+    }
+
+    /// Returns what the server wrote last, to follow a sentence about it.
+    pub(crate) fn last_words(&self) -> Option<String> {
+        if let Some(Process::Running(server)) = self.services.first() {
+            Some(server.program.last_words())
+        } else {
+            None
+        }
+    }
+}

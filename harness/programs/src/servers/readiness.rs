@@ -1,0 +1,219 @@
+//! The readiness of the servers in a run. A run says nothing about a cluster of which a part never came up.
+//!
+//! A server is ready when it has listened and passed its check, and has not stayed silent on everything that clients have asked it.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
+
+use squall_checker::{Verdict, Violation};
+use squall_engine::facts::{Finding, GapCause};
+use squall_engine::trial::{RunPhase, RunResult};
+use squall_workloads::OpError;
+
+use crate::cluster::life_cycle::{LifeCycle, Task};
+
+/// The number of requests from which a server that has answered none counts as silent, in a run with faults. Without faults, one
+/// is enough.
+const SILENT_REQUESTS_MIN: u64 = 8;
+
+/// The signs of life that the servers of a run have shown.
+#[derive(Debug)]
+pub(crate) struct Readiness {
+    /// The time for which clients and faults wait until all is ready; `None` if they do not.
+    timeout: Option<Duration>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    nodes: BTreeMap<u32, Signs>,
+    /// The lack of the step after the start.
+    after_start: Option<Lack>,
+}
+
+/// The thing that has yet to happen.
+#[derive(Clone, Debug)]
+pub(crate) enum Lack {
+    /// The server must listen, in words such as "listened at 127.0.0.1:22002".
+    Listener(String),
+    /// A command must succeed. The words are about its last attempt.
+    Success(Option<String>),
+}
+
+impl Lack {
+    fn words(&self, task: Task) -> String {
+        match self {
+            Self::Listener(missing) => format!("it has not {missing}"),
+            Self::Success(None) => format!("the command `{}` has not ended", task.key()),
+            Self::Success(Some(last)) => format!("the command `{}` has not succeeded ({last})", task.key()),
+        }
+    }
+}
+
+/// The signs of life of one server, over all its starts.
+#[derive(Debug, Default)]
+pub(crate) struct Signs {
+    pub(crate) lack: Option<Lack>,
+    /// The failure of one of its programs, in words that follow its name.
+    pub(crate) failure: Option<String>,
+    /// The end of its output, to follow a sentence.
+    pub(crate) last_words: String,
+    pub(crate) requests: u64,
+    has_answered: bool,
+    has_served: bool,
+    last_error: Option<String>,
+}
+
+impl Signs {
+    /// Notes the result of a request.
+    pub(crate) fn note_result<T>(&mut self, result: &Result<T, OpError>) {
+        self.has_served |= result.is_ok();
+        self.has_answered |= !matches!(result, Err(OpError::Indeterminate(_)));
+        self.note_error(result.as_ref().err());
+    }
+
+    /// Notes the error of a client, which need not have reached the server.
+    pub(crate) fn note_error(&mut self, error: Option<&OpError>) {
+        if let Some(OpError::Definite(text) | OpError::Indeterminate(text)) =
+            error.filter(|_| !self.has_served)
+        {
+            self.last_error = Some(text.to_string());
+        }
+    }
+
+    /// Returns the reason why the server does not count as ready.
+    fn lack(&self, has_faults: bool) -> Option<String> {
+        match &self.lack {
+            Some(lack) => Some(lack.words(Task::Ready)),
+            None if !self.has_answered
+                && self.requests >= if has_faults { SILENT_REQUESTS_MIN } else { 1 } =>
+            {
+                Some(format!("it has answered none of {} requests", self.requests))
+            }
+            None => None,
+        }
+    }
+}
+
+impl Readiness {
+    /// Creates the record of servers, each with its number and where it must listen.
+    pub(crate) fn new(duties: impl Iterator<Item = (u32, String)>, life_cycle: &LifeCycle) -> Self {
+        let signs = |(node, duty)| (node, Signs { lack: Some(Lack::Listener(duty)), ..Signs::default() });
+        let after_start = life_cycle.after_start.as_ref().map(|_| Lack::Success(None));
+        Self {
+            timeout: life_cycle.ready_timeout,
+            state: Mutex::new(State { nodes: duties.map(signs).collect(), after_start }),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no panic while the signs are in use")
+    }
+
+    /// Reads or changes the signs of a node. `None` if it is no server.
+    pub(crate) fn with<R>(&self, node: u32, act: impl FnOnce(&mut Signs) -> R) -> Option<R> {
+        self.lock().nodes.get_mut(&node).map(act)
+    }
+
+    /// Returns true if clients must still wait for the cluster.
+    pub(crate) fn is_forming(&self) -> bool {
+        let state = self.lock();
+        self.timeout.is_some() && (state.after_start.is_some() || !state.are_all_ready())
+    }
+
+    /// Returns the task that a node has now. The first node takes the step after the start.
+    pub(crate) fn task(&self, node: u32) -> Option<Task> {
+        let state = self.lock();
+        if matches!(state.nodes.get(&node)?.lack, Some(Lack::Success(_))) {
+            return Some(Task::Ready);
+        }
+        (node == 1 && state.after_start.is_some() && state.are_all_ready()).then_some(Task::AfterStart)
+    }
+
+    /// Notes the end of an attempt at a task: its success, or words about its failure.
+    pub(crate) fn note_attempt(&self, node: u32, task: Task, result: Result<(), String>) {
+        let lack = result.err().map(|words| Lack::Success(Some(words)));
+        match task {
+            Task::Ready => drop(self.with(node, |signs| signs.lack = lack)),
+            Task::AfterStart => self.lock().after_start = lack,
+        }
+    }
+
+    /// Adds a gap to a run in which a server never became ready, unless the run has shown a bug nonetheless.
+    pub(crate) fn complete(&self, mut outcome: RunResult) -> RunResult {
+        let (state, mut sentences) = (self.lock(), Vec::new());
+        // No fault has happened and no operation has succeeded, so the file is the likely cause of a failure.
+        let never_formed =
+            self.timeout.filter(|_| outcome.phases.iter().all(|(phase, _)| *phase == RunPhase::Start));
+        let is_of_start = |violation: &Violation| {
+            violation.check == "start"
+                || never_formed.is_some() && ["exit", "start"].contains(&&*violation.kind)
+        };
+        let sentence = never_served(&outcome);
+        outcome.findings.add_gaps(GapCause::NotReady, sentence);
+        if outcome.verdict() == Verdict::Unknown || !outcome.findings.violations().all(is_of_start) {
+            return outcome;
+        }
+        if let Some(timeout) = never_formed.filter(|_| outcome.first_violation().is_some()) {
+            sentences = state.obstacles(timeout);
+        } else {
+            for (node, signs) in &state.nodes {
+                if let Some(lack) = signs.lack(!outcome.faults.is_empty()) {
+                    sentences.push(format!("n{node} never became ready: {lack}{}", signs.last_words));
+                } else if let Some(error) = signs.last_error.as_ref().filter(|_| !signs.has_served) {
+                    outcome.findings.add(Finding::remark(format!(
+                        "n{node} has served no operation; the last error of a client: {error}"
+                    )));
+                }
+            }
+        }
+        outcome.findings.add_gaps(GapCause::NotReady, sentences);
+        outcome
+    }
+}
+
+/// Describes a function that has never succeeded in a run without faults, if the run has failed only by waiting for it. The likely
+/// cause is then the client or the configuration.
+fn never_served(outcome: &RunResult) -> Option<String> {
+    let is_waiting = |violation: &Violation| violation.check == "recovery";
+    if !outcome.faults.is_empty()
+        || outcome.first_violation().is_none()
+        || !outcome.findings.violations().all(is_waiting)
+    {
+        return None;
+    }
+    let last = outcome.lines.iter().rfind(|line| line.error.is_some())?;
+    let (function, error) = (&last.f, last.error.as_ref()?);
+    let has_succeeded = outcome.lines.iter().any(|line| line.kind == "ok" && line.f == *function);
+    (!has_succeeded).then(|| format!("no {function} has ever succeeded, without any fault; check the client, whose last error was: {error}"))
+}
+
+impl State {
+    fn are_all_ready(&self) -> bool {
+        self.nodes.values().all(|signs| signs.lack.is_none())
+    }
+
+    /// Returns the reasons why a cluster has not begun to serve within a time.
+    fn obstacles(&self, timeout: Duration) -> Vec<String> {
+        let failed = |(node, signs): (_, &Signs)| {
+            Some(format!("the cluster never became ready: n{node} {}", signs.failure.as_ref()?))
+        };
+        if let Some(sentence) = self.nodes.iter().find_map(failed) {
+            return vec![sentence];
+        }
+        let late = format!("never became ready within {timeout:?} (`ready_timeout_s`)");
+        let lacking = |(node, signs): (_, &Signs)| {
+            Some(format!("n{node} {late}: {}{}", signs.lack.as_ref()?.words(Task::Ready), signs.last_words))
+        };
+        if !self.are_all_ready() {
+            return self.nodes.iter().filter_map(lacking).collect();
+        }
+        let last_error = self.nodes.values().find_map(|signs| signs.last_error.as_deref()).unwrap_or("none");
+        let unanswered = || format!("no request was answered; the last error of a client: {last_error}");
+        vec![format!(
+            "the cluster {late}: {}",
+            self.after_start.as_ref().map_or_else(unanswered, |lack| lack.words(Task::AfterStart))
+        )]
+    }
+}

@@ -1,0 +1,182 @@
+//! A node of the simulated world that is a server: it lets its processes and its clients run, and its [connections](Peers) to other
+//! machines travel as messages.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use squall_engine::driven::{Blame, Boot, DrivenNode, Io, RequestId};
+use squall_engine::facts::Content;
+use squall_workloads::OpError;
+
+use crate::network::peers::{ALIVE, Peers, Piece};
+use crate::running::node_program::NodeTime;
+use crate::servers::machine::Machine;
+use crate::servers::packed::{AnyClients, Packed, PackedSpec};
+use crate::servers::processes::{Failure, Processes};
+use crate::servers::server_run::ServerRun;
+
+/// The most turns of a program at one time, while it has more to send than a socket holds, or clients on its machine.
+const TURNS_MAX: usize = 1_000;
+
+/// A server as a node of the simulated world. Connections close before their program ends.
+#[derive(Debug)]
+pub(crate) struct ServerNode {
+    peers: Peers,
+    clients: Box<dyn AnyClients>,
+    /// The processes, from the moment at which the machine has booted.
+    processes: Option<Processes>,
+    machine: Machine,
+    has_failed: bool,
+}
+
+impl ServerNode {
+    pub(crate) fn new(boot: &Boot<()>, run: &Arc<ServerRun>, clients: Box<dyn AnyClients>) -> Self {
+        let number = u32::try_from(boot.node).expect("few nodes");
+        Self {
+            peers: Peers::default(),
+            clients,
+            processes: None,
+            machine: Machine::new(run, number, boot.restarts),
+            has_failed: false,
+        }
+    }
+
+    /// Lets the programs run at this time, and passes on what they send.
+    fn advance(&mut self, io: &mut Io<Self>) {
+        if !self.has_failed
+            && let Err((blame, (kind, text))) = self.take_turns(io)
+        {
+            (self.peers, self.processes, self.has_failed) = (Peers::default(), None, true);
+            self.machine.signs(|signs| signs.failure = Some(text.clone()));
+            io.fail_for(blame, kind, text);
+        }
+    }
+
+    fn take_turns(&mut self, io: &mut Io<Self>) -> Result<(), (Blame, Failure)> {
+        let of_node = |failure| (Blame::Node, failure);
+        let Self { peers, clients, processes, machine, .. } = self;
+        machine.begin_turn(NodeTime::of(io));
+        if processes.is_none() {
+            machine.boot().map_err(|error| of_node(("start", error)))?;
+        }
+        let processes = processes.get_or_insert_with(|| Processes::new(machine));
+        machine.take_has_delivered();
+        for _ in 0..TURNS_MAX {
+            let has_woken = processes.advance(machine).map_err(of_node)?;
+            let (results, has_client_acted) = clients.advance(machine);
+            let has_more = peers.send(machine);
+            let has_received = Self::dispatch(peers, machine, io);
+            machine.check_listening();
+            for (id, result) in results {
+                machine.signs(|signs| signs.note_result(&result));
+                io.reply(id, result);
+            }
+            if !(machine.take_has_delivered() || has_woken || has_more || has_client_acted || has_received) {
+                break;
+            }
+        }
+        peers.report(machine.now.steady);
+        Self::dispatch(peers, machine, io);
+        let failure = processes.failure(machine).map(of_node).or_else(|| {
+            let (blame, kind, text) = machine.take_failure()?;
+            // The output of the server says nothing about a client.
+            Some((
+                blame,
+                (kind, text + &processes.last_words().filter(|_| kind == "assertion").unwrap_or_default()),
+            ))
+        });
+        let next = processes.continues_at(machine).into_iter().chain(clients.continues_at(machine)).min();
+        let next = next.map_or(ALIVE, |next| next.saturating_sub(machine.now.steady));
+        io.tick_after(next.clamp(Duration::from_micros(100), ALIVE));
+        failure.map_or(Ok(()), Err)
+    }
+
+    /// Sends the messages that wait. Those between the node's own machines arrive at once; returns true if there was one.
+    fn dispatch(peers: &mut Peers, machine: &mut Machine, io: &mut Io<Self>) -> bool {
+        let mut has_received = false;
+        while let Some((to, piece)) = peers.outbox.pop_front() {
+            if to == u64::from(machine.number) {
+                has_received |= peers.receive(to, piece, machine);
+            } else {
+                io.send(to, piece);
+            }
+        }
+        has_received
+    }
+
+    /// Starts the server if that has not happened yet. Returns false if the node has failed.
+    fn begin(&mut self, io: &mut Io<Self>) -> bool {
+        if self.processes.is_none() {
+            self.advance(io);
+        }
+        self.machine.now = NodeTime::of(io);
+        !self.has_failed
+    }
+}
+
+impl Drop for ServerNode {
+    fn drop(&mut self) {
+        if let Some(last_words) = self.processes.as_ref().and_then(Processes::last_words) {
+            self.machine.signs(|signs| signs.last_words = last_words);
+        }
+    }
+}
+
+impl DrivenNode for ServerNode {
+    type Spec = PackedSpec;
+    type Message = Piece;
+    type Record = ();
+
+    fn tick(&mut self, io: &mut Io<Self>) {
+        self.advance(io);
+    }
+
+    fn receive(&mut self, from: u64, piece: Piece, io: &mut Io<Self>) {
+        if self.begin(io) {
+            if self.peers.is_between_servers(&piece) {
+                self.machine.note_bytes(from, piece.payload());
+            }
+            let is_noticed = self.peers.receive(from, piece, &mut self.machine);
+            if Self::dispatch(&mut self.peers, &mut self.machine, io) || is_noticed {
+                self.advance(io);
+            }
+        }
+    }
+
+    fn request(&mut self, id: RequestId, op: Packed, io: &mut Io<Self>) {
+        if !self.begin(io) || self.machine.is_cluster_forming() {
+            return io.reply(id, Err(OpError::Definite("the cluster is not ready".into())));
+        }
+        match self.clients.request(id, op, &mut self.machine) {
+            Ok(()) => {
+                self.machine.signs(|signs| signs.requests += 1);
+                self.advance(io);
+            }
+            Err(error) => {
+                self.machine.signs(|signs| signs.note_error(Some(&error)));
+                io.reply(id, Err(error));
+            }
+        }
+    }
+
+    fn is_leader(&self) -> bool {
+        self.machine.is_leader()
+    }
+
+    fn term(&self) -> u64 {
+        self.machine.election
+    }
+
+    fn kind(piece: &Piece) -> &'static str {
+        piece.kind()
+    }
+
+    fn content(piece: &Piece) -> Option<Content> {
+        piece.content()
+    }
+
+    fn digest(piece: &Piece, bytes: &mut Vec<u8>) {
+        bytes.extend_from_slice(piece.kind().as_bytes());
+        bytes.extend_from_slice(piece.payload());
+    }
+}

@@ -1,0 +1,44 @@
+//! The things that the servers of one run have in common.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use squall_conductor::Routes;
+use squall_workloads::Decide;
+
+use crate::cluster::cluster_file::ClusterFile;
+use crate::cluster::ports::Ports;
+use crate::running::hardware::Hardware;
+use crate::running::program_run::ProgramRun;
+use crate::servers::readiness::Readiness;
+use crate::servers::setup::Setup;
+
+/// The things that the servers of a run have in common.
+#[derive(Debug)]
+pub(crate) struct ServerRun {
+    pub(crate) cluster: Arc<ClusterFile>,
+    pub(crate) setup: Arc<Setup>,
+    pub(crate) programs: Arc<ProgramRun>,
+    /// The ports at which the servers listen.
+    pub(crate) ports: Ports,
+    /// The addresses that programs have bound in the network of each node, in simulated time.
+    pub(crate) routes: Vec<Routes>,
+    pub(crate) readiness: Arc<Readiness>,
+    /// The folder with the data of all servers, in real time. In simulated time, each machine has its own.
+    pub(crate) folder: Option<PathBuf>,
+    pub(crate) decide: Decide,
+    /// The number of times that a server has said that it has become the leader.
+    pub(crate) elections: AtomicU64,
+    pub(crate) hardware: Arc<Hardware>,
+}
+
+impl ServerRun {
+    pub(crate) fn routes(&self, node: u32) -> &Routes {
+        &self.routes[node as usize - 1]
+    }
+
+    pub(crate) fn is_in_real_time(&self) -> bool {
+        self.programs.real_time.is_some()
+    }
+}

@@ -1,0 +1,207 @@
+//! The first content of the servers' disks: the files that the cluster's file describes, and what its command `setup` makes of them.
+//!
+//! The command runs once, before all runs and without faults. It has simulated time and fixed random numbers, so that its files are
+//! the same in every process and a stored run repeats.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use squall_conductor::{Command, DATA_DIRECTORY, HostFiles, Routes, SealedMachine, isolate_network};
+use squall_engine::trial::RunContext;
+
+use crate::cluster::cluster_file::ClusterFile;
+use crate::cluster::ports::Ports;
+use crate::running::node_program::{NodeProgram, NodeTime};
+use crate::running::program_run::ProgramRun;
+
+/// The time that the command may take.
+const SETUP_MAX: Duration = Duration::from_secs(600);
+/// The time by which the clock of the command is behind that of a run, in nanoseconds.
+const EARLIER_NS: i64 = 3_600_000_000_000;
+/// The least time between two turns of the command.
+const STEP: Duration = Duration::from_micros(100);
+
+/// The results of the setup of a cluster, in simulated time.
+#[derive(Debug, Default)]
+pub(crate) struct Setup(OnceLock<Result<Vec<Arc<Content>>, String>>);
+
+/// The entries of a directory and of those below it, each after its parent.
+#[derive(Debug, Default)]
+struct Content(BTreeMap<PathBuf, (Permissions, Entry)>);
+
+#[derive(Debug)]
+enum Entry {
+    Directory,
+    Link(PathBuf),
+    /// The bytes of a file without the zeros at its end, and its length.
+    File(Vec<u8>, u64),
+}
+
+impl Setup {
+    /// Runs the command for each server, unless that has happened. Servers with the same command and files share the result.
+    fn contents(&self, cluster: &ClusterFile) -> Result<&[Arc<Content>], String> {
+        let run_all = || {
+            let (ports, mut done) = (cluster.simulated_ports(), Vec::<(_, Arc<Content>)>::new());
+            for node in (1..=cluster.servers).filter(|_| cluster.life_cycle.setup.is_some()) {
+                let input = (
+                    cluster.setup(node, Path::new(DATA_DIRECTORY), &ports),
+                    cluster.first_files(node, &ports),
+                );
+                let content = match done.iter().find(|(other, _)| *other == input) {
+                    Some((_, content)) => Arc::clone(content),
+                    None => run_sealed(cluster, node, &ports)
+                        .map_err(|error| format!("the setup of n{node} {error}"))?
+                        .into(),
+                };
+                done.push((input, content));
+            }
+            Ok(done.into_iter().map(|(_, content)| content).collect())
+        };
+        // The network and the processor of a thread are those of its programs.
+        let on_own_thread =
+            || std::thread::scope(|scope| scope.spawn(run_all).join().expect("the setup does not panic"));
+        self.0.get_or_init(on_own_thread).as_deref().map_err(Clone::clone)
+    }
+
+    /// Runs the setup now.
+    pub(crate) fn prepare(&self, cluster: &ClusterFile) -> Result<(), String> {
+        self.contents(cluster).map(drop)
+    }
+
+    /// Gives the new machine of a node its first files.
+    pub(crate) fn install(
+        &self,
+        cluster: &ClusterFile,
+        node: u32,
+        machine: &SealedMachine,
+    ) -> Result<(), String> {
+        let disk = machine.path(Path::new(DATA_DIRECTORY));
+        let written = match self.contents(cluster)?.get(node as usize - 1) {
+            Some(content) => content.write(&disk),
+            None => write_files(cluster, node, &cluster.simulated_ports(), &disk),
+        };
+        written.map_err(|error| format!("the disk of n{node} is not set up: {error}"))
+    }
+}
+
+/// Sets up a directory of the host for a node, in real time.
+pub(crate) fn set_up_on_host(
+    cluster: &ClusterFile,
+    node: u32,
+    ports: &Ports,
+    data: &Path,
+) -> Result<(), String> {
+    write_files(cluster, node, ports, data)
+        .map_err(|error| format!("the files of n{node} are not written: {error}"))?;
+    let command = cluster.setup(node, data, ports);
+    command
+        .map_or(Ok(()), |command| run(None, &command))
+        .map_err(|error| format!("the setup of n{node} {error}"))
+}
+
+fn write_files(cluster: &ClusterFile, node: u32, ports: &Ports, data: &Path) -> io::Result<()> {
+    cluster.first_files(node, ports).into_iter().try_for_each(|(name, text)| {
+        let path = data.join(name);
+        fs::create_dir_all(path.parent().expect("a path below the directory"))?;
+        fs::write(path, text)
+    })
+}
+
+/// Runs the command of a node on a machine of its own, and returns the files that it leaves.
+fn run_sealed(cluster: &ClusterFile, node: u32, ports: &Ports) -> Result<Content, String> {
+    let files = HostFiles::new(&cluster.all_commands(ports));
+    let machine = isolate_network().and_then(|()| SealedMachine::in_current_network("setup", &files));
+    let machine = machine.map_err(|error| format!("has no machine: {error}"))?;
+    let disk = machine.path(Path::new(DATA_DIRECTORY));
+    write_files(cluster, node, ports, &disk).map_err(|error| format!("has no files: {error}"))?;
+    run(
+        Some(&machine),
+        &cluster.setup(node, Path::new(DATA_DIRECTORY), ports).expect("a server has the command"),
+    )?;
+    let mut content = Content::default();
+    content
+        .read(&disk, Path::new(""))
+        .map_err(|error| format!("has left files that cannot be read: {error}"))?;
+    Ok(content)
+}
+
+/// Runs a command to its end: in simulated time on a machine, or else in real time.
+fn run(machine: Option<&SealedMachine>, command: &Command) -> Result<(), String> {
+    let (programs, mut now) =
+        (ProgramRun::new(machine.is_none(), &RunContext::default()), NodeTime::behind(EARLIER_NS));
+    let mut program = NodeProgram::new(&programs).logged("setup".into(), true);
+    program.start_on(machine, command, 0, 0, now).map_err(|error| format!("did not start: {error}"))?;
+    program.simulated().into_iter().for_each(|program| program.join_network(&Routes::default(), 0, 0));
+    loop {
+        program.run(now);
+        let next = program.continues_at(now).map(|next| next.max(now.steady + STEP));
+        let failure = match (program.end(), next) {
+            (Some(squall_conductor::End::Exited(0)), _) => return Ok(()),
+            (Some(end), _) => end.to_string(),
+            (None, None) => "waits for something that never comes".into(),
+            (None, Some(next)) if next > SETUP_MAX => format!("did not end within {SETUP_MAX:?}"),
+            (None, Some(next)) => {
+                programs.begin_turn(0, next);
+                now.steady = next;
+                continue;
+            }
+        };
+        return Err(failure + &program.stop());
+    }
+}
+
+impl Content {
+    /// Adds the entries of a directory below a root. Sockets and pipes are left out.
+    fn read(&mut self, root: &Path, directory: &Path) -> io::Result<()> {
+        for entry in fs::read_dir(root.join(directory))? {
+            let entry = entry?;
+            let (name, file) = (directory.join(entry.file_name()), entry.metadata()?);
+            let kind = if file.is_dir() {
+                self.read(root, &name)?;
+                Entry::Directory
+            } else if file.is_symlink() {
+                Entry::Link(fs::read_link(entry.path())?)
+            } else if file.is_file() {
+                let mut bytes = fs::read(entry.path())?;
+                bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
+                bytes.shrink_to_fit();
+                Entry::File(bytes, file.len())
+            } else {
+                continue;
+            };
+            self.0.insert(name, (file.permissions(), kind));
+        }
+        if directory.as_os_str().is_empty() {
+            self.0.insert(PathBuf::new(), (fs::metadata(root)?.permissions(), Entry::Directory));
+        }
+        Ok(())
+    }
+
+    fn write(&self, root: &Path) -> io::Result<()> {
+        for (name, (_, entry)) in &self.0 {
+            let path = root.join(name);
+            match entry {
+                Entry::Directory => fs::create_dir_all(path)?,
+                Entry::Link(target) => link(target, &path)?,
+                Entry::File(bytes, length) => {
+                    fs::write(&path, bytes)?;
+                    File::options().write(true).open(path)?.set_len(*length)?;
+                }
+            }
+        }
+        let mut own = self.0.iter().rev().filter(|(_, (_, entry))| !matches!(entry, Entry::Link(_)));
+        own.try_for_each(|(name, (permissions, _))| fs::set_permissions(root.join(name), permissions.clone()))
+    }
+}
+
+#[cfg(unix)]
+use std::os::unix::fs::symlink as link;
+
+#[cfg(not(unix))]
+fn link(_target: &Path, _path: &Path) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
