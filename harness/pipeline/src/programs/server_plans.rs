@@ -42,8 +42,10 @@ pub(super) struct ServerPlans {
     /// The same servers with [`WRITE_ONCE_KEYS`] keys, if their workload overwrites values.
     pub(super) write_once: Option<Arc<dyn Runner>>,
 
-    /// The actions of the operator, and the number of nodes that are no monitors.
-    pub(super) actions: (Vec<Action>, u32),
+    /// The actions for which the operator has commands.
+    pub(super) actions: Vec<Action>,
+    /// The number of nodes that are no monitors.
+    pub(super) servers: u32,
     /// The time that the servers need to replace their leader, in milliseconds, once it is known.
     pub(super) failover_ms: OnceLock<u64>,
 }
@@ -108,7 +110,7 @@ impl ServerPlans {
     /// Replaces the faults by fewer and longer ones, in the proportion of the servers' failover to the usual one.
     fn stretch_faults(&self, plan: &mut RunSpec, settings: &SeedSettings, decide: &Decide) {
         let (mut topology, factor_max) = (plan.config.topology(), plan.config.duration_ms / HORIZON_MS_MIN);
-        if factor_max < 2 || self.actions.1 < 2 || plan.faults.is_empty() {
+        if factor_max < 2 || self.servers < 2 || plan.faults.is_empty() {
             return;
         }
         let factor = (self.failover_ms(settings) / USUAL_FAILOVER_MS).clamp(1, factor_max);
@@ -128,7 +130,7 @@ impl ServerPlans {
     /// Begins the plan with an election and a restart of all servers. One of them returns only when the others have served for a
     /// while, and their leader is then cut off. If a restart has taken a term or an epoch, the old log now looks like the newer one.
     fn return_late(&self, plan: &mut RunSpec, settings: &SeedSettings, draw: &mut Draw) {
-        let (servers, step_ms_max) = (self.actions.1, plan.config.duration_ms / 8);
+        let (servers, step_ms_max) = (self.servers, plan.config.duration_ms / 8);
         if servers < 3 || step_ms_max < USUAL_FAILOVER_MS {
             return;
         }
@@ -156,14 +158,14 @@ impl ServerPlans {
 
     /// Adds one of these actions in the first half of the run. An upgrade goes from server to server.
     fn add_action(&self, plan: &mut RunSpec, actions: &[Action], draw: &mut Draw) {
-        let (servers, half_ms) = (&self.actions.1, plan.config.duration_ms / 2);
-        if actions.is_empty() || half_ms < u64::from(*servers) {
+        let (servers, half_ms) = (self.servers, plan.config.duration_ms / 2);
+        if actions.is_empty() || half_ms < u64::from(servers) {
             return;
         }
-        let any = Target::Server(u32::try_from(draw.below((*servers).into())).expect("few servers"));
+        let any = Target::Server(u32::try_from(draw.below(servers.into())).expect("few servers"));
         let action = *draw.pick(actions);
         let targets = match action {
-            Action::Upgrade => (0..*servers).map(Target::Server).collect(),
+            Action::Upgrade => (0..servers).map(Target::Server).collect(),
             Action::Transfer => vec![Target::Leader],
             _ => vec![*draw.pick(&[Target::Leader, any])],
         };
@@ -243,7 +245,7 @@ impl Runner for ServerPlans {
             write_once(&mut plan);
         }
         if let Some(mut draw) = under_all("servers.action", ACTION_PPM) {
-            self.add_action(&mut plan, &self.actions.0, &mut draw);
+            self.add_action(&mut plan, &self.actions, &mut draw);
         }
         let named = named_actions(&settings.nemesis);
         if !named.is_empty() {
@@ -266,8 +268,7 @@ impl Runner for ServerPlans {
     }
 
     fn check_selection(&self, selection: &Selection) -> Result<(), InvalidPlan> {
-        let Some(action) =
-            named_actions(selection).into_iter().find(|action| !self.actions.0.contains(action))
+        let Some(action) = named_actions(selection).into_iter().find(|action| !self.actions.contains(action))
         else {
             return Ok(());
         };
@@ -324,7 +325,7 @@ mod tests {
     fn some_seeds_keep_a_server_down_through_a_restart_of_all_until_the_leader_is_cut_off() {
         let (usual, settings) = measured();
         let plans =
-            ServerPlans { usual, write_once: None, actions: (Vec::new(), 5), failover_ms: 800.into() };
+            ServerPlans { usual, write_once: None, actions: Vec::new(), servers: 5, failover_ms: 800.into() };
         let has_late_return = |seed: &u64| {
             let plan = plans.plan(&settings, *seed);
             assert_eq!(nemesis::check_plan(&plan.faults, &plan.config.topology()), Ok(()));
@@ -341,9 +342,15 @@ mod tests {
     fn the_measured_failover_does_not_depend_on_the_seed_that_comes_first() {
         let (system, settings) = measured();
         for seed in 0..12 {
-            let (usual, actions) = (system.clone(), (Vec::new(), 5));
-            ServerPlans { usual, write_once: None, actions, failover_ms: OnceLock::new() }
-                .plan(&settings, seed);
+            let usual = system.clone();
+            ServerPlans {
+                usual,
+                write_once: None,
+                actions: Vec::new(),
+                servers: 5,
+                failover_ms: OnceLock::new(),
+            }
+            .plan(&settings, seed);
         }
         let measured = system.1.lock().unwrap();
         assert!(measured.len() > 2 && measured.iter().all(|config| *config == measured[0]), "{measured:?}");

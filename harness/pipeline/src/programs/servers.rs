@@ -74,11 +74,13 @@ pub(super) fn experiment_of(
             (RunSettings { clients: COMMAND_CLIENTS, timeout_ms: COMMAND_MS, recovery_ms, ..config }, runner)
         }
     };
+    let (actions, servers) = system.actions();
     let plans = ServerPlans {
         usual: runner,
         write_once: (name == "register").then(|| usual(system, judged(register(WRITE_ONCE_KEYS))).1),
 
-        actions: system.actions(),
+        actions,
+        servers,
         // Neither real time nor test commands give a measure.
         failover_ms: if is_in_real_time || steps_per_client.is_some() { 0.into() } else { OnceLock::new() },
     };
