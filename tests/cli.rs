@@ -200,6 +200,14 @@ fn a_replay_is_compared_with_the_stored_run() {
         stderr(&output)
     );
     let report = std::fs::read(results.join("report.html")).expect("a report");
+    // A failure that this build does not repeat is read from its files, which have no reason for that verdict.
+    let output = squall(&folder, &["report", path]);
+    assert!(
+        code(&output) == 0 && stderr(&output).contains("this build gives another run"),
+        "{}",
+        stderr(&output)
+    );
+    change(&record, |value| value["run"]["verdict"] = "valid".into());
     assert_eq!(code(&squall(&folder, &["report", path])), 6);
     assert_eq!(
         std::fs::read(results.join("report.html")).expect("a report"),

@@ -122,6 +122,9 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("harness/squall", &["testing", "prelude"]),
 ];
 
+/// The names that every layer may import: the code for releases, and a type of a crate's root to which a module adds methods.
+const UNLAYERED: [&str; 4] = ["compat", "released", "released_run_functions", "ServerSystem"];
+
 /// The names that follow `crate::` in a source text: one for `crate::kv::KvOp`, several for `crate::{kv, value}`.
 fn imports(text: &str) -> Vec<String> {
     let name = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
@@ -199,7 +202,7 @@ fn upward(crate_name: &str, layers: &[&str], sources: &[(String, String)]) -> Ve
         };
         for import in imports(text)
             .into_iter()
-            .filter(|import| !["compat", "released"].contains(&&**import) && !others.contains(import))
+            .filter(|import| !UNLAYERED.contains(&&**import) && !others.contains(import))
         {
             let target = if heights.contains_key(&*import) {
                 &import

@@ -3,8 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use squall::replay::read_files;
-use squall::store::read_recording;
+use squall::replay::{read_files, read_recording};
 
 use crate::common::command::{done, folder, stderr, stdout};
 

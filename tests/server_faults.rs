@@ -101,7 +101,7 @@ fn a_stop_is_a_fault_of_processes_and_can_be_selected() {
     let (_, text) =
         servers.squall("soak --nemesis stop --seeds 0..2 --clients 4 --duration 2s --vacuous-max 100 --json");
     let summary: Value =
-        serde_json::from_str(text.lines().find(|line| line.starts_with('{')).expect(&text)).expect("JSON");
+        serde_json::from_str(text.lines().rfind(|line| line.starts_with('{')).expect(&text)).expect("JSON");
     assert_eq!(
         summary["faults"],
         serde_json::json!({ "process": { "injected": 2, "effective": 2 } }),

@@ -163,7 +163,8 @@ fn no_fact_is_read_from_a_sentence_or_a_name() {
 
 #[test]
 fn only_compatibility_code_knows_the_encodings_of_releases() {
-    let homes = ["harness/engine/src/compat/", "harness/pipeline/src/compat/", "tests/"];
+    let homes =
+        ["harness/engine/src/compat/", "harness/engine/tests/", "harness/pipeline/src/compat/", "tests/"];
     only_in("sentences::", &[homes.as_slice(), &["harness/programs/src/lib.rs"]].concat());
     only_in("Action::of(", &homes);
     for needle in ["SERVERS_MODE", "MAELSTROM_MODE", "HOSTED_MODE", "DRIVEN_MODE", "OWN_MODE"] {

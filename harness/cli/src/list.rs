@@ -66,10 +66,7 @@ impl Topic {
         match self {
             Self::Modes => MODES.iter().map(|(_, name, about)| (*name, *about)).collect(),
             Self::Workloads => built_in_workloads().iter().map(|(_, name, about)| (*name, *about)).collect(),
-            Self::Faults => {
-                let of_servers = ServerFault::one_of_each().map(|fault| (fault.name(), fault.summary()));
-                nemesis::list().into_iter().chain(of_servers).collect()
-            }
+            Self::Faults => nemesis::list(),
             Self::Bugs => Bug::ALL.iter().map(|bug| (bug.name(), bug.summary())).collect(),
             Self::Models => Model::all().iter().map(|model| (model.name(), model.description())).collect(),
             Self::Formats => Format::ALL.iter().map(|format| (format.name(), format.description())).collect(),
@@ -77,6 +74,18 @@ impl Topic {
                 ConsistencyLevel::all().map(|level| (level.name(), level.description())).collect()
             }
             Self::Scenarios => SCENARIOS.iter().map(|scenario| (scenario.name, scenario.about)).collect(),
+        }
+    }
+
+    /// Returns the entries that are only for programs and servers, with their key in JSON. They have a key of their own, because
+    /// scripts run each of the others on the built-in cluster.
+    fn entries_of_programs(self) -> Option<(&'static str, Vec<(&'static str, String)>)> {
+        let of_servers =
+            |fault: ServerFault| (fault.name(), format!("for --programs FILE: {}", fault.summary()));
+        match self {
+            Self::Workloads => Some(("program_workloads", program_workloads())),
+            Self::Faults => Some(("server_faults", ServerFault::one_of_each().map(of_servers).collect())),
+            _ => None,
         }
     }
 
@@ -93,10 +102,8 @@ impl Topic {
             _ => vec![name.to_owned(), about.to_owned()],
         };
         let mut rows: Vec<Vec<String>> = self.entries().into_iter().map(row).collect();
-        if self == Self::Workloads {
-            let row = |(name, about): (&str, String)| vec![name.to_owned(), about];
-            rows.extend(program_workloads().into_iter().map(row));
-        }
+        let of_programs = self.entries_of_programs().into_iter().flat_map(|(_, entries)| entries);
+        rows.extend(of_programs.map(|(name, about)| vec![name.to_owned(), about]));
         table(&[], &mut rows.into_iter())
     }
 
@@ -112,10 +119,8 @@ impl Topic {
             _ => entries.map(|(name, about)| entry(name, about)).collect(),
         };
         let mut keys = vec![(if self == Self::Faults { "nemeses".to_owned() } else { self.name() }, own)];
-        // These have a key of their own, because scripts run each of `workloads` on the built-in cluster.
-        if self == Self::Workloads {
-            let of_programs = program_workloads().iter().map(|(name, about)| entry(name, about)).collect();
-            keys.push(("program_workloads".to_owned(), of_programs));
+        if let Some((key, entries)) = self.entries_of_programs() {
+            keys.push((key.to_owned(), entries.iter().map(|(name, about)| entry(name, about)).collect()));
         }
         keys
     }

@@ -6,8 +6,7 @@ use squall_checker::Verdict;
 use squall_engine::trial::record::RunRecord;
 use squall_engine::trial::{RunResult, RunSpec, Story};
 use squall_pipeline::experiment::TestedSystem;
-use squall_pipeline::replay::{self, Comparison};
-use squall_pipeline::store::{Recording, read_recording};
+use squall_pipeline::replay::{self, Comparison, Recording, read_recording};
 use squall_pipeline::story::{RunEvent, find_story, run_events};
 
 use super::console::print_line;

@@ -26,6 +26,7 @@ use super::SoakJob;
 use super::upload::PeriodicUpload;
 use crate::console::Console;
 use crate::exit::Exit;
+use crate::run::print_not_deterministic;
 use crate::run_output::print_run;
 use crate::signals;
 
@@ -147,10 +148,10 @@ fn store_failure(
     if let Some(stored) = folder.failure(&name)? {
         return Ok(stored.display().to_string());
     }
-    let outcome = experiment.execute_traced(&plan);
-    let run = FinishedRun::new(job.system, plan, (outcome, None), 0);
+    let run = FinishedRun::execute(experiment, plan, false);
     let stored = run.store(RunPlace::Soak(folder, &name))?.0.display().to_string();
     print_run(job.console, &run, Some(&stored), None);
+    print_not_deterministic(&run);
     Ok(stored)
 }
 

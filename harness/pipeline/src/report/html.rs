@@ -116,8 +116,8 @@ fn packed(data: &ReportData) -> String {
 /// Renders the report of a run as one HTML file.
 ///
 /// ```
-/// use squall::report::{ReportData, data::{Meta, SCHEMA, Statistics}, render};
-/// use squall::trial::OperationCounts;
+/// use squall_pipeline::report::{ReportData, data::{Meta, SCHEMA, Statistics}, render};
+/// use squall_engine::trial::OperationCounts;
 /// use squall_checker::Verdict;
 ///
 /// let page = render(&ReportData {

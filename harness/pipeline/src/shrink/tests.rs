@@ -173,7 +173,7 @@ fn shrunk_faults(mode: &str, bug: &str, faults: &str) -> String {
 fn a_fault_on_the_server_of_its_trigger_keeps_the_trigger() {
     let faults = "at 300ms: pause n1 for 100ms\non reply-sent nth 60: crash it losing unsynced for 300ms\n";
     let left = shrunk_faults("single", "accepted-before-sync", faults);
-    assert_eq!(left.trim(), "[2] on reply-sent: crash it for 1ms");
+    assert_eq!(left.trim(), "on reply-sent: crash it for 1ms");
     let faults = "on snapshot-written before sync nth 3: crash it losing unsynced for 300ms\n";
     let left = shrunk_faults("paxos", "compaction-in-two-steps", faults);
     assert_eq!(left.trim(), "on snapshot-written before sync: crash it for 1ms");

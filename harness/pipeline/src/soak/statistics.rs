@@ -434,6 +434,7 @@ mod tests {
         let mut tally = SoakTally::default();
         for remarks in [["one", "both"], ["both", "other"]] {
             let mut outcome = outcome.clone();
+            outcome.findings.0.clear();
             outcome.findings.add_remarks(remarks.map(String::from));
             let run = RunLine::from_result(experiment.settings(), 0, &outcome, 1, String::new());
             tally.add(&SeedLine::from_result(run, &outcome, 1));

@@ -38,7 +38,7 @@ pub(super) fn checked(path: PathBuf) -> Result<PathBuf, StoreError> {
 }
 
 /// Reads the file with this name in `folder`.
-pub(super) fn read_below(folder: &Path, name: &str) -> Result<Vec<u8>, StoreError> {
+pub(crate) fn read_below(folder: &Path, name: &str) -> Result<Vec<u8>, StoreError> {
     let path = below(folder, name)?;
     let mut bytes = Vec::new();
     let read = File::open(&path).and_then(|file| file.take(BYTES_MAX).read_to_end(&mut bytes));

@@ -76,7 +76,7 @@ pub enum StoreError {
 
 impl StoreError {
     /// Returns a function that turns an error of the operating system into a [`StoreError::Refused`].
-    pub(super) fn refused<'a>(action: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> Self + 'a {
+    pub(crate) fn refused<'a>(action: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> Self + 'a {
         move |source| Self::Refused { action, path: path.to_owned(), source }
     }
 

@@ -16,11 +16,11 @@ mod merged_folder;
 #[cfg(feature = "object-store")]
 mod object_store_client;
 mod plan_file;
-mod recording;
 #[cfg(feature = "soaks")]
 mod remote_error;
 #[cfg(feature = "soaks")]
 mod remote_store;
+pub(crate) mod result_file;
 mod run_folder;
 #[cfg(feature = "soaks")]
 mod soak_folder;
@@ -34,6 +34,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use below::below;
+pub(crate) use below::read_below;
 pub use build::build_id;
 pub use build::{files_id, have_other_files};
 #[cfg(feature = "soaks")]
@@ -45,7 +46,6 @@ use files::{create_folder, folders, sync_folder};
 pub use merged_folder::{MergedFolder, SoakSource};
 pub use plan_file::spec_text;
 pub(crate) use plan_file::text_of_schema;
-pub use recording::{Recording, read_recording};
 #[cfg(feature = "soaks")]
 pub use remote_error::RemoteError;
 #[cfg(feature = "soaks")]

@@ -12,7 +12,7 @@ use squall_engine::trial::record::RunRecord;
 use super::below::below;
 use super::error::StoreError;
 use super::files::{sync_folder, write_new};
-use super::recording::{HISTORY, RESULT, TRACE, packed_result};
+use super::result_file::{HISTORY, RESULT, TRACE, packed_result};
 #[cfg(feature = "soaks")]
 use super::soak_folder::{FAILURES, SoakFolder, read_record};
 use super::{Store, create_named_folder};

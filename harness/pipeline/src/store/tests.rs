@@ -43,8 +43,15 @@ fn every_run_gets_its_own_folder_with_all_files() {
         let (second, _) = store.write_run("20260712T101500Z", run).expect("written");
         assert!(first.ends_with("results/append/20260712T101500Z-paxos-0x2a"));
         assert!(second.ends_with("results/append/20260712T101500Z-paxos-0x2a-2"));
-        let files =
-            ["history.jsonl", "history.txt", "plan.json", "report.html", "run.json", "trace.jsonl.zst"];
+        let files = [
+            "history.jsonl",
+            "history.txt",
+            "plan.json",
+            "report.html",
+            "result.json.zst",
+            "run.json",
+            "trace.jsonl.zst",
+        ];
         assert_eq!(names(&first), files);
         assert_eq!(names(first.parent().expect("a parent")).len(), 2, "nothing unfinished is left");
         let latest = fs::canonicalize(root.path().join("results/latest")).expect("a link");

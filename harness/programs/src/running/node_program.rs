@@ -136,12 +136,11 @@ impl NodeProgram {
     pub(crate) fn run(&mut self, now: NodeTime) -> Vec<u8> {
         let [output, errors] = match &mut self.running {
             Some(Running::Simulated(program)) => {
-                if self.log.as_ref().is_none_or(StreamLog::is_of_server) {
-                    if let Some(stop) = &self.run.debugger
-                        && program.end().is_none()
-                    {
-                        stop.offer(self.node, || program.give_to_debugger());
-                    }
+                if self.log.as_ref().is_none_or(StreamLog::is_of_server)
+                    && let Some(stop) = &self.run.debugger
+                    && program.end().is_none()
+                {
+                    stop.offer(self.node, || program.give_to_debugger());
                 }
                 program.set_wall_offset_ns(now.wall_ahead_ns);
                 program.run(now.steady_ns());

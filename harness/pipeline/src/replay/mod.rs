@@ -3,6 +3,8 @@
 //! The same plan and the same build must give the same digest; another build may give another one. The files may have
 //! been edited by hand, so every error names the file, the position and the remedy.
 
+mod recording;
+
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,6 +23,9 @@ use squall_engine::trial::{RunResult, RunSpec};
 pub use crate::compat::stored::{compare, read};
 #[doc(hidden)]
 pub use crate::compat::{names::in_replay::*, stored::StoredPlan};
+
+#[doc(hidden)]
+pub use recording::{Recording, read_recording};
 
 /// The largest accepted size of a file with a plan or with the record of a run.
 pub const BYTES_MAX: u64 = 256 << 20;
@@ -235,7 +240,7 @@ pub fn compare_for(system: &TestedSystem, record: Option<&RunRecord>, outcome: &
 
 impl ReplayError {
     /// Returns the error for a file that the JSON parser refuses.
-    pub(crate) fn malformed(path: &Path, error: &serde_json::Error, what: &'static str) -> Self {
+    fn malformed(path: &Path, error: &serde_json::Error, what: &'static str) -> Self {
         let (line, column) = (error.line(), error.column());
         let text = error.to_string();
         let position = format!(" at line {line} column {column}");

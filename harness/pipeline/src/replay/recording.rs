@@ -1,34 +1,25 @@
 //! Reads a stored run back from its files, so that it is explained without its system and without a second run.
 
-use std::borrow::Cow;
 use std::io::Read;
 use std::path::Path;
 
 use ruzstd::decoding::StreamingDecoder;
-use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use squall_checker::Violation;
 use squall_engine::facts::TraceEvent;
 use squall_engine::trial::record::RunRecord;
 use squall_engine::trial::{Actor, HistoryLine, RunResult, RunSpec};
 
-use super::below::{below, read_below};
-use super::error::StoreError;
+use super::{BYTES_MAX, ReplayError};
 use crate::compat::old_recording;
-use crate::replay::{BYTES_MAX, ReplayError};
-
-/// The names of the files with the history, the trace, and everything else of a run's result.
-pub(super) const HISTORY: &str = "history.jsonl";
-pub(super) const TRACE: &str = "trace.jsonl.zst";
-pub(super) const RESULT: &str = "result.json.zst";
-
-/// The number of the format of [`RESULT`].
-const RESULT_SCHEMA: u32 = 1;
+use crate::store::result_file::{HISTORY, RESULT, RESULT_SCHEMA, ResultFile, TRACE};
+use crate::store::{StoreError, below, read_below};
 
 /// The result of a run, as far as its files hold it.
 #[derive(Clone, Debug)]
 pub struct Recording {
+    /// The result, with its history and its trace.
     pub result: RunResult,
     /// True if the run has stored its whole result. Runs that pass have not, nor have those of the first releases.
     pub is_complete: bool,
@@ -41,12 +32,6 @@ impl Recording {
     pub fn is_in(folder: &Path) -> bool {
         folder.join(RESULT).symlink_metadata().is_ok()
     }
-}
-
-#[derive(Serialize, Deserialize)]
-struct ResultFile<'a> {
-    schema: u32,
-    result: Cow<'a, RunResult>,
 }
 
 /// A line of [`HISTORY`].
@@ -86,15 +71,6 @@ impl From<WrittenLine> for HistoryLine {
         };
         Self { index, time, process, kind, f, key, value, node, error }
     }
-}
-
-/// Returns the contents of [`RESULT`].
-pub(super) fn packed_result(result: &RunResult) -> Vec<u8> {
-    let file = ResultFile { schema: RESULT_SCHEMA, result: Cow::Borrowed(result) };
-    compress_to_vec(
-        serde_json::to_vec(&file).expect("a result is plain data").as_slice(),
-        CompressionLevel::Fastest,
-    )
 }
 
 /// Reads the run in a folder, whose plan and record are given.
