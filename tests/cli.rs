@@ -593,3 +593,16 @@ fn environment_variables_replace_flags() {
     assert_eq!(line["seed"], 42);
     assert!(line["results"].as_str().is_some_and(|results| results.starts_with("elsewhere/append/")));
 }
+
+#[test]
+fn flags_of_programs_are_errors_for_the_built_in_cluster() {
+    let folder = folder();
+    for (line, expected) in [
+        ("run --nemesis crash,stop", "--nemesis stop is only for your own servers"),
+        ("soak --seeds 0..1 --require-assertions", "--require-assertions is for programs"),
+        ("run --real-time", "--real-time is for programs"),
+    ] {
+        let output = squall(&folder, &line.split(' ').collect::<Vec<_>>());
+        assert!(code(&output) == 2 && stderr(&output).contains(expected), "{line}: {}", stderr(&output));
+    }
+}

@@ -180,6 +180,10 @@ impl SoakCommand {
     pub(crate) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
         let system = &self.program.system(system, self.experiment.workload())?;
+        anyhow::ensure!(
+            !self.require_assertions || system.has_programs(),
+            "--require-assertions is for programs and servers, which have the assertions of Antithesis; remove it"
+        );
         let default = if self.budget.is_some() { 0..u64::MAX } else { SEEDS };
         let shard = self.shard.map(ShardFlag::shard).transpose()?.unwrap_or(Shard::WHOLE);
         let job = SoakJob {

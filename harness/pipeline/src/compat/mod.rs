@@ -8,6 +8,7 @@ pub(crate) mod experiment;
 #[cfg(feature = "built-in")]
 mod implied;
 pub(crate) mod names;
+#[cfg(feature = "soaks")]
 pub(crate) mod old_recording;
 #[cfg(feature = "programs")]
 pub(crate) mod programs;

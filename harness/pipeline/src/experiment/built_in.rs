@@ -83,6 +83,7 @@ impl Subject for BuiltIn {
         let selection =
             selection.unwrap_or(if requested.plan.is_some() { "none".into() } else { default.nemesis });
         let nemesis: Selection = selection.parse()?;
+        self.check_selection(&nemesis)?;
         let reads = scenario.map_or(default.reads, |scenario| scenario.reads);
         let clients = requested.clients.unwrap_or(default.clients);
         let steps_per_client =

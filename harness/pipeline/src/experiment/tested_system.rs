@@ -36,8 +36,12 @@ pub trait Runner: fmt::Debug + Send + Sync {
     fn run(&self, plan: &RunSpec, context: &RunContext) -> RunResult;
 
     /// Checks that the system has what the selected faults need.
-    fn check_selection(&self, _selection: &Selection) -> Result<(), InvalidPlan> {
-        Ok(())
+    fn check_selection(&self, selection: &Selection) -> Result<(), InvalidPlan> {
+        let Some(fault) = selection.named_server_faults().into_iter().next() else { return Ok(()) };
+        Err(InvalidPlan::Contradiction(format!(
+            "--nemesis {} is only for your own servers, which --programs names; remove it",
+            fault.name()
+        )))
     }
 }
 
@@ -131,7 +135,7 @@ impl TestedSystem {
     }
 
     /// Returns true if the nodes are programs.
-    pub(crate) fn has_programs(&self) -> bool {
+    pub fn has_programs(&self) -> bool {
         [SystemMode::Servers, SystemMode::Maelstrom].iter().any(|mode| self.subject.has_mode(mode))
     }
 

@@ -104,7 +104,7 @@ impl UserSystem {
             bugs: _,
             plan: _,
             simulator: _,
-            until_breach: _,
+            until_breach,
         } = requested;
         let usual = &self.usual.config;
         if let Some(mode) = mode.as_ref().filter(|mode| *mode != usual.mode.name()) {
@@ -120,6 +120,11 @@ impl UserSystem {
             ("--scenario", scenario.is_some(), "select faults with --nemesis or --plan"),
             ("--keys", keys.is_some(), "the workload decides the number of keys, so remove it"),
             ("--reads", reads.is_some(), "your system decides how it serves reads, so remove it"),
+            (
+                "--until-breach",
+                *until_breach && usual.mode.nodes().has_programs,
+                "a run of programs always ends when one of them fails, so remove it",
+            ),
         ];
         let Some((flag, _, remedy)) = of_built_in.into_iter().find(|(_, is_given, _)| *is_given) else {
             return Ok(());

@@ -3,6 +3,7 @@
 //! The same plan and the same build must give the same digest; another build may give another one. The files may have
 //! been edited by hand, so every error names the file, the position and the remedy.
 
+#[cfg(feature = "soaks")]
 mod recording;
 
 use std::fs;
@@ -24,6 +25,7 @@ pub use crate::compat::stored::{compare, read};
 #[doc(hidden)]
 pub use crate::compat::{names::in_replay::*, stored::StoredPlan};
 
+#[cfg(feature = "soaks")]
 #[doc(hidden)]
 pub use recording::{Recording, read_recording};
 

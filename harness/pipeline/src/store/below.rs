@@ -5,13 +5,14 @@
 //!
 //! These checks protect against what a folder holds, not against a process that changes the folder at the same time.
 
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs;
+use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use super::error::StoreError;
 
 /// The largest size of a stored file that is read at once, in bytes. The rest is ignored.
+#[cfg(feature = "soaks")]
 const BYTES_MAX: u64 = 256 << 20;
 
 /// Returns the path of the file or folder with this name in `folder`, which need not exist yet.
@@ -38,10 +39,13 @@ pub(super) fn checked(path: PathBuf) -> Result<PathBuf, StoreError> {
 }
 
 /// Reads the file with this name in `folder`.
+#[cfg(feature = "soaks")]
 pub(crate) fn read_below(folder: &Path, name: &str) -> Result<Vec<u8>, StoreError> {
+    use std::io::Read;
+
     let path = below(folder, name)?;
     let mut bytes = Vec::new();
-    let read = File::open(&path).and_then(|file| file.take(BYTES_MAX).read_to_end(&mut bytes));
+    let read = fs::File::open(&path).and_then(|file| file.take(BYTES_MAX).read_to_end(&mut bytes));
     read.map_err(StoreError::refused("read", &path))?;
     Ok(bytes)
 }

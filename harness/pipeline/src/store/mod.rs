@@ -34,6 +34,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use below::below;
+#[cfg(feature = "soaks")]
 pub(crate) use below::read_below;
 pub use build::build_id;
 pub use build::{files_id, have_other_files};
