@@ -10,7 +10,7 @@ pub enum SystemKind {
     #[default]
     BuiltIn,
     /// Nodes of a user in the simulated world. They suffer every fault, but lose records that they have synced only if they
-    /// promise to survive that: see [`SurvivedDamage`].
+    /// promise to survive that: see [`SurvivedDamage`](super::SurvivedDamage).
     Driven,
     /// A user's own system on Squall's own hosts. It suffers every fault that names no part of a protocol: see
     /// [`Fault::suits_any_software`](super::Fault::suits_any_software).
