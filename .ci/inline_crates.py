@@ -7,6 +7,7 @@ cargo-semver-checks does not follow `pub use` into another crate, so it would re
 
 import json
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -16,28 +17,29 @@ ID_FIELDS = {"id", "items", "impls", "implementations", "fields", "variants", "t
 IDS_PER_CRATE = 10_000_000
 
 
-def moved(value: Any, offset: int, holds_ids: bool = False) -> Any:
-    """Returns a part of a crate's JSON with all its ids moved."""
+def renumbered(value: Any, new_id: Callable[[int], int], holds_ids: bool = False) -> Any:
+    """Returns a part of a crate's JSON with other ids."""
     if isinstance(value, dict):
-        return {key: {} if key == "links" else moved(part, offset, key in ID_FIELDS) for key, part in value.items()}
+        return {key: {} if key == "links" else renumbered(value[key], new_id, key in ID_FIELDS) for key in value}
     if isinstance(value, list):
-        return [moved(part, offset, holds_ids) for part in value]
-    return value + offset if holds_ids and isinstance(value, int) else value
+        return [renumbered(part, new_id, holds_ids) for part in value]
+    return new_id(value) if holds_ids and isinstance(value, int) else value
 
 
 def inline(crate: dict[str, Any], other: dict[str, Any], offset: int) -> None:
-    """Adds the items of another crate, and lets the exports of these items lead to the copies."""
-    copies = {}
+    """Adds the items of another crate. One that the crate already names keeps its id, so that exports lead to the copy."""
+    known = {(summary["kind"], *summary["path"]): int(number) for number, summary in crate["paths"].items()}
+
+    def new_id(number: int) -> int:
+        summary = other["paths"].get(str(number))
+        return known.get((summary["kind"], *summary["path"]), number + offset) if summary else number + offset
+
     for number, item in other["index"].items():
-        crate["index"][str(int(number) + offset)] = moved(item, offset)
+        if item["crate_id"] == 0 or str(new_id(int(number))) not in crate["index"]:
+            crate["index"][str(new_id(int(number)))] = renumbered(item, new_id)
     for number, summary in other["paths"].items():
-        crate["paths"][str(int(number) + offset)] = summary
-        if summary["crate_id"] == 0:
-            copies[(summary["kind"], *summary["path"])] = int(number) + offset
-    for item in crate["index"].values():
-        export = item["inner"].get("use") if isinstance(item["inner"], dict) else None
-        if export and (summary := crate["paths"].get(str(export["id"]))):
-            export["id"] = copies.get((summary["kind"], *summary["path"]), export["id"])
+        if summary["crate_id"] == 0 or new_id(int(number)) >= offset:
+            crate["paths"][str(new_id(int(number)))] = summary
 
 
 def main() -> None:

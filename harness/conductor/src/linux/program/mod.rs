@@ -95,6 +95,10 @@ struct Ending {
     unsupported: Option<String>,
 }
 
+// A release offered these, so they do not depend on the fields.
+impl std::panic::UnwindSafe for Program {}
+impl std::panic::RefUnwindSafe for Program {}
+
 impl Program {
     /// Starts a program, which runs only in [`run`](Self::run).
     ///
