@@ -97,9 +97,7 @@ fn in_shell(folder: &Path, command: &str) -> String {
         .current_dir(folder)
         .env("SQUALL", env!("CARGO_MANIFEST_DIR"))
         .env_remove("SQUALL_RESULTS");
-    shell
-        .env("CARGO_TARGET_DIR", Path::new(env!("CARGO_TARGET_TMPDIR")).join("guide"))
-        .env("CARGO_PROFILE_DEV_DEBUG", "false");
+    shell.env("CARGO_TARGET_DIR", Path::new(env!("CARGO_TARGET_TMPDIR")).join("guide"));
     let output = shell.output().expect("it runs");
     String::from_utf8_lossy(&output.stdout).into_owned() + &stderr(&output)
 }
