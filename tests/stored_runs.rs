@@ -117,8 +117,11 @@ fn damaged_files_of_a_run_are_named() {
     let half = |bytes: &[u8]| bytes[..bytes.len() / 2].to_vec();
     let first_lines =
         |bytes: &[u8]| bytes.split_inclusive(|byte| *byte == b'\n').take(4).flatten().copied().collect();
+    let without_bug =
+        |bytes: &[u8]| String::from_utf8_lossy(bytes).replace("\"no-deduplication\"", "").into_bytes();
     type Damage<'a> = &'a dyn Fn(&[u8]) -> Vec<u8>;
-    let damages: [(&str, Damage<'_>, &str); 5] = [
+    let damages: [(&str, Damage<'_>, &str); 6] = [
+        ("plan.json", &without_bug, "the plan was changed after its run"),
         ("result.json.zst", &half, "result.json.zst:1:1: it is damaged"),
         ("result.json.zst", &|_| b"text".to_vec(), "result.json.zst:1:1: it is not compressed"),
         ("trace.jsonl.zst", &half, "trace.jsonl.zst:1:1: it is damaged"),

@@ -84,8 +84,8 @@ impl PrecedenceGraph {
     }
 }
 
-/// Returns the operations of the graph in ascending order, and true if these are all operations of the violation. The first edges
-/// of a long cycle count first, so that the graph shows a connected part of it.
+/// Returns the operations of the graph in ascending order, and true if these are all operations of the violation. If a cycle is
+/// too long to show, its beginning is kept, so that the graph stays connected.
 fn shown_operations(violation: &Violation) -> (Vec<OpId>, bool) {
     let ends = violation.edges.iter().flat_map(|edge| [edge.from, edge.to]);
     let (mut shown, mut is_complete) = (Vec::new(), true);

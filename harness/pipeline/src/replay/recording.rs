@@ -13,7 +13,7 @@ use squall_engine::trial::{Actor, HistoryLine, RunResult, RunSpec};
 
 use super::{BYTES_MAX, ReplayError};
 use crate::compat::old_recording;
-use crate::store::result_file::{HISTORY, RESULT, RESULT_SCHEMA, ResultFile, TRACE};
+use crate::store::result_file::{HISTORY, RESULT, RESULT_SCHEMA, ResultFile, TRACE, plan_checksum};
 use crate::store::{StoreError, below, read_below};
 
 /// The result of a run, as far as its files hold it.
@@ -93,7 +93,7 @@ pub fn read_recording(folder: &Path, plan: &RunSpec, record: &RunRecord) -> Resu
         lacking.push(format!("the last {} messages and events", record.trace_omitted));
     }
     let (result, is_complete) = match unpacked(folder, RESULT)? {
-        Some(bytes) => (RunResult { lines, trace, ..read_result(&folder.join(RESULT), &bytes)? }, true),
+        Some(bytes) => (RunResult { lines, trace, ..read_result(folder, &bytes)? }, true),
         None => {
             let log =
                 if below(folder, "log.txt")?.exists() { read_below(folder, "log.txt")? } else { Vec::new() };
@@ -107,11 +107,12 @@ pub fn read_recording(folder: &Path, plan: &RunSpec, record: &RunRecord) -> Resu
     }
 }
 
-fn read_result(path: &Path, bytes: &[u8]) -> Result<RunResult, ReplayError> {
+fn read_result(folder: &Path, bytes: &[u8]) -> Result<RunResult, ReplayError> {
     #[derive(Deserialize)]
     struct Head {
         schema: u32,
     }
+    let path = &folder.join(RESULT);
     if let Ok(Head { schema }) = serde_json::from_slice(bytes)
         && schema != RESULT_SCHEMA
     {
@@ -122,6 +123,11 @@ fn read_result(path: &Path, bytes: &[u8]) -> Result<RunResult, ReplayError> {
     }
     let file: ResultFile<'_> = serde_json::from_slice(bytes)
         .map_err(|error| ReplayError::malformed(path, &error, "the result of a run"))?;
+    if file.plan_checksum != plan_checksum(&read_below(folder, "plan.json")?) {
+        let problem =
+            "the plan was changed after its run; to run it, copy it to another directory and name the copy";
+        return Err(damaged(&folder.join("plan.json"), problem));
+    }
     Ok(file.result.into_owned())
 }
 

@@ -97,7 +97,7 @@ fn fill_run_folder(
         write_new(&unfinished.join(TRACE), &bytes)?;
     }
     if run.outcome.verdict() == Verdict::Invalid || !run.outcome.trace.is_empty() {
-        write_new(&unfinished.join(RESULT), &packed_result(run.outcome))?;
+        write_new(&unfinished.join(RESULT), &packed_result(run.plan, run.outcome))?;
     }
     write_new(&unfinished.join("plan.json"), run.plan.as_bytes())?;
     write_new(&unfinished.join(HISTORY), run.outcome.history_jsonl().as_bytes())?;

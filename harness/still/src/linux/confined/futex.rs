@@ -123,8 +123,8 @@ fn wait(world: &World, thread: &Thread, call: &Call) -> Option<Answer> {
         return Some(Err(Errno(libc::EAGAIN)));
     }
     if call.is_of_library && is_relative && value == CONTENDED {
-        // The lock may be no `pthread_mutex_t`, but a single word of the allocator. What follows that is often 0, like the number
-        // of a thread that has not begun yet.
+        // The lock may be no `pthread_mutex_t`, but a single word of the allocator. The bytes after such a word are
+        // often 0. A thread that has not started also has the id 0, so 0 never names a holder.
         let is_holder = |id: c_int| id != 0 && holds(word.size() + HOLDER_OFFSET, id);
         world
             .threads
