@@ -51,6 +51,18 @@ fn a_model_in_python_judges_and_explains() {
 }
 
 #[test]
+fn a_lease_expires_by_the_recorded_times() {
+    if !has_program("python3") {
+        return;
+    }
+    let model = format!("python3 '{MODELS}/lease.py'");
+    let claims = "op,key,owner,ttl,result,start,end\nclaim,gate,north,30,true,0,4\nclaim,gate,south,30,true,";
+    assert_eq!(check(&format!("{claims}28,31"), "--verify", &model).0, 0);
+    let (code, text) = check(&format!("{claims}20,24"), "--verify", &model);
+    assert!(code == 1 && text.contains("north holds the lease until 30"), "{text}");
+}
+
+#[test]
 fn a_program_that_fails_gets_an_error_or_an_unknown_verdict() {
     if !has_program("sh") {
         return;

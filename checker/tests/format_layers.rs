@@ -5,7 +5,7 @@ use std::path::Path;
 
 /// The layers from the bottom to the top. The files of a directory have layers of their own.
 const LAYERS: [&[&str]; 11] = [
-    &["encoding error functions keys limits raw"],
+    &["encoding error functions kept_record keys limits raw"],
     &["catalog key_value source surroundings"],
     &["compact/rows", "compact/table"],
     &["recording"],
@@ -25,7 +25,7 @@ const LAYERS: [&[&str]; 11] = [
         "fields/profile fields/view",
         "fields/drafts fields/results fields/unused",
         "fields/numbered",
-        "fields/mapping",
+        "fields/kept fields/mapping",
         "fields/records",
     ],
     &[

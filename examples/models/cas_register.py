@@ -29,4 +29,5 @@ serve(
     step,
     key=lambda operation: operation.input["key"],
     read_only=lambda operation: operation.input["f"] == "read",
+    ignores=["process", "times"],
 )

@@ -2,16 +2,21 @@
 
 import json
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 
 class Operation(NamedTuple):
-    """A recorded operation. Without `has_output` it is indeterminate, and any result is possible."""
+    """A recorded operation. Without `has_output` it is indeterminate, and any result is possible.
+
+    `details` has the other fields of the question, such as `process`, `start`, `end` and `outcome`.
+    """
 
     input: Any
     output: Any
     has_output: bool
+    details: Mapping[str, Any] = MappingProxyType({})
 
 
 class Illegal(Exception):
@@ -23,7 +28,9 @@ def serve(
     step: Callable[[Any, Operation], Iterable[Any]],
     key: Callable[[Operation], Any] = lambda _: None,
     read_only: Callable[[Operation], bool] = lambda _: False,
-    indeterminate: Callable[[Operation], bool] = lambda _: False,
+    indeterminate: Callable[[Operation], bool] = lambda it: it.details.get("outcome") == "info",
+    ignores: Iterable[str] = (),
+    failures: bool = False,
 ) -> None:
     """Answers the questions of Squall until its input ends.
 
@@ -31,6 +38,9 @@ def serve(
     go through JSON, so a tuple comes back as a list. `key` names the object of an operation; each
     object starts in the state `initial`. `read_only` is true for an operation that never changes
     the state. `indeterminate` is true for one that may take effect after its return, or never.
+
+    `ignores` may name "process" and "times", which makes the check faster. With `failures`, the
+    model also judges the outputs of operations that failed or ended with an error.
     """
     decode = json.JSONDecoder().raw_decode
     encode = json.JSONEncoder(sort_keys=True, allow_nan=False, check_circular=False).encode
@@ -39,10 +49,11 @@ def serve(
     for line in sys.stdin.buffer:
         question = decode(line.decode())[0]
         call = question.get("key", question)
-        operation = Operation(call.get("input"), call.get("output"), "output" in call)
+        details = {name: call[name] for name in call.keys() - {"state", "input", "output"}}
+        operation = Operation(call.get("input"), call.get("output"), "output" in call, details)
         answer: dict[str, Any]
         if "init" in question:
-            answer = {"states": [initial]}
+            answer = {"states": [initial], "ignores": list(ignores), "failures": failures}
         elif "key" in question:
             answer = {
                 "key": key(operation),

@@ -28,4 +28,4 @@ def read_only(operation: Operation) -> bool:
     return operation.input["Op"] == GET or is_refused
 
 
-serve(("", 0), step, key=lambda operation: operation.input["Key"], read_only=read_only)
+serve(("", 0), step, key=lambda operation: operation.input["Key"], read_only=read_only, ignores=["process", "times"])

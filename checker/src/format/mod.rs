@@ -12,6 +12,7 @@ mod encoding;
 mod error;
 mod fields;
 mod functions;
+mod kept_record;
 mod key_value;
 mod keys;
 mod limits;
@@ -25,12 +26,13 @@ mod writers;
 
 pub use catalog::Format;
 pub(crate) use compact::rows::{Rows, RowsByKey};
-pub(crate) use documents::{ETCD_REQUEST, read_documents};
+pub(crate) use documents::ETCD_REQUEST;
 pub use encoding::to_utf8;
 pub(crate) use error::shortened;
 pub use error::{FormatError, UnknownName};
 pub use fields::columns::{Column, Columns};
 pub(crate) use functions::Signature;
+pub(crate) use kept_record::{FieldSide, KeptRecord, UNNAMED_FUNCTION};
 pub(crate) use key_value::only_function;
 pub(crate) use keys::{key_of, pair, step_parts};
 pub use limits::Limits;
@@ -87,4 +89,16 @@ pub fn read_with_columns<'a>(
         return Ok(recording);
     }
     readers::read(source, format, columns)
+}
+
+/// Reads a recorded history for a model program. No field is refused or dropped, and no result is interpreted.
+pub(crate) fn read_for_program<'a>(
+    name: &'a str,
+    bytes: &'a [u8],
+    format: Option<Format>,
+    limits: Limits,
+    columns: &Columns,
+) -> Result<Recording<'a>, FormatError> {
+    let source = Source { keeps_fields: true, ..Source::new(name, bytes, limits)? };
+    documents::read_documents(source, format)?.map_or_else(|| readers::read(source, format, columns), Ok)
 }

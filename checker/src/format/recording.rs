@@ -9,9 +9,11 @@ use std::sync::Arc;
 use super::catalog::Format;
 use super::compact::rows::Rows;
 use super::error::FormatError;
+use super::kept_record::KeptRecord;
 use super::key_value;
 use super::raw::{InvalidOperation, RawOperation, RecordedSpec, TRANSACTION};
 use super::source::Source;
+use crate::hash::HashMap;
 use crate::history::{History, OpId, Operation, op_id};
 use crate::kv::{InitialValues, KvOp, KvRet, KvSpec};
 
@@ -50,6 +52,8 @@ pub(crate) struct Remarks {
     pub(crate) lacks_sessions: Option<FormatError>,
     /// The byte offset of each reply for another key than that of its request, in ascending order, with a sentence about it.
     pub(crate) other_keys: Vec<(usize, String)>,
+    /// All fields of each record by its byte offset, if the history was read for a model program.
+    pub(crate) kept_records: HashMap<usize, KeptRecord>,
 }
 
 #[derive(Clone, Debug)]

@@ -25,12 +25,15 @@ pub(crate) struct Source<'a> {
     /// The whole text without a byte order mark.
     pub(crate) text: &'a str,
     pub(crate) limits: Limits,
+    /// True if the history is read for a model program, which gets every field.
+    pub(crate) keeps_fields: bool,
 }
 
 impl<'a> Source<'a> {
     pub(crate) fn new(name: &'a str, bytes: &'a [u8], limits: Limits) -> Result<Self, FormatError> {
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-        let unreadable = |message: &str| Err(Source { name, text: "", limits }.error(0, message));
+        let source = |text| Self { name, text, limits, keeps_fields: false };
+        let unreadable = |message: &str| Err(source("").error(0, message));
         if bytes.starts_with(b"JEPSEN\0") {
             return unreadable(
                 "this is the binary store of a Jepsen test; check history.edn in the same directory",
@@ -42,13 +45,13 @@ impl<'a> Source<'a> {
             );
         }
         match std::str::from_utf8(bytes) {
-            Ok(text) => Ok(Self { name, text, limits }),
+            Ok(text) => Ok(source(text)),
             Err(error) => {
                 let valid = &bytes[..error.valid_up_to()];
                 let text = std::str::from_utf8(valid).expect("valid up to there");
                 let byte = bytes[error.valid_up_to()];
                 let message = format!("the byte 0x{byte:02x} is not UTF-8; save the history as UTF-8 text");
-                Err(Source { name, text, limits }.error(text.len(), message))
+                Err(source(text).error(text.len(), message))
             }
         }
     }

@@ -15,12 +15,17 @@ const SHOWN_CHARS: usize = 300;
 /// The estimated memory of a remembered state or answer in bytes, without its text.
 const ENTRY_BYTES: usize = 96;
 
-/// Returns an input and its output as the fields of a question.
-pub(super) fn call_text(input: &str, output: Option<&str>) -> String {
-    match output {
-        Some(output) => format!("\"input\":{input},\"output\":{output}"),
-        None => format!("\"input\":{input}"),
-    }
+/// The program's answer to the first question.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Greeting {
+    /// The states before any operation.
+    pub(super) states: Arc<[u32]>,
+    /// True if the program judges failed and indeterminate operations by their outputs.
+    pub(super) judges_failures: bool,
+    /// True if questions leave out the process.
+    pub(super) ignores_process: bool,
+    /// True if questions leave out the times.
+    pub(super) ignores_times: bool,
 }
 
 /// The program's description of a call. It holds in every state.
@@ -28,7 +33,8 @@ pub(super) fn call_text(input: &str, output: Option<&str>) -> String {
 pub(super) struct CallKind {
     pub(super) key: Arc<str>,
     pub(super) is_read_only: bool,
-    pub(super) is_indeterminate: bool,
+    /// `None` if the program leaves it to the recording.
+    pub(super) is_indeterminate: Option<bool>,
 }
 
 /// The states that may follow a call, in ascending order. Without any, the program may say why.
@@ -67,13 +73,24 @@ impl Dialog {
         Self { ask, calls, states, steps, bytes: 0, failure: None }
     }
 
-    /// Returns the states before any operation. `None` after a failure, as for all questions.
-    pub(super) fn initial_states(&mut self) -> Option<Arc<[u32]>> {
-        self.exchange(r#"{"init":true}"#, &["states"], |dialog, answer| match dialog.states_of(answer)? {
-            states if states.is_empty() => {
-                Err("the model program must answer with the initial state of its model")
+    /// Asks the first question. `None` after a failure, as for all questions.
+    pub(super) fn greet(&mut self) -> Option<Greeting> {
+        self.exchange(r#"{"init":true}"#, &["states", "failures", "ignores"], |dialog, answer| {
+            let states = dialog.states_of(answer)?;
+            if states.is_empty() {
+                return Err("the model program must answer with the initial state of its model");
             }
-            states => Ok(states),
+            let judges_failures = field(answer, "failures").unwrap_or("false").parse();
+            let ignored = items(field(answer, "ignores").unwrap_or("[]"))
+                .filter(|names| names.iter().all(|name| [r#""process""#, r#""times""#].contains(name)))
+                .ok_or(r#"the field `ignores` of the answer must be a list of "process" and "times""#)?;
+            Ok(Greeting {
+                states,
+                judges_failures: judges_failures
+                    .or(Err("the field `failures` of the answer must be true or false"))?,
+                ignores_process: ignored.contains(&r#""process""#),
+                ignores_times: ignored.contains(&r#""times""#),
+            })
         })
     }
 
@@ -83,8 +100,8 @@ impl Dialog {
         self.exchange(&question, &["key", "read_only", "indeterminate"], |_, answer| {
             let flag = |name: &str| {
                 field(answer, name)
-                    .unwrap_or("false")
-                    .parse()
+                    .map(str::parse)
+                    .transpose()
                     .or(Err("the fields `read_only` and `indeterminate` of the answer must be true or false"))
             };
             let key = match field(answer, "key")
@@ -99,7 +116,7 @@ impl Dialog {
             };
             Ok(CallKind {
                 key: key.into(),
-                is_read_only: flag("read_only")?,
+                is_read_only: flag("read_only")?.unwrap_or(false),
                 is_indeterminate: flag("indeterminate")?,
             })
         })

@@ -8,26 +8,23 @@
 //!
 //! `docs/models.md` describes the protocol. This module starts no process and reads no clock: the caller supplies the way to ask.
 
+mod call;
 mod dialog;
+mod recorded;
 mod spec;
 
 use std::sync::Arc;
 
 use serde_json::json;
 
-use crate::format::{
-    Ending, EventPlace, FormatError, InvalidOperation, Limits, RawOperation, RecordedValues, Recording,
-    read_documents, read_with_columns,
-};
+use crate::format::{Ending, FormatError, InvalidOperation, Limits, Recording, read_for_program};
 use crate::history::{History, OpId, Operation, op_id};
-use crate::json_text::compact;
 use crate::judge::RecordingVerdict;
 use crate::judged_history::JudgedHistory;
 use crate::kv::{KvOp, KvRet};
 use crate::model::{JudgeOptions, Model, ModelDefinition};
-use crate::value::Value;
 use crate::verdict::{Bounds, CheckOutcome};
-use dialog::call_text;
+use call::RecordedCall;
 use spec::ProgramHistory;
 
 /// The name under which verdicts of model programs appear. It reads no recording by itself.
@@ -49,9 +46,6 @@ const PROGRAM: ModelDefinition = ModelDefinition {
         })
     },
 };
-
-/// The fields that events have in every format.
-const USUAL_FIELDS: [&str; 7] = ["f", "key", "value", "process", "type", "time", "index"];
 
 /// The way to a model program. It sends a question, and returns the answer or what happened instead, such as `ended with exit
 /// status 1`. Both are lines of JSON without their line break.
@@ -104,22 +98,21 @@ pub fn judge<'a>(
     ask: Ask,
 ) -> Result<(Recording<'a>, RecordingVerdict<'a>), ModelProgramError> {
     let limits = Limits { threads: bounds.threads, ..options.limits };
-    let recording = match read_documents(name, bytes, options.format, limits)? {
-        Some(recording) => recording,
-        None => read_with_columns(name, bytes, options.format, limits, &options.columns)?,
-    };
+    let mut recording = read_for_program(name, bytes, options.format, limits, &options.columns)?;
     if recording.lacks_times() && !recording.is_empty() {
         let message = "a model program checks linearizability, which needs times, and this format has none";
         return Err(recording.invalid(OpId(0), &InvalidOperation::invocation(message)).into());
     }
     let mut calls = Vec::with_capacity(recording.len());
     for (index, raw) in recording.operations().enumerate() {
-        let text =
-            recorded_call(&recording, &raw).map_err(|invalid| recording.invalid(op_id(index), &invalid))?;
-        let ending = if raw.is_mismatch() && raw.ending == Ending::Fail { Ending::Ok } else { raw.ending };
-        calls.push(spec::operation(raw.process, text, (raw.invoked, raw.completed), ending));
+        calls.push(
+            recorded::call(&recording, &raw).map_err(|invalid| recording.invalid(op_id(index), &invalid))?,
+        );
     }
     let history = ProgramHistory::new(calls, ask);
+    let withheld = recorded::withheld_outputs(&recording).filter(|_| !history.judges_failures());
+    recording.remarks.assumptions.extend(withheld);
+    recording.remarks.kept_records = Default::default();
     let mut outcome = history.try_check(bounds)?;
     let operations = history.count();
     operations.mark_vacuous(&mut outcome);
@@ -154,45 +147,17 @@ pub fn check_key_value(
             KvRet::Mismatch(_) => json!({ "mismatch": true, "value": value }).to_string(),
         });
         let input = json!({ "f": function, "key": operation.op.key(), "value": value }).to_string();
-        let (stamps, ending) = ((operation.invoked, operation.returned), Ending::from(&operation.completion));
-        spec::operation(operation.process, call_text(&input, output.as_deref()), stamps, ending)
+        RecordedCall {
+            process: operation.process,
+            invoked: operation.invoked,
+            returned: operation.returned,
+            ending: Ending::from(&operation.completion),
+            input,
+            output,
+            recorded_process: operation.process.to_string(),
+            times: Vec::new(),
+            further_fields: None,
+        }
     };
     ProgramHistory::new(history.operations().iter().map(call).collect(), ask).try_check(bounds)
-}
-
-/// Returns the input and the output of a recorded operation, as a question has them.
-fn recorded_call(recording: &Recording<'_>, raw: &RawOperation) -> Result<String, InvalidOperation> {
-    if let (RecordedValues::Documents, Some(Value::Text(input))) = (recording.values, &raw.input) {
-        let output = if let Some(Value::Text(output)) = &raw.output { Some(&**output) } else { None };
-        return Ok(call_text(input, output));
-    }
-    let recorded = |place: EventPlace| recording.json_fields(place).unwrap_or_default();
-    let (invocation, is_mismatch) =
-        (recorded(raw.invocation), raw.ending == Ending::Fail && raw.is_mismatch());
-    // Jepsen's pairs of a key and a value are split already.
-    let is_paired = raw.key.is_some() && !invocation.iter().any(|(name, _)| *name == "key");
-    let text = |value: Result<&Value, InvalidOperation>, fields: &[(&str, &str)]| match fields
-        .iter()
-        .find(|(name, _)| *name == "value" && !is_paired)
-    {
-        Some((_, recorded)) => Ok(compact(recorded)),
-        None => value.map(|value| json!(value).to_string()),
-    };
-    let function = invocation.iter().find(|(name, _)| *name == "f");
-    let function = function.map_or_else(|| json!(raw.function).to_string(), |(_, name)| (*name).to_owned());
-    let (key, value) = (json!(raw.key), text(raw.input(), &invocation)?);
-    let input = format!(r#"{{"f":{function},"key":{key},"value":{value}{}}}"#, further_fields(&invocation));
-    let Some(completion) = raw.completion.filter(|_| raw.ending == Ending::Ok || is_mismatch).map(recorded)
-    else {
-        return Ok(call_text(&input, None));
-    };
-    let (mismatch, value) =
-        (if is_mismatch { r#""mismatch":true,"# } else { "" }, text(raw.output(), &completion)?);
-    Ok(call_text(&input, Some(&format!(r#"{{{mismatch}"value":{value}{}}}"#, further_fields(&completion)))))
-}
-
-/// Returns the fields of a JSON event that no other format has, each after a comma.
-fn further_fields(event: &[(&str, &str)]) -> String {
-    let further = event.iter().filter(|(name, _)| !USUAL_FIELDS.contains(name));
-    further.flat_map(|(name, value)| [",\"", name, "\":", &compact(value)].map(str::to_owned)).collect()
 }

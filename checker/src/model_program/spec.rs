@@ -9,10 +9,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-use super::dialog::{CallKind, Dialog, number};
+use super::call::RecordedCall;
+use super::dialog::{CallKind, Dialog, Greeting, number};
 use super::{Ask, ModelProgramError};
 use crate::format::Ending;
-use crate::history::{Completion, History, OpId, Operation, ProcessId};
+use crate::history::{Completion, History, OpId, Operation};
 use crate::judged_history::JudgedHistory;
 use crate::models::last_steps;
 use crate::render::Lane;
@@ -20,21 +21,6 @@ use crate::sort::sorted;
 use crate::spec::{Call, Pruning, Spec};
 use crate::verdict::{Bounds, CheckOutcome, LINEARIZABLE, Verdict};
 use crate::verify::{NotProven, verify_all};
-
-/// Returns an operation from the text of its call, its stamps and its ending.
-pub(super) fn operation(
-    process: ProcessId,
-    call: String,
-    (invoked, returned): (u64, Option<u64>),
-    ending: Ending,
-) -> Operation<String, ()> {
-    let completion = match ending {
-        Ending::Ok => Completion::Ok(()),
-        Ending::Fail => Completion::Fail,
-        Ending::Info => Completion::Info,
-    };
-    Operation { process, op: call, invoked, returned, completion }
-}
 
 /// An input with its output. An operation keeps its output when a reduction makes it indeterminate, so the program is asked only
 /// about calls that were recorded.
@@ -49,7 +35,7 @@ struct ProgramCall {
 #[derive(Debug)]
 pub(super) struct ProgramHistory {
     dialog: Mutex<Dialog>,
-    initial: Arc<[u32]>,
+    greeting: Greeting,
     history: History<ProgramCall, ()>,
     /// True once the program has returned several states.
     has_branched: AtomicBool,
@@ -74,27 +60,40 @@ struct ProgramSpec<'h> {
 
 impl ProgramHistory {
     /// Asks the program for its initial states and for the key of each call. A failure shows in the check.
-    pub(super) fn new(calls: Vec<Operation<String, ()>>, ask: Ask) -> Self {
+    pub(super) fn new(calls: Vec<RecordedCall>, ask: Ask) -> Self {
         let mut dialog = Dialog::new(ask);
-        let initial = dialog.initial_states().unwrap_or_default();
+        let greeting = dialog.greet().unwrap_or_default();
         let (mut kinds, mut operations) = (Vec::<Option<CallKind>>::new(), Vec::with_capacity(calls.len()));
-        for Operation { process, op, invoked, returned, completion } in calls {
-            let (index, _) = dialog.calls.insert_full(op);
+        for call in calls {
+            let (index, _) = dialog.calls.insert_full(call.question(&greeting));
             kinds.resize(dialog.calls.len(), None);
             let kind = kinds[index].get_or_insert_with(|| dialog.kind(number(index)).unwrap_or_default());
-            let is_open =
-                completion == Completion::Info || (kind.is_indeterminate && completion != Completion::Fail);
-            let (returned, completion) =
-                if is_open { (None, Completion::Info) } else { (returned, completion) };
+            let completion = call.completion(&greeting, kind);
             let op = ProgramCall {
                 number: number(index),
                 key: Arc::clone(&kind.key),
                 is_read_only: kind.is_read_only,
             };
-            operations.push(Operation { process, op, invoked, returned, completion });
+            let returned = call.returned.filter(|_| completion != Completion::Info);
+            operations.push(Operation {
+                process: call.process,
+                op,
+                invoked: call.invoked,
+                returned,
+                completion,
+            });
         }
-        let has_branched = AtomicBool::new(initial.len() > 1);
-        Self { dialog: Mutex::new(dialog), initial, history: History::from_sorted(operations), has_branched }
+        Self {
+            dialog: Mutex::new(dialog),
+            has_branched: AtomicBool::new(greeting.states.len() > 1),
+            greeting,
+            history: History::from_sorted(operations),
+        }
+    }
+
+    /// Returns true if the program has asked for the outputs of failed and indeterminate operations.
+    pub(super) fn judges_failures(&self) -> bool {
+        self.greeting.judges_failures
     }
 
     fn dialog(&self) -> MutexGuard<'_, Dialog> {
@@ -192,7 +191,7 @@ impl Spec for ProgramSpec<'_> {
     type State = Arc<[u32]>;
 
     fn init(&self) -> Arc<[u32]> {
-        Arc::clone(&self.program.initial)
+        Arc::clone(&self.program.greeting.states)
     }
 
     fn step(&self, states: &Arc<[u32]>, call: &ProgramCall, _: Option<&()>) -> Option<Arc<[u32]>> {
@@ -218,7 +217,9 @@ impl Spec for ProgramSpec<'_> {
     fn describe(&self, call: &ProgramCall, _: Option<&()>) -> String {
         let object = format!("{{{}}}", self.program.dialog().calls[call.number as usize]);
         let parts = crate::json_text::fields(&object).expect("a call has the fields of an object");
-        parts.iter().map(|(_, text)| *text).collect::<Vec<_>>().join(" -> ")
+        let texts =
+            parts.iter().filter(|(name, _)| ["input", "output"].contains(name)).map(|(_, text)| *text);
+        texts.collect::<Vec<_>>().join(" -> ")
     }
 
     fn describe_state(&self, states: &Arc<[u32]>) -> String {

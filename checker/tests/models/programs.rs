@@ -67,14 +67,24 @@ fn a_nondeterministic_program_agrees_with_brute_force() {
     assert!(counts.iter().all(|count| *count > 200), "{counts:?}");
 }
 
-/// Returns the calls in the questions for keys, under a model that allows everything.
+/// Returns the calls in the questions for keys, under a model that allows everything and needs no processes or times.
 fn calls(name: &str, text: &str) -> Vec<String> {
+    calls_after(r#"{"states":[0],"ignores":["process","times"]}"#, name, text)
+}
+
+/// Returns the calls in the questions for keys, after this answer to the first question.
+fn calls_after(greeting: &'static str, name: &str, text: &str) -> Vec<String> {
     let questions = Arc::new(Mutex::new(Vec::new()));
     let asked = Arc::clone(&questions);
     let ask: Ask = Box::new(move |question| {
         let call = question.strip_prefix(r#"{"key":"#);
         asked.lock().unwrap().extend(call.map(|call| call[..call.len() - 1].to_owned()));
-        Ok(if call.is_some() { r#"{"key":null}"# } else { r#"{"states":[0]}"# }.to_owned())
+        let answer = match call {
+            Some(_) => r#"{"key":null}"#,
+            None if question.starts_with(r#"{"init"#) => greeting,
+            None => r#"{"states":[0]}"#,
+        };
+        Ok(answer.to_owned())
     });
     judge(name, text.as_bytes(), &JudgeOptions::default(), &Bounds::default(), ask).unwrap();
     questions.lock().unwrap().clone()
@@ -101,10 +111,130 @@ fn inputs_and_outputs_pass_untouched() {
         "0 invoke cas [k [1 2]]\n0 fail cas [k [1 2]], :error :precondition\n0 invoke read [k nil]",
     );
     let expected = [
-        r#"{"input":{"f":"cas","key":"k","value":[1,2]},"output":{"mismatch":true,"value":[1,2]}}"#,
+        r#"{"input":{"f":"cas","key":"k","value":[1,2]},"output":{"mismatch":true,"value":[1,2],"error":":precondition"}}"#,
         r#"{"input":{"f":"read","key":"k","value":null}}"#,
     ];
     assert_eq!(calls("h.edn", &edn), expected);
+}
+
+#[test]
+fn no_rule_of_a_built_in_model_applies() {
+    let times = "start,end\n";
+    let row = |header: &str, row: &str| format!("{header},{times}{row},0,4\n");
+    let events = |invocation: &str, completion: &str| {
+        format!("{{:process 1, :type :invoke, {invocation}}}\n{{:process 1, :type :ok, {completion}}}")
+    };
+    for (name, text, input, output) in [
+        // A result is no acknowledgement, and a write may return anything.
+        (
+            "h.csv",
+            row("op,value,result", "enqueue,5,false"),
+            json!({"f": "enqueue", "key": null, "value": 5, "op": "enqueue"}),
+            json!({"value": false, "result": false}),
+        ),
+        (
+            "h.csv",
+            row("f,key,value,result", "put,k,20,10"),
+            json!({"f": "put", "key": "k", "value": 20}),
+            json!({"value": 10, "result": 10}),
+        ),
+        (
+            "h.csv",
+            row("f,value,result", "swap,5,"),
+            json!({"f": "swap", "key": null, "value": 5}),
+            json!({"value": null, "result": null}),
+        ),
+        (
+            "h.edn",
+            events(":f :enqueue, :value [k 5]", ":f :enqueue, :value [k true]"),
+            json!({"f": "enqueue", "key": "k", "value": 5}),
+            json!({"value": true}),
+        ),
+        // Names that mean something else to the built-in models.
+        (
+            "h.csv",
+            row("f,kind,from,status", "deposit,gold,a,402"),
+            json!({"f": "increment", "key": null, "value": null, "recorded_f": "deposit", "kind": "gold", "from": "a"}),
+            json!({"value": null, "from": "a", "status": 402}),
+        ),
+        (
+            "h.csv",
+            row("f,size", "3,7"),
+            json!({"f": 3, "key": null, "value": null, "size": 7}),
+            json!({"value": null, "size": 7}),
+        ),
+        // Further fields, and contents as they are written.
+        (
+            "h.edn",
+            events(":f :claim, :owner :north", ":f :claim, :token 7"),
+            json!({"f": "claim", "key": null, "value": null, "owner": ":north"}),
+            json!({"value": null, "token": 7}),
+        ),
+        (
+            "h.jsonl",
+            r#"{"f":"write","key":[1,2],"value":{"a":"2.10"},"owner":"7","start":0,"end":4}"#.to_owned(),
+            json!({"f": "write", "key": "[1,2]", "value": {"a": "2.10"}, "owner": "7"}),
+            json!({"value": null, "owner": "7"}),
+        ),
+        (
+            "h.jsonl",
+            r#"{"request":{"op":"grant","ttl":{"s":3}},"response":{"lease":9},"start":0,"end":4}"#.to_owned(),
+            json!({"f": "grant", "key": null, "value": null, "op": "grant", "ttl": {"s": 3}}),
+            json!({"value": null, "lease": 9}),
+        ),
+    ] {
+        let asked: Vec<Json> =
+            calls(name, &text).iter().map(|call| serde_json::from_str(call).unwrap()).collect();
+        assert_eq!(asked, [json!({"input": input, "output": output})], "{text}");
+    }
+}
+
+#[test]
+fn questions_have_the_process_and_the_times_as_recorded() {
+    for (name, text, expected) in [
+        ("h.csv", "client,op,start,end\nc7,read,0.5,4\n", r#""process":"c7","start":0.5,"end":4}"#),
+        ("h.csv", "client,op,start,latency\n7,read,3,4\n", r#""process":7,"start":3,"duration":4}"#),
+        ("h.tsv", "7\t3\t9\tw\tx\t1\n", r#""process":7,"start":3,"end":9}"#),
+        (
+            "h.edn",
+            "{:process 7, :type :invoke, :f :read, :time 30}\n{:process 7, :type :ok, :f :read, :time 90}",
+            r#""process":7,"start":30,"end":90}"#,
+        ),
+        ("h.edn", "{:process 7, :type :invoke, :f :read}", r#""value":null},"process":7}"#),
+        (
+            "h.json",
+            r#"[{"ClientId":7,"Input":1,"Call":3,"Output":2,"Return":9,"Metadata":"m","Node":2}]"#,
+            r#""output":2,"fields":{"Metadata":"m","Node":2},"process":7,"start":3,"end":9}"#,
+        ),
+    ] {
+        let asked = calls_after(r#"{"states":[0]}"#, name, text);
+        assert!(asked.len() == 1 && asked[0].ends_with(expected), "{asked:?}");
+    }
+}
+
+#[test]
+fn a_program_may_judge_failures() {
+    // The model refuses nothing, so the error is a violation.
+    let text = b"op,value,error,start,end\nenqueue,1,,0,1\nenqueue,2,queue is full,2,3\n";
+    let judged = |greeting: &'static str, key: &'static str| {
+        let ask = move |question: &str| {
+            let answer = match &question[..6] {
+                r#"{"init"# => greeting,
+                r#"{"key""# => key,
+                _ if question.contains(r#""error":"queue is full"},"outcome":"info""#) => r#"{"states":[]}"#,
+                _ => r#"{"states":[0]}"#,
+            };
+            Ok(answer.to_owned())
+        };
+        let (recording, judged) =
+            judge("h.csv", text, &JudgeOptions::default(), &Bounds::default(), Box::new(ask)).unwrap();
+        (judged.outcome.verdict, recording.assumptions().join("; "))
+    };
+    let (asking, definite) = (r#"{"states":[0],"failures":true}"#, r#"{"key":null,"indeterminate":false}"#);
+    assert_eq!(judged(asking, definite), (Verdict::Invalid, String::new()));
+    assert_eq!(judged(asking, r#"{"key":null}"#), (Verdict::Valid, String::new()));
+    let (verdict, assumption) = judged(r#"{"states":[0]}"#, definite);
+    assert!(verdict == Verdict::Valid && assumption.contains("the operation of line 3"), "{assumption}");
 }
 
 #[test]
@@ -132,6 +262,7 @@ fn nonsense_is_an_error_and_no_verdict() {
     for (prefix, answer, expected) in [
         (r#"{"init"#, r#"{"states":[]}"#, "must answer with the initial state"),
         (r#"{"init"#, "hello", "write other output to stderr"),
+        (r#"{"init"#, r#"{"states":[0],"ignores":["time"]}"#, r#"a list of "process" and "times""#),
         (r#"{"key"#, "{}", r#"expected {"key": ...}"#),
         (r#"{"key"#, r#"{"key":1,"read_only":1}"#, "true or false"),
         (r#"{"state"#, r#"{"state":[0]}"#, "the fields of this answer are: states, why"),

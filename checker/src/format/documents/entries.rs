@@ -3,9 +3,10 @@
 use std::str::FromStr;
 
 use crate::format::error::{FormatError, shortened};
+use crate::format::kept_record::{FieldSide, KeptField, KeptRecord};
 use crate::format::source::Source;
 use crate::hash::HashMap;
-use crate::json_text::{fields, items, split_value};
+use crate::json_text::{compact, fields, items, split_value};
 use crate::sort::SharedSort;
 
 /// The fields of operations and events, in lower case and without underscores.
@@ -23,20 +24,53 @@ pub(super) struct Document<'a> {
     pub(super) returned: Option<u64>,
     pub(super) line: u64,
     pub(super) offset: usize,
+    /// The byte offset of the event of the return, if the operation is recorded as two events.
+    return_offset: Option<usize>,
+}
+
+impl Document<'_> {
+    /// Returns the client, and the fields that are neither the input, the output nor a time.
+    pub(super) fn kept_record(&self, source: Source<'_>) -> KeptRecord {
+        let mut kept = KeptRecord { process: Some(self.client.to_string()), ..KeptRecord::default() };
+        // The fields of a return replace those of its call.
+        let entries = self.return_offset.into_iter().chain([self.offset]);
+        for (name, json) in entries.flat_map(|offset| fields(&source.text[offset..]).unwrap_or_default()) {
+            let is_further = position(name).is_none_or(|index| FIELDS[index] == "metadata");
+            if is_further && json != "null" && kept.fields.iter().all(|field| field.name != name) {
+                kept.fields.push(KeptField {
+                    name: name.to_owned(),
+                    json: compact(json),
+                    side: FieldSide::Both,
+                });
+            }
+        }
+        kept
+    }
+}
+
+/// Returns the place of a field in [`FIELDS`].
+fn position(name: &str) -> Option<usize> {
+    let plain = name.to_ascii_lowercase().replace('_', "");
+    FIELDS.iter().position(|known| *known == plain)
 }
 
 /// The fields of an operation or an event, by their place in [`FIELDS`].
 struct EntryFields<'a>([Option<&'a str>; FIELDS.len()]);
 
 impl<'a> EntryFields<'a> {
-    fn parse(entry: &'a str) -> Result<Self, String> {
+    /// Other fields than Porcupine's are an error, unless they are kept for a model program.
+    fn parse(entry: &'a str, keeps_fields: bool) -> Result<Self, String> {
         let mut found = [None; FIELDS.len()];
         for (name, value) in fields(entry).ok_or("expected an object with Input, Call, Output and Return")? {
-            let plain = name.to_ascii_lowercase().replace('_', "");
-            let index = FIELDS.iter().position(|known| *known == plain).ok_or_else(|| {
-                format!("Porcupine has no field {name}, and a model would not see it; move it into Input or Output")
-            })?;
-            found[index] = Some(value);
+            match position(name) {
+                Some(index) => found[index] = Some(value),
+                None if keeps_fields => {}
+                None => {
+                    return Err(format!(
+                        "Porcupine has no field {name}, and a model would not see it; move it into Input or Output"
+                    ));
+                }
+            }
         }
         Ok(Self(found))
     }
@@ -62,14 +96,23 @@ struct Documents<'a> {
     /// For each id of an event, the index of the operation that has not returned.
     open: HashMap<u64, usize>,
     events: u64,
+    keeps_fields: bool,
 }
 
 impl<'a> Documents<'a> {
     fn add(&mut self, entry: &'a str, line: u64, offset: usize) -> Result<(), String> {
-        let entry = EntryFields::parse(entry)?;
+        let entry = EntryFields::parse(entry, self.keeps_fields)?;
         let client = entry.number("clientid")?.or(entry.number("client")?).unwrap_or(0);
-        let called =
-            |input, invoked| Document { client, input, output: None, invoked, returned: None, line, offset };
+        let called = |input, invoked| Document {
+            client,
+            input,
+            output: None,
+            invoked,
+            returned: None,
+            line,
+            offset,
+            return_offset: None,
+        };
         let (id, value) = (entry.number("id")?.unwrap_or(0), entry.get("value").unwrap_or("null"));
         self.events += 1;
         match (entry.get("kind"), entry.get("input"), entry.number("call")?) {
@@ -85,6 +128,7 @@ impl<'a> Documents<'a> {
                     .remove(&id)
                     .ok_or_else(|| format!("the operation {id} returns without a call"))?;
                 (self.all[index].output, self.all[index].returned) = (Some(value), Some(self.events));
+                self.all[index].return_offset = Some(offset);
             }
             (None, Some(input), Some(invoked)) => {
                 // An operation that never returned has the largest time, or a negative one.
@@ -111,7 +155,8 @@ impl<'a> Documents<'a> {
 /// Returns the operations of a text in the order of their calls.
 pub(super) fn documents(source: Source<'_>) -> Result<Vec<Document<'_>>, FormatError> {
     let offset_of = |part: &str| part.as_ptr() as usize - source.text.as_ptr() as usize;
-    let (mut documents, mut rest) = (Documents::default(), source.text.trim_start());
+    let mut documents = Documents { keeps_fields: source.keeps_fields, ..Documents::default() };
+    let mut rest = source.text.trim_start();
     let (mut line, mut counted) = (1, 0);
     while !rest.is_empty() {
         let (value, after) = split_value(rest).map_err(|error| {
@@ -146,7 +191,7 @@ pub(super) fn documents(source: Source<'_>) -> Result<Vec<Document<'_>>, FormatE
 
 /// Returns the entries of an object that is no entry itself, if exactly one of its fields is an array of objects.
 fn wrapped(object: &str) -> Option<Vec<&str>> {
-    let fields = fields(object).filter(|_| EntryFields::parse(object).is_err())?;
+    let fields = fields(object).filter(|_| EntryFields::parse(object, false).is_err())?;
     let arrays = fields.into_iter().filter_map(|(_, value)| items(value));
     let mut arrays = arrays.filter(|array| array.first().is_some_and(|first| first.starts_with('{')));
     arrays.next().filter(|_| arrays.next().is_none())

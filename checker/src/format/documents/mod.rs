@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use crate::format::catalog::Format;
 use crate::format::error::FormatError;
-use crate::format::limits::Limits;
 use crate::format::raw::{Ending, EventPlace, RawOperation};
 use crate::format::recording::{RecordedValues, Recording};
 use crate::format::source::Source;
@@ -65,19 +64,18 @@ pub(super) fn read_known(
 }
 
 /// Reads Porcupine's operations or events, whatever their inputs and outputs are. `None` if the text has another format.
-pub(crate) fn read_documents<'a>(
-    name: &'a str,
-    bytes: &'a [u8],
+pub(super) fn read_documents(
+    source: Source<'_>,
     format: Option<Format>,
-    limits: Limits,
-) -> Result<Option<Recording<'a>>, FormatError> {
-    let Ok(source) = Source::new(name, bytes, limits) else { return Ok(None) };
+) -> Result<Option<Recording<'_>>, FormatError> {
     if sample(source, format).is_none() {
         return Ok(None);
     }
     let documents = documents(source)?;
     let meanings = documents.iter().map(|document| Meaning::untouched(DOCUMENT, document)).collect();
-    Ok(Some(recording(source, &documents, meanings, RecordedValues::Documents)))
+    let mut recording = recording(source, &documents, meanings, RecordedValues::Documents);
+    recording.remarks.kept_records = documents.iter().map(|it| (it.offset, it.kept_record(source))).collect();
+    Ok(Some(recording))
 }
 
 /// Builds a recording from documents in the order of their calls. An operation that overlaps another one of its client gets a new
@@ -120,12 +118,6 @@ fn recording<'a>(
 }
 
 impl Recording<'_> {
-    /// Returns the fields of an event as they were recorded. `None` unless the event is a JSON object.
-    pub(crate) fn json_fields(&self, place: EventPlace) -> Option<Vec<(&str, &str)>> {
-        let text = self.source.text.get(place.offset..).filter(|_| self.format() == Format::JSON_LINES)?;
-        fields(text.trim_start())
-    }
-
     /// Returns true if the invocation of an operation sets a flag, as `:final? true` or `"final?": true` does.
     pub(crate) fn has_flag(&self, id: OpId, name: &str) -> bool {
         let text = self.source.text.get(self.operation(id).invocation.offset..).unwrap_or_default();

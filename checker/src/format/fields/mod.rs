@@ -6,6 +6,7 @@
 
 pub(crate) mod columns;
 pub(crate) mod drafts;
+pub(crate) mod kept;
 pub(crate) mod mapping;
 pub(crate) mod names;
 pub(crate) mod numbered;

@@ -8,7 +8,7 @@ use super::names::Part;
 use super::record::{Record, Records, Scope};
 use super::unused::FieldUsage;
 use super::view::FieldNames;
-use super::{drafts, numbered};
+use super::{drafts, kept, numbered};
 use crate::format::assembly::events::Events;
 use crate::format::assembly::parts::{self, Piece};
 use crate::format::assembly::{intervals, pairing};
@@ -138,6 +138,10 @@ pub(crate) fn read<'a>(
     is_whole: bool,
     open: Opener<'_, 'a>,
 ) -> Result<Recording<'a>, FormatError> {
+    if source.keeps_fields {
+        let plain = Source { keeps_fields: false, ..source };
+        return kept::read(plain, format, given, open, &|open| read(plain, format, given, is_whole, open));
+    }
     let survey = Survey::new(&mut *open(0..source.text.len()), given);
     let misnamed_first = || misnamed(source, given, &survey.names.all());
     if let Some(error) = survey.missing_part(source, given, format == Format::CSV) {

@@ -74,7 +74,7 @@ func (a *Adapter[I, O]) Serve() error {
 
 func (a *Adapter[I, O]) answer(asked question) (answer, error) {
 	if asked.Init {
-		return answer{"states": []string{a.name(a.Model.Init())}}, nil
+		return answer{"states": []string{a.name(a.Model.Init())}, "ignores": []string{"process", "times"}}, nil
 	}
 	if asked.Key != nil {
 		asked.call = *asked.Key
