@@ -68,14 +68,14 @@ const IN_PLACE: [Change; 5] = [
     ("src/runtime/scheduler/current_thread/mod.rs", SCHEDULER_LITERAL, SCHEDULER_LITERAL),
     (
         "src/runtime/context.rs",
-        "pub(crate) fn set_scheduler<",
-        "pub(crate) fn without_scheduler<R>(f: impl FnOnce() -> R) -> R { CONTEXT.with(|c| c.scheduler.without(f)) }
-        pub(crate) fn set_scheduler<",
+        "pub(super) fn set_scheduler<",
+        "pub(super) fn without_scheduler<R>(f: impl FnOnce() -> R) -> R { CONTEXT.with(|c| c.scheduler.without(f)) }
+        pub(super) fn set_scheduler<",
     ),
     (
         "src/runtime/context/scoped.rs",
         "impl<T> Scoped<T> {",
-        "impl<T> Scoped<T> { pub(crate) fn without<R>(&self, f: impl FnOnce() -> R) -> R {
+        "impl<T> Scoped<T> { pub(super) fn without<R>(&self, f: impl FnOnce() -> R) -> R {
             struct Reset<'a, T>(&'a Cell<*const T>, *const T);
             impl<T> Drop for Reset<'_, T> { fn drop(&mut self) { self.0.set(self.1) } }
             let _reset = Reset(&self.inner, self.inner.replace(ptr::null()));
@@ -275,6 +275,20 @@ fn replace_all(files: &mut SourceFiles, changes: &[Change]) -> Result<(), Change
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A text that is missing only takes a feature away, so nothing else would show a mistake in one.
+    #[test]
+    fn every_change_fits_the_tokio_of_this_workspace() {
+        let mut cargo = std::process::Command::new(env!("CARGO"));
+        let metadata = cargo.args(["metadata", "--locked", "--format-version", "1"]).output().expect("cargo");
+        let project: Project =
+            serde_json::from_slice(&metadata.stdout).unwrap_or_else(|_| panic!("{metadata:?}"));
+        let sources = |name| project.package(name).expect("a dependency").sources().expect("its files");
+        let patched = patched_tokio("", sources("tokio"), &sources("squall-host")).expect("a known tokio");
+        for (file, _, replacement) in SKIPPING.into_iter().chain(IN_PLACE) {
+            assert!(patched[Path::new(file)].contains(replacement), "{file} lacks {replacement}");
+        }
+    }
 
     #[test]
     fn a_tokio_that_has_changed_is_refused() {
