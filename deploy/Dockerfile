@@ -5,7 +5,7 @@
 # The built-in cluster and `squall check` need no special rights. Programs and servers need ptrace and namespaces:
 #
 #   docker run --rm --cap-add SYS_PTRACE --cap-add SYS_ADMIN --security-opt seccomp=unconfined \
-#       --security-opt apparmor=unconfined squall:latest doctor
+#       --security-opt apparmor=unconfined --security-opt systempaths=unconfined squall:latest doctor
 #
 # The image has no language runtimes. To test a program, begin an image with `FROM squall:latest` and add it there.
 FROM rust:1-bookworm AS build

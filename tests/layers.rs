@@ -78,12 +78,12 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("harness/host", &["disk links wakeups", "kernel process", "fs hosts net"]),
-    ("harness/conductor", &["command machine_faults writers", "linux other_platforms"]),
+    ("harness/conductor", &["command limits machine_faults writers", "linux other_platforms"]),
     (
         "harness/programs",
         &[
-            "assertion_file assertions disk_keys gaps last_words messages packets payloads ports real_program sealed_machines search_path services sights stream_log",
-            "calls http_conditions",
+            "assertion_file assertions disk_faults disk_keys gaps http_headers last_words machine_keys messages packets payloads ports real_program sealed_machines search_path services sights standing stream_log",
+            "calls http_conditions pieces",
             "line_client redis_client served_workloads",
             "http_client",
             "client_protocol placeholders site wire",

@@ -30,6 +30,8 @@ mod io_faults;
 mod known_bugs;
 mod layers;
 mod life_cycle;
+#[cfg(unix)]
+mod linux_promises;
 mod machines;
 mod maelstrom;
 mod main_job;
@@ -53,6 +55,8 @@ mod requirements;
 mod server_clients;
 mod server_disks;
 mod server_faults;
+#[cfg(unix)]
+mod server_habits;
 mod server_stories;
 #[cfg(unix)]
 mod servers;

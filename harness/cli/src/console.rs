@@ -73,6 +73,10 @@ impl Console {
         io::stderr().is_terminal() && !self.is_quiet
     }
 
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.is_quiet
+    }
+
     /// Returns true if the user asked for details.
     pub(crate) fn is_verbose(&self) -> bool {
         self.is_verbose

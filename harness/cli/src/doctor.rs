@@ -12,7 +12,7 @@ const ADVICE: &str = "\
 Programs need Linux 5.12 on x86-64, with ptrace, seccomp and user namespaces.
 In Docker, the default profiles refuse them. Start the container with:
   --cap-add SYS_PTRACE --cap-add SYS_ADMIN --security-opt seccomp=unconfined --security-opt apparmor=unconfined
-  (for a user other than root also: --security-opt systempaths=unconfined)
+    --security-opt systempaths=unconfined
 On Ubuntu 24.04 and later, and on GitHub's runners, allow user namespaces:
   sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
 Elsewhere, check that user.max_user_namespaces is above 0 and kernel.yama.ptrace_scope is below 2.

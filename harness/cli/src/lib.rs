@@ -21,6 +21,7 @@ mod explain;
 mod explore;
 mod export;
 mod flags;
+mod heartbeat;
 mod list;
 mod maelstrom;
 mod manual;
@@ -161,7 +162,8 @@ fn exit_code(execute: impl FnOnce() -> anyhow::Result<Exit>) -> Exit {
             Ok(panicked) => panicked.to_string(),
             Err(error) => {
                 console::print_error(&console::error_text(&error));
-                return Exit::Usage;
+                // A violation decides the exit code even if its run cannot be stored.
+                return if error.is::<soak::UnstoredFailure>() { Exit::Invalid } else { Exit::Usage };
             }
         },
         Err(panic) => panic_message(&*panic),

@@ -7,7 +7,7 @@ use clap::Args;
 use squall_engine::trial::{RunSettings, SystemMode};
 use squall_pipeline::experiment::TestedSystem;
 use squall_pipeline::model_program::ModelCommand;
-use squall_pipeline::programs::{Programs, tested_system};
+use squall_pipeline::programs::{Programs, gain_rights, tested_system};
 use squall_pipeline::replay;
 use squall_workloads::choice::WorkloadChoice;
 
@@ -90,6 +90,14 @@ impl ProgramFlag {
             );
         }
         self.system_under(default, Some(&config.workload_choice()))
+    }
+
+    /// Returns true if programs were given, and then gives this process the rights for them. This comes before its first thread.
+    pub(super) fn prepare_process(&self) -> bool {
+        if self.names_programs() && !self.real_time {
+            gain_rights();
+        }
+        self.names_programs()
     }
 
     /// Returns true if a program or a cluster file was given.

@@ -19,6 +19,7 @@ use super::console::{Console, print_error};
 use super::debug_flags::DebugFlags;
 use super::exit::Exit;
 use super::flags::{OutputFlags, ResultsFlag, SimulatorFlag};
+use super::heartbeat::Heartbeat;
 use super::maelstrom::GradedLine;
 use super::program_flag::ProgramFlag;
 use super::run::print_not_deterministic;
@@ -55,7 +56,11 @@ impl ReplayCommand {
         if !self.builds.is_empty() {
             return self.compare_builds(&console);
         }
+
+        let heartbeat = self.program.prepare_process().then(|| Heartbeat::of_run(&console));
         let system = self.program.system_of(system, &self.path)?;
+        // A debugger has the terminal to itself.
+        drop(heartbeat);
         let simulator = self.simulator.simulator()?;
         let stored = replay::read_for(&system, &self.path)?;
         if let Some(exit) = self.debug.execute(&stored)? {
@@ -63,6 +68,7 @@ impl ReplayCommand {
         }
         let simulator = simulator.unwrap_or(stored.experiment.options().simulator);
         let experiment = stored.experiment.clone().with_simulator(simulator);
+        let _heartbeat = self.program.names_programs().then(|| Heartbeat::of_run(&console));
         let run = FinishedRun::execute(&experiment, stored.plan.clone(), false);
         let line = self.line(&stored, &run)?;
         print_run(&console, &run, line.results.as_deref(), None);

@@ -11,14 +11,16 @@ use squall_pipeline::pipeline::FinishedRun;
 use squall_pipeline::replay;
 use squall_pipeline::soak::processors;
 
-use super::console::print_error;
+use super::console::{Console, error_text, print_error};
 use super::exit::Exit;
 use super::flags::{self, ExperimentFlags, OutputFlags, ResultsFlag};
+use super::heartbeat::Heartbeat;
 use super::maelstrom::GradedLine;
 use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
 use super::run_output::{print_kept_run, print_run};
 use super::shrunk_run::{ShrinkFlag, with_shrink_budget};
+use super::signals;
 
 /// Run one seed with fault injection, and check what the clients saw
 #[derive(Args, Debug)]
@@ -93,23 +95,42 @@ impl RunCommand {
 
     pub(super) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
+        let heartbeat = self.program.prepare_process().then(|| Heartbeat::of_run(&console));
+        if heartbeat.is_some() {
+            signals::catch()?;
+        }
+        match (self.run(system, &console, heartbeat), signals::caught()) {
+            (result, None) => result,
+            (result, Some(exit)) => {
+                result.err().iter().for_each(|error| print_error(&error_text(error)));
+                Ok(exit)
+            }
+        }
+    }
+
+    fn run(
+        &self,
+        system: &TestedSystem,
+        console: &Console,
+        heartbeat: Option<Heartbeat>,
+    ) -> anyhow::Result<Exit> {
         let (experiment, plan) = self.plan(&self.program.system(system, self.experiment.workload())?)?;
         let has_simulator = self.experiment.requested().simulator.is_some();
         let experiment = if has_simulator { experiment } else { experiment.in_reference_simulator() };
         let store = self.results.store()?;
         let run = FinishedRun::execute(&experiment, plan, self.check_determinism);
-        match with_shrink_budget(&console, processors(), self.shrink.shrink, |budget| {
-            run.keep(&store, budget)
-        }) {
+        drop(heartbeat);
+        match with_shrink_budget(console, processors(), self.shrink.shrink, |budget| run.keep(&store, budget))
+        {
             Ok(kept) => {
-                print_kept_run(&console, &run, &kept);
+                print_kept_run(console, &run, &kept);
                 kept.record.run.results.iter().for_each(|folder| self.open.show(folder));
                 if self.output.json {
                     console.json(&GradedLine::new(&kept.record.run, &run.plan, &run.outcome))?;
                 }
             }
             Err(error) => {
-                print_run(&console, &run, None, None);
+                print_run(console, &run, None, None);
                 // A violation decides the exit code even if the run cannot be stored.
                 if run.outcome.verdict() != Verdict::Invalid {
                     return Err(error.into());

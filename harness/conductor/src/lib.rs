@@ -27,6 +27,7 @@
 //! # Limits
 //!
 //! - Linux on x86-64. [`self_check`] says whether this machine allows it.
+//! - A thread that waits in a loop loses its turn, at the same place in every run if the loop changes nothing.
 //! - A program that computes for two seconds while its other threads could run is interrupted. Such a run may not
 //!   repeat, and [`Program::was_interrupted`] says so.
 //! - Simulated time passes only while the program waits, apart from a little for each look at a clock.
@@ -37,6 +38,7 @@
 //! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
 
 mod command;
+mod limits;
 mod machine_faults;
 mod writers;
 
@@ -53,9 +55,15 @@ mod platform;
 pub use command::Traffic;
 pub use command::{Command, EPOCH_S, End, LaunchError};
 #[doc(hidden)]
-pub use machine_faults::{DiskConditions, FileDamage, MachineActivity, Span, SpanKind, StallChoice, Stalls};
+pub use limits::{
+    Cutoff, DISK_BYTES, Preemption, THREADS_MAX, WaitingLoop, are_programs_interrupted, interrupt_programs,
+};
 #[doc(hidden)]
-pub use platform::{DATA_DIRECTORY, HostFiles, NetworkCard, Routes, SealedMachine};
+pub use machine_faults::{
+    DiskConditions, FailingSyncs, FileDamage, Fullness, MachineActivity, Span, SpanKind, StallChoice, Stalls,
+};
+#[doc(hidden)]
+pub use platform::{DATA_DIRECTORY, HostFiles, NetworkCard, Routes, SealedMachine, settle_network};
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_processor_time, widen};
 #[doc(hidden)]
 pub use squall_durability::{Rules as DiskRules, Tearing};

@@ -5,12 +5,30 @@
 pub struct DiskConditions {
     /// The extra time of each sync, in nanoseconds.
     pub sync_delay_ns: u64,
-    /// Every sync of a file fails with `EIO`, and its pages are never written.
-    pub syncs_fail: bool,
+    /// The syncs of files that fail with `EIO`. Their pages are never written.
+    pub failing_syncs: Option<FailingSyncs>,
     /// Every sync reports success and keeps nothing.
     pub syncs_lie: bool,
-    /// Every call that creates a file or makes one longer fails with `ENOSPC`.
-    pub is_full: bool,
+    /// The way in which the disk is full, if it is. A call that needs more room fails with `ENOSPC`.
+    pub fullness: Option<Fullness>,
+}
+
+/// The syncs that a fault lets fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailingSyncs {
+    /// Every one.
+    All,
+    /// Only the first one. The number tells one fault from the next.
+    One(u64),
+}
+
+/// The room that a full disk still has, besides that which `fallocate` has reserved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fullness {
+    /// No file can grow.
+    NoByte,
+    /// A file can fill its last block, as on ext4. So a write may be short.
+    NoBlock,
 }
 
 /// Damage to the synced data of a disk.

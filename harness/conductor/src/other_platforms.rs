@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::{
-    Command, DiskConditions, DiskError, DiskRules, End, FileDamage, LaunchError, Loss, MachineActivity,
-    Stalls, Tearing, Traffic, Wait,
+    Command, Cutoff, DiskConditions, DiskError, DiskRules, End, FileDamage, LaunchError, Loss,
+    MachineActivity, Preemption, Stalls, Tearing, Traffic, Wait, WaitingLoop,
 };
 
 /// The files of a program. There is none on this platform.
@@ -56,6 +56,12 @@ pub struct Routes(());
 impl Routes {
     /// Does nothing on this platform.
     pub fn reserve(&self, _node: u32, _port: u16) {}
+
+    /// Does nothing on this platform.
+    pub fn note_time_wait(&self, _port: u16, _until_ns: u64) {}
+
+    /// Does nothing on this platform.
+    pub fn end_time_waits(&self) {}
 
     /// Returns false, because no program runs in simulated time on this platform.
     pub fn has_listened(&self, _node: u32, _port: Option<u16>) -> bool {
@@ -134,7 +140,7 @@ impl SealedMachine {
     /// # Errors
     ///
     /// Always, because this platform is not supported.
-    pub fn in_current_network(name: &str, files: &HostFiles) -> Result<Self, LaunchError> {
+    pub fn in_current_network(name: &str, files: &HostFiles, _disk_bytes: u64) -> Result<Self, LaunchError> {
         Self::new(name, files)
     }
 
@@ -143,7 +149,7 @@ impl SealedMachine {
     /// # Errors
     ///
     /// Never, because there is no such machine on this platform.
-    pub fn lose_power(&self, _seed: u64, _tearing: Tearing) -> io::Result<Option<PathBuf>> {
+    pub fn lose_power(&self, _seed: u64, _tearing: Tearing) -> io::Result<()> {
         match self.0 {}
     }
 
@@ -190,6 +196,11 @@ impl SealedMachine {
         match self.0 {}
     }
 
+    /// Returns true if the one sync of this fault has failed.
+    pub fn has_failed_sync(&self, _fault: u64) -> bool {
+        match self.0 {}
+    }
+
     /// Sets the fault that stalls threads.
     pub fn set_stalls(&self, _stalls: Option<Stalls>) {
         match self.0 {}
@@ -197,6 +208,15 @@ impl SealedMachine {
 
     /// Returns the events on the machine since the last call.
     pub fn take_activity(&self) -> MachineActivity {
+        match self.0 {}
+    }
+
+    /// Shows a network card in `/sys/class/net`.
+    ///
+    /// # Errors
+    ///
+    /// Never, because there is no such machine on this platform.
+    pub fn describe_card(&self, _address: Ipv4Addr) -> io::Result<()> {
         match self.0 {}
     }
 
@@ -220,6 +240,48 @@ impl SealedMachine {
 pub struct Program(Infallible);
 
 impl Program {
+    /// Returns the first computation that was interrupted.
+    #[doc(hidden)]
+    pub fn preemption(&self) -> Option<&Preemption> {
+        match self.0 {}
+    }
+
+    /// Returns the reason why the program was ended although it has done nothing wrong.
+    #[doc(hidden)]
+    pub fn cutoff(&self) -> Option<&Cutoff> {
+        match self.0 {}
+    }
+
+    /// Returns the name of a system call that the program has missed.
+    #[doc(hidden)]
+    pub fn absent_call(&self) -> Option<&'static str> {
+        match self.0 {}
+    }
+
+    /// Returns the files that the program has read.
+    #[doc(hidden)]
+    pub fn files_read(&self) -> &[PathBuf] {
+        match self.0 {}
+    }
+
+    /// Lets threads pause in these loops.
+    #[doc(hidden)]
+    pub fn expect_loops(&mut self, _loops: &[WaitingLoop]) {
+        match self.0 {}
+    }
+
+    /// Sets the bytes that the program may write to its standard streams.
+    #[doc(hidden)]
+    pub fn limit_output(&mut self, _bytes: u64) {
+        match self.0 {}
+    }
+
+    /// Sets whether the program may outlive its first process.
+    #[doc(hidden)]
+    pub fn allow_background(&mut self, _is_allowed: bool) {
+        match self.0 {}
+    }
+
     /// Lets the threads of the program stall.
     #[doc(hidden)]
     pub fn allow_stalls(&mut self) {
@@ -392,3 +454,6 @@ pub fn gain_network_rights() {}
 
 /// Does nothing on this platform.
 pub fn widen<T>(_socket: &T) {}
+
+/// Does nothing on this platform.
+pub fn settle_network() {}

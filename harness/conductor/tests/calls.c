@@ -260,18 +260,56 @@ static void bad_addresses(void) {
     SHOW(syscall(SYS_getcpu, bad, 0, 0));
 }
 
+static pthread_mutex_t free_lock = PTHREAD_MUTEX_INITIALIZER;
+static void *rise(void *late) { return late && nanosleep(&SOON, 0), seen++, NULL; }
+
+// Waits for other threads in loops that change nothing.
+static void idle_loops(void) {
+    pthread_t thread;
+    pthread_create(&thread, 0, rise, 0);
+    while (seen < 1) __builtin_ia32_pause();
+    SHOW(pthread_join(thread, 0));
+    pthread_create(&thread, 0, rise, "late");
+    while (seen < 2) pthread_mutex_lock(&free_lock), pthread_mutex_unlock(&free_lock);
+    SHOW(pthread_join(thread, 0));
+}
+
+// Waits twice in a loop that counts its rounds.
+static void counting_loops(void) {
+    for (int nth = 1; nth <= 2; nth++) {
+        pthread_t thread;
+        long rounds = 0;
+        pthread_create(&thread, 0, rise, "late");
+        while (seen < nth) rounds++;
+        printf("%ld\n", rounds);
+    }
+}
+
+// Prints numbers from the processor, in each width. The constant has the bytes of such an instruction.
+static void random_instructions(void) {
+    uint64_t wide, seed;
+    uint16_t narrow;
+    uint8_t is_ready;
+    volatile uint32_t constant = 0xf0c70f;
+    __asm__ volatile("rdrand %0; rdseed %%r9; mov %%r9, %1; rdrand %2; setc %3"
+                     : "=&r"(wide), "=&r"(seed), "=&r"(narrow), "=&r"(is_ready) : : "r9", "cc");
+    printf("%x %d %lx %lx %x\n", constant, is_ready, wide, seed, narrow);
+}
+
 #define CASE(name) {#name, name}
 static const struct { const char *name; void (*run)(void); } CASES[] = {
     CASE(long_writes), CASE(long_output), CASE(splices), CASE(socket_timeouts), CASE(whole_reads), CASE(polls), CASE(locks), CASE(fifos),
     CASE(system_v), CASE(shared_futex), CASE(inherited_priority), CASE(interruptions), CASE(awaited_signals), CASE(kills),
     CASE(executions), CASE(posix_timers), CASE(timer_descriptors), CASE(asynchronous_io), CASE(busy_waiting), CASE(restricted_paths),
-    CASE(closing_all), CASE(bad_addresses),
+    CASE(closing_all), CASE(bad_addresses), CASE(idle_loops),
 };
 
 int main(int count, char **words) {
     setvbuf(stdout, 0, _IOLBF, 0), socketpair(AF_UNIX, SOCK_STREAM, 0, ends);
     if (count > 1 && !strcmp(words[1], "ptrace")) return ptrace(PTRACE_TRACEME, 0, 0, 0);
     if (count > 1 && !strcmp(words[1], "stop")) return raise(SIGSTOP);
+    if (count > 1 && !strcmp(words[1], "counting")) return counting_loops(), 0;
+    if (count > 1 && !strcmp(words[1], "random")) return random_instructions(), 0;
     for (size_t index = 0; index < sizeof CASES / sizeof *CASES; index++) {
         if (count == 1) puts(CASES[index].name);
         else if (!strcmp(words[1], CASES[index].name)) CASES[index].run();

@@ -5,7 +5,7 @@ mod common;
 use std::path::{Path, PathBuf};
 use std::process::Command as Process;
 
-use squall_conductor::{Command, End, Program};
+use squall_conductor::{Command, Cutoff, End, Program};
 
 use common::can_run;
 
@@ -25,7 +25,10 @@ fn compile(directory: &Path) -> Option<PathBuf> {
 }
 
 fn simulate(command: &Command) -> Program {
-    let mut program = Program::launch(command, 1, 0).expect("a program that can run");
+    finish(Program::launch(command, 1, 0).expect("a program that can run"))
+}
+
+fn finish(mut program: Program) -> Program {
     program.run(0);
     while let Some(next_ns) = program.next_deadline_ns().filter(|next_ns| *next_ns < CASE_NS_MAX) {
         program.run(next_ns);
@@ -49,6 +52,7 @@ fn calls_return_what_they_return_natively() {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).replace("xxxxxxxx", "");
         assert_eq!(text(&first.take_output()), text(&native.stdout), "{name}");
         assert_eq!(first.end(), Some(&End::Exited(0)), "{name}");
+        assert!(!first.was_interrupted(), "{name}");
         assert_eq!(
             (first.digest(), first.turns()),
             (second.digest(), second.turns()),
@@ -66,4 +70,37 @@ fn what_is_unsupported_ends_the_program_and_is_named() {
         assert!(program.unsupported().is_some_and(|what| what.starts_with(expected)), "{program:?}");
         assert!(matches!(program.end(), Some(End::Stuck(_))));
     }
+}
+
+#[test]
+fn a_loop_that_counts_makes_the_same_rounds_once_it_is_expected() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let Some(calls) = compile(directory.path()) else { return };
+    let run = |loops: &[_]| {
+        let mut program = Program::launch(&Command::new(&calls).arg("counting"), 1, 0).expect("it starts");
+        program.expect_loops(loops);
+        finish(program)
+    };
+    let first = run(&[]);
+    let Some(Cutoff::Loop(found)) = first.cutoff().cloned() else { panic!("{first:?}") };
+    assert_eq!(first.preemption().expect("a pause").stack[0], "counting_loops");
+    let [mut second, mut third] = [(); 2].map(|()| run(std::slice::from_ref(&found)));
+    assert_eq!((second.end(), second.was_interrupted()), (Some(&End::Exited(0)), false));
+    assert_eq!(second.take_output(), third.take_output());
+}
+
+#[test]
+fn random_numbers_of_the_processor_follow_from_the_seed() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let Some(calls) = compile(directory.path()) else { return };
+    let [first, again, other] = [1, 1, 2].map(|seed| {
+        let program = Program::launch(&Command::new(&calls).arg("random"), seed, 0).expect("it starts");
+        String::from_utf8(finish(program).take_output()).expect("a text")
+    });
+    assert!(first.starts_with("f0c70f 1 "), "{first}");
+    assert_eq!(first, again);
+    assert!(
+        first.split(' ').zip(other.split(' ')).skip(2).all(|(one, other)| one != other),
+        "{first}{other}"
+    );
 }

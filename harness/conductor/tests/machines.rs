@@ -7,7 +7,8 @@ use std::fs;
 use std::path::Path;
 
 use squall_conductor::{
-    Command, DATA_DIRECTORY, EPOCH_S, End, HostFiles, Program, SealedMachine, Tearing, WaitReason,
+    Command, DATA_DIRECTORY, DiskConditions, EPOCH_S, End, Fullness, HostFiles, Program, SealedMachine,
+    Tearing, WaitReason,
 };
 
 use common::can_run;
@@ -207,4 +208,95 @@ fn a_wait_is_taken_once_as_data_or_in_words() {
     for (span, name) in spans.iter().zip(["a log", "its directory", "its files"]) {
         assert!(span.words.contains(&format!(" syncs {name} for 2.0 ms")), "{}", span.words);
     }
+}
+
+#[test]
+fn a_power_loss_reaches_every_directory_that_can_be_written() {
+    if !can_run() {
+        return;
+    }
+    let host = tempfile::tempdir_in("/tmp").expect("a directory");
+    fs::create_dir(host.path().join("d")).expect("a directory");
+    for name in ["d/synced", "d/unsynced", "removed", "moved"] {
+        fs::write(host.path().join(name), "host").expect("a file");
+    }
+    let change = shell(
+        "rm removed; mv moved d; for name in d/synced /tmp/synced /synced /run/gone /dev/shm/gone; do printf + >>$name; sync $name; done
+        printf + >>d/unsynced; printf + >/tmp/unsynced",
+    );
+    let look =
+        shell("grep -r . . /tmp/*synced /synced /run /dev/shm | sort | tr '\\n' ' '").folder(host.path());
+    let after_loss = |seed| {
+        let machine = machine_for(&look);
+        run(&machine, &change.clone().folder(host.path()));
+        machine.lose_power(seed, Tearing::None).expect("files in memory");
+        run(&machine, &look).0
+    };
+    let found: BTreeSet<_> = (0..LOSSES / 4).map(after_loss).collect();
+    let least = "./d/moved:host ./d/synced:host+ ./d/unsynced:host /synced:+ /tmp/synced:+ ";
+    assert!(found.contains(least), "{found:?}");
+    for files in found {
+        assert_eq!(files.replace("unsynced:host+", "unsynced:host").replace("/tmp/unsynced:+ ", ""), least);
+    }
+}
+
+#[test]
+fn a_boot_has_new_numbers_and_a_new_uptime_but_the_old_identity_and_inodes() {
+    if !can_run() {
+        return;
+    }
+    let look = shell(
+        "echo $$; cat /proc/uptime /proc/sys/kernel/random/boot_id /etc/machine-id /sys/class/net/lo/mtu; stat -c '%d %i' d/kept",
+    );
+    let machine = machine_for(&look);
+    run(&machine, &shell("touch kept gone; mkdir d; mv kept d; rm gone; touch last; sync"));
+    let [first, second] = [(); 2].map(|()| run(&machine, &look).0);
+    machine.lose_power(1, Tearing::None).expect("files in memory");
+    let third = run(&machine, &look).0;
+    let equal =
+        |one: &str, other: &str| one.lines().zip(other.lines()).map(|(a, b)| a == b).collect::<Vec<_>>();
+    assert_eq!(equal(&first, &second), [false, true, true, true, true, true], "{first}{second}");
+    assert_eq!(equal(&first, &third), [false, false, false, true, true, true], "{first}{third}");
+    let other = SealedMachine::new("n8", &HostFiles::new(&[])).expect("a machine");
+    assert!(!first.contains(&run(&other, &shell("cat /etc/machine-id")).0));
+}
+
+#[test]
+fn a_full_disk_takes_what_it_takes_natively() {
+    if !can_run() {
+        return;
+    }
+    let prepare = "printf abc >log; touch reserved; fallocate -n -l 8192 reserved; truncate -s 8192 holes";
+    let write = "for name in log reserved; do head -c 9000 /dev/zero | dd of=$name bs=9000 iflag=fullblock oflag=append conv=notrunc \
+        || stat -c %s $name; done; printf x 1<>holes || echo no hole is filled; printf x 1<>log && echo overwritten";
+    let directory = tempfile::tempdir().expect("a directory");
+    let native =
+        format!("mount -t tmpfs -o size=64k none $0; cd $0; {prepare}; cat /dev/zero >fill || true; {write}");
+    let native = std::process::Command::new("unshare")
+        .args(["-rm", "sh", "-ec", &native])
+        .arg(directory.path())
+        .output();
+    let native = native.expect("unshare is a part of every Linux");
+    assert_eq!(native.stdout, b"4096\n8192\nno hole is filled\noverwritten\n", "{native:?}");
+
+    let machine = machine_for(&shell(prepare));
+    run(&machine, &shell(prepare));
+    machine.set_disk_conditions(DiskConditions {
+        fullness: Some(Fullness::NoBlock),
+        ..DiskConditions::default()
+    });
+    assert_eq!(run(&machine, &shell(write)).0.as_bytes(), native.stdout);
+    assert_eq!(run(&machine, &shell("mkdir d || echo refused")).0, "refused\n");
+}
+
+#[test]
+fn a_range_is_zeroed_and_a_direct_write_must_be_aligned_as_on_ext4() {
+    if !can_run() {
+        return;
+    }
+    let command = shell(
+        "printf abcd >file; fallocate -z -o 1 -l 2 file; tr '\\0' 0 <file; fallocate -z -l 6 file; stat -c ' %s' file
+        dd if=/dev/zero of=file oflag=direct bs=100 count=1 || echo refused",
+    );
+    assert_eq!(run(&machine_for(&command), &command).0, "a00d 6\nrefused\n");
 }

@@ -46,7 +46,8 @@ pub enum Rules {
 pub enum Tearing {
     /// An append ends where a write has ended, and a page is old or new.
     None,
-    /// An append ends at any byte, and a page may be new only in its first sectors of 512 bytes.
+    /// An append may also end at the end of a page and, under strict rules, at any byte. A page may be new only in its first sectors
+    /// of 512 bytes.
     Sectors,
     /// An append ends at any byte and zeros may follow it, and a page may be new only in its first bytes.
     Bytes,
@@ -460,9 +461,17 @@ impl<S: Store> PowerLoss<'_, S> {
         let before = self.store.durable_length(file);
         let possible = ends.iter().filter(|end| end.after < first_lost).map(|end| end.at);
         let last = (first_lost == u64::MAX).then_some(length);
-        let ends: BTreeSet<u64> = possible.chain(last).map(|end| end.max(before)).chain([before]).collect();
+        let mut ends: BTreeSet<u64> =
+            possible.chain(last).map(|end| end.max(before)).chain([before]).collect();
         let longest = *ends.last().expect("the old length is one");
-        let kept = if self.tearing == Tearing::None {
+        // ext4 stores the length that a file had after a write, or the end of the last page that it has written.
+        let tears_at_pages = self.tearing == Tearing::Sectors && self.rules == Rules::Ext4;
+        if tears_at_pages {
+            ends.extend(
+                pages.keys().map(|page| page * PAGE_BYTES).filter(|end| (before..longest).contains(end)),
+            );
+        }
+        let kept = if self.tearing == Tearing::None || tears_at_pages {
             let index = usize::try_from((self.pick)(ends.len() as u64)).expect("an index");
             *ends.iter().nth(index).expect("a number below the argument")
         } else {

@@ -28,7 +28,7 @@ pub struct Wait {
 pub enum WaitReason {
     /// The thread syncs files.
     Sync {
-        /// The path of the file or directory, below the data directory. `None` if the call names no single file there.
+        /// The path of the file or directory, below the data directory or else absolute. `None` if the call names no single file.
         file: Option<String>,
         /// True if the thread syncs the data directory itself. `file` is `None` then.
         is_data_directory: bool,
@@ -71,14 +71,19 @@ pub enum DiskError {
         /// The name of the system call.
         call: String,
     },
+    /// A full disk has taken only a part of the bytes of a call.
+    ShortWrite {
+        /// The name of the system call.
+        call: String,
+    },
     /// A sync has failed with `EIO`.
     FailedSync {
-        /// The path of the file, below the data directory.
+        /// The path of the file: below the data directory, or else absolute.
         file: String,
     },
 }
 
-/// A change of the files that a power loss has taken. Names are paths below the data directory.
+/// A change of the files that a power loss has taken. Names are paths below the data directory, or else absolute.
 ///
 /// A `text` holds the printable words of the lost bytes, with one space for each run of other bytes. `Display` leaves it out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,6 +100,13 @@ pub enum Loss {
         name: String,
         /// The length that the file had.
         bytes: u64,
+        /// The words that stood in the file.
+        text: String,
+    },
+    /// A file is gone that was in a directory which every boot empties.
+    InMemory {
+        /// The path of the file.
+        name: String,
         /// The words that stood in the file.
         text: String,
     },
@@ -129,6 +141,7 @@ impl Loss {
         match self {
             Self::Directory { name }
             | Self::File { name, .. }
+            | Self::InMemory { name, .. }
             | Self::Replacement { name, .. }
             | Self::Bytes { name, .. } => Some(name),
             Self::MoreFiles { .. } => None,
@@ -138,7 +151,10 @@ impl Loss {
     /// Returns the words that stood in the lost bytes. Empty if there were none.
     pub fn text(&self) -> &str {
         match self {
-            Self::File { text, .. } | Self::Replacement { text, .. } | Self::Bytes { text, .. } => text,
+            Self::File { text, .. }
+            | Self::InMemory { text, .. }
+            | Self::Replacement { text, .. }
+            | Self::Bytes { text, .. } => text,
             Self::Directory { .. } | Self::MoreFiles { .. } => "",
         }
     }
@@ -184,6 +200,7 @@ impl fmt::Display for DiskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Full { call } => write!(f, "{call} fails with ENOSPC"),
+            Self::ShortWrite { call } => write!(f, "{call} writes only a part, because the disk is full"),
             Self::FailedSync { file } => write!(f, "the fsync of {file} fails with EIO"),
         }
     }
@@ -194,6 +211,7 @@ impl fmt::Display for Loss {
         match self {
             Self::Directory { name } => write!(f, "the directory {name}"),
             Self::File { name, bytes, .. } => write!(f, "the file {name} with its {bytes} bytes"),
+            Self::InMemory { name, .. } => write!(f, "the file {name}, as at every boot"),
             Self::Replacement { name, .. } => write!(f, "the new {name}, and has the one before"),
             Self::Bytes { name, first, last, .. } => write!(f, "bytes {first} to {last} of {name}"),
             Self::MoreFiles { count } => write!(f, "changes of {count} more files"),

@@ -39,7 +39,7 @@ pub struct NotDeterministic {
 /// Lists the common reasons why two runs of a plan differ.
 fn usual_suspects(difference: &Difference) -> String {
     if matches!(difference, Difference::At(event) if event.is_call()) {
-        return "a result of one of these calls that shows the host, a file of the host that changes, the instruction RDRAND".into();
+        return "a result of one of these calls that shows the host, a file of the host that changes, the instruction RDRAND in code that is made at run time".into();
     }
     let suspects = "an unbiased select! (deterministic with `squall test`), another thread, a static \
                     variable";
@@ -218,7 +218,11 @@ fn traced_event(entry: &TraceEvent) -> DescribedEvent {
 
 fn call_event(call: &RecordedCall) -> DescribedEvent {
     let node = format!("n{}", call.node);
-    DescribedEvent { time_us: call.time_us, text: format!("{CALL}{node} {}", call.text), node }
+    DescribedEvent {
+        time_us: call.time_us,
+        text: format!("{CALL}{node} {} at {}", call.text, seconds(call.time_us)),
+        node,
+    }
 }
 
 fn history_event(line: &HistoryLine) -> DescribedEvent {

@@ -39,6 +39,9 @@ use running::hardware::Hardware;
 use running::program_run::ProgramRun;
 #[doc(hidden)]
 pub use running::search_path::search_path;
+use running::standing::Stage;
+#[doc(hidden)]
+pub use running::standing::{Standing, standings};
 use servers::packed::{AnyClients, NewClients, Packed};
 use servers::readiness::Readiness;
 use servers::server_node::ServerNode;
@@ -167,6 +170,18 @@ impl ServerSystem {
         self.cluster.recovery_ms
     }
 
+    /// Returns the time after which a client gives up on an operation, in milliseconds, if the file names one.
+    #[doc(hidden)]
+    pub fn timeout_ms(&self) -> Option<u64> {
+        self.cluster.timeout_ms
+    }
+
+    /// Returns true if the clients can call a function such as `cas`. That of a client program is known only when it runs.
+    #[doc(hidden)]
+    pub fn has_function(&self, function: &str) -> bool {
+        self.cluster.has_function(function)
+    }
+
     /// Returns the actions for which the file has the commands of an operator, and the number of nodes that serve clients.
     #[doc(hidden)]
     pub fn actions(&self) -> (Vec<squall_engine::nemesis::Action>, u32) {
@@ -196,6 +211,7 @@ impl ServerSystem {
     /// Runs a plan. `clients` creates the clients of a server when it starts.
     fn run<C: Clients, W: Workload<Spec = C::Spec> + Clone>(
         &self,
+        programs: &Arc<ProgramRun>,
         workload: &W,
         plan: &RunSpec<W::Step>,
         context: &RunContext,
@@ -203,7 +219,7 @@ impl ServerSystem {
     ) -> RunResult {
         let clients =
             move |programs: &Arc<ProgramRun>| -> Box<dyn AnyClients> { Box::new(clients(programs)) };
-        self.run_servers(&plan.without_script(), context, Box::new(clients), &|system, context| {
+        self.run_servers(programs, &plan.without_script(), context, Box::new(clients), &|system, context| {
             system.run_translated(workload, plan, context, Packed::new, Packed::into_inner)
         })
     }
@@ -212,6 +228,7 @@ impl ServerSystem {
     /// simulation of servers is compiled once.
     fn run_servers(
         &self,
+        programs: &Arc<ProgramRun>,
         plan: &RunSpec<()>,
         context: &RunContext,
         clients: NewClients,
@@ -230,13 +247,13 @@ impl ServerSystem {
             if self.is_in_real_time { Ports::free(nodes) } else { Ok(self.cluster.simulated_ports()) };
         let ports = ports.unwrap_or_else(|error| panic!("the servers have no ports: {error}"));
         let duties = (1..=nodes).map(|node| (node, self.cluster.duty(node, &ports)));
-        let readiness = Arc::new(Readiness::new(duties, &self.cluster.life_cycle));
-        let programs = ProgramRun::new(self.is_in_real_time, context);
+        let readiness = Arc::new(Readiness::new(duties, &self.cluster.life_cycle, &plan.config));
+        programs.standing().stage = Stage::Boot;
         let context = program_context(context, self.is_in_real_time);
-        let hardware = Hardware::new(&programs, plan, context.options, Some(&self.cluster));
+        let hardware = Hardware::new(programs, plan, context.options, Some(&self.cluster));
         let run = Arc::new(ServerRun {
             cluster: Arc::clone(&self.cluster),
-            programs: Arc::clone(&programs),
+            programs: Arc::clone(programs),
             setup: Arc::clone(&self.setup),
             routes: ports.routes(self.cluster.machines()),
             ports,
@@ -261,10 +278,11 @@ impl ServerSystem {
         plan: &RunSpec<W::Step>,
         context: &RunContext,
     ) -> RunResult {
-        let (own, protocol) = (workload.clone(), self.cluster.protocol().clone());
         let timeout = Duration::from_millis(plan.config.timeout_ms);
-        self.run(workload, plan, context, move |_| {
-            WorkloadClients::new(own.clone(), protocol.clone(), timeout)
+        ProgramRun::make(self.is_in_real_time, context, |programs| {
+            let (own, protocol) = (workload.clone(), self.cluster.protocol().clone());
+            let clients = move |_: &_| WorkloadClients::new(own.clone(), protocol.clone(), timeout);
+            self.run(programs, workload, plan, context, clients)
         })
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod output;
 mod upload;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -38,7 +39,9 @@ use super::run::RunCommand;
 use super::shrunk_run::print_shrunk_run;
 use super::shrunk_run::{ShrinkFlag, print_not_stored, with_shrink_budget};
 use super::signals;
+use crate::heartbeat::Heartbeat;
 use output::{JUNIT, pages, print_seed, print_summary, publish};
+use squall_pipeline::programs::standings;
 use upload::{PeriodicUpload, answering_store};
 
 /// The seeds of a soak without a time budget, if the command line names none.
@@ -179,7 +182,9 @@ impl SoakCommand {
 
     pub(crate) fn execute(self, system: &TestedSystem) -> anyhow::Result<Exit> {
         let console = self.output.console();
+        let heartbeat = self.program.prepare_process().then(|| Heartbeat::of_soak(&console));
         let system = &self.program.system(system, self.experiment.workload())?;
+        drop(heartbeat);
         anyhow::ensure!(
             !self.require_assertions || system.has_programs(),
             "--require-assertions is for programs and servers, which have the assertions of Antithesis; remove it"
@@ -303,7 +308,11 @@ impl SoakJob<'_> {
             });
             Ok(())
         };
+        // A bar shows by itself that the soak goes on.
+        let has_lines = self.system.has_programs() && !self.console.has_progress_bar();
+        let heartbeat = has_lines.then(|| Heartbeat::of_soak(self.console));
         let result = soak_seeds(settings, is_over, &|| signals::caught().is_some(), &mut take);
+        drop(heartbeat);
         progress.finish();
         result?;
         self.shrink_failures(&folder)?;
@@ -313,7 +322,12 @@ impl SoakJob<'_> {
         if self.requires_assertions {
             summary.require_assertions();
         }
-        print_summary(self.console, &summary);
+        if summary.seeds == 0 && signals::caught().is_some() {
+            let standing = standings().first().map(|oldest| format!(": {oldest}")).unwrap_or_default();
+            print_line(&format!("the signal came before the end of the first seed{standing}"));
+        } else {
+            print_summary(self.console, &summary);
+        }
         self.known.warnings(&summary.groups).iter().for_each(|warning| self.console.say(warning));
         let caught = self.finish(folder, upload, pages(self.system.invocation(), &summary)?)?;
         Ok((summary, caught))
@@ -436,14 +450,27 @@ fn store_failure(
     system: &TestedSystem,
     report: &mut SeedResult,
     folder: &SoakFolder,
-) -> Result<Option<FinishedRun>, StoreError> {
+) -> anyhow::Result<Option<FinishedRun>> {
     let Some(failure) = report.failure.take() else { return Ok(None) };
     let ((plan, outcome), line) = (*failure, &mut report.line.run);
     let run = FinishedRun::new(system, plan, (outcome, None), line.elapsed_ms);
-    let (_, record) = run.store(RunPlace::Soak(folder, &format!("{}-{:#x}", line.mode, line.seed)))?;
+    let stored = run.store(RunPlace::Soak(folder, &format!("{}-{:#x}", line.mode, line.seed)));
+    let (_, record) = stored.inspect_err(|_| print_line(&run.summary(None))).map_err(UnstoredFailure)?;
     (line.results, line.replay) = (record.run.results, record.run.replay);
     Ok(Some(run))
 }
+
+/// The error of a soak that has found a failure, and cannot store it.
+#[derive(Debug)]
+pub(super) struct UnstoredFailure(StoreError);
+
+impl fmt::Display for UnstoredFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl std::error::Error for UnstoredFailure {}
 
 #[cfg(test)]
 mod tests {

@@ -40,7 +40,7 @@ pub use machine::host_files::HostFiles;
 pub use machine::layout::DATA_DIRECTORY;
 pub use machine::sealed::SealedMachine;
 pub use network::card::NetworkCard;
-pub use network::isolation::{gain_network_rights, isolate_network, widen};
+pub use network::isolation::{gain_network_rights, isolate_network, settle as settle_network, widen};
 pub use network::routes::Routes;
 pub use program::Program;
 pub use tracing::ptrace::take_processor_time;

@@ -104,6 +104,7 @@ impl BuiltInCluster {
             (*id, config, records)
         };
         let config = WorldConfig {
+            has_skewed_clocks: true,
             latency: Latency { min_ms: config.latency_min_ms, max_ms: config.latency_max_ms },
             sync_ms: (config.sync_min_ms, config.sync_max_ms),
             decide: Decide::new(plan.key),

@@ -86,8 +86,9 @@ impl ServerMachines for Arc<dyn Machines> {
         (**self).can_stall()
     }
 
-    fn set_disk_effects(&self, server: usize, effects: &[DiskEffect]) {
-        (**self).set_disk_effects(server, effects);
+    fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffect)]) {
+        let effects: Vec<_> = effects.iter().map(|(_, effect)| *effect).collect();
+        (**self).set_disk_effects(server, &effects);
     }
 
     fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>) {
@@ -133,6 +134,7 @@ impl ServerMachines for Arc<dyn Machines> {
         MachineNews {
             disk_error: disk_error.map(|description| Happening::DiskDamage { description }),
             events: spans.into_iter().map(|(kind, words)| happening(kind, words)).collect(),
+            has_unwritten_pages: false,
             is_disk_disturbed,
             has_stalled,
             lines,

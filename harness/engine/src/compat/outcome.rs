@@ -1,6 +1,7 @@
 //! The released types of a run's result, and their conversions. They hold sentences where the engine has fields.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Serialize, Serializer};
@@ -190,6 +191,7 @@ impl From<RunResult> for Outcome {
         let RunResult {
             findings,
             checks: _,
+            files_read: _,
             faults,
             node_events,
             trace,
@@ -281,6 +283,7 @@ impl From<Outcome> for RunResult {
             is_repeatable,
             calls_digest,
             turmoil_datagrams: 0,
+            files_read: BTreeSet::new(),
         }
     }
 }

@@ -3,7 +3,7 @@
 //! These types have no fields for the settings of a workload, so the settings follow its name. They show write-once keys only by
 //! their number, and a node without a planted bug by words after the bug's name.
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use squall_model::node::NodeId;
 use squall_model::protocols::{Mode, ReadPath};
 use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
@@ -19,6 +19,9 @@ use crate::trial::{
 
 /// The number of the format of a [`Plan`].
 pub const SCHEMA: u32 = 1;
+/// The number of a [`Plan`] that has the fields of [`SCHEMA`], and the meaning of schema 3.
+const NEW_MEANING: u32 = 3;
+
 /// The number of keys that servers have unless each key is written once.
 const SERVER_KEYS: u32 = 3;
 
@@ -85,9 +88,9 @@ pub struct RunConfig {
 /// Everything that decides a run: its configuration, faults and operations.
 ///
 /// `T` is the type of one step in the scripts of the clients.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Plan<T> {
-    /// The number of the plan's format, [`SCHEMA`].
+    /// The number of the plan's format: [`SCHEMA`], or 3 for a plan of driven nodes or programs whose clocks agree.
     pub schema: u32,
     /// The seed that generated the plan. It has no effect on the run.
     pub seed: u64,
@@ -102,10 +105,8 @@ pub struct Plan<T> {
     /// The faults of the run, with their times.
     pub faults: Vec<PlannedFault>,
     /// The order of messages and timers in a part of the chaos phase, if the plan prescribes one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<PlannedSchedule>,
     /// Single messages that are lost, in addition to those that faults lose.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lost_messages: Vec<LostMessage>,
     /// The operations that each client issues, with pauses between them.
     pub script: Vec<ClientScript<T>>,
@@ -336,10 +337,11 @@ impl From<&SeedSettings> for PlanSettings {
 
 impl<T> From<RunSpec<T>> for Plan<T> {
     fn from(spec: RunSpec<T>) -> Self {
+        let schema = if spec.schema() == NEW_MEANING { NEW_MEANING } else { SCHEMA };
         let RunSpec { config, faults, seed, key, minima, limits, schedule, lost_messages, script } = spec;
         let faults = faults.into_iter().map(Into::into).collect();
         Self {
-            schema: SCHEMA,
+            schema,
             config: config.into(),
             faults,
             seed,
@@ -359,12 +361,19 @@ impl<T> From<Plan<T>> for RunSpec<T> {
     }
 }
 
+impl<T: Serialize> Serialize for Plan<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.file_fields().into_file(self.schema).serialize(serializer)
+    }
+}
+
 /// Reads a plan of any schema.
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Plan<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let file = SpecFile::deserialize(deserializer)?;
-        let schema = if file.schema == SCHEMA_LATEST { SCHEMA } else { file.schema };
-        Ok(Self { schema, ..file.into_fields().into() })
+        let unknown = Some(file.schema).filter(|schema| !(SCHEMA..=SCHEMA_LATEST).contains(schema));
+        let plan = Self::from(file.into_fields());
+        Ok(Self { schema: unknown.unwrap_or(plan.schema), ..plan })
     }
 }
 
@@ -372,10 +381,17 @@ impl<T> Plan<T> {
     /// Returns the fields of this plan as schema 1 writes them.
     #[doc(hidden)]
     pub fn into_fields(self) -> RunSpec<T> {
-        let Self { schema: _, config, faults, seed, key, minima, limits, schedule, lost_messages, script } =
+        let Self { schema, config, faults, seed, key, minima, limits, schedule, lost_messages, script } =
             self;
         let faults = faults.into_iter().map(Into::into).collect();
         RunSpec { config: config.into(), faults, seed, key, minima, limits, schedule, lost_messages, script }
+            .of_schema(schema)
+    }
+
+    /// Returns the fields of this plan as its own schema writes them.
+    #[doc(hidden)]
+    pub fn file_fields(&self) -> RunSpec<&T> {
+        if self.schema == NEW_MEANING { self.borrowed().into() } else { self.borrowed().into_fields() }
     }
 
     /// Returns a copy of this plan with references to its steps.
@@ -409,7 +425,7 @@ impl<T> Plan<T> {
     ///
     /// The first part of the plan that is invalid.
     pub fn check(&self) -> Result<(), InvalidPlan> {
-        if self.schema != SCHEMA {
+        if ![SCHEMA, NEW_MEANING].contains(&self.schema) {
             return Err(InvalidPlan::Schema { found: self.schema });
         }
         let spec = RunSpec::from(self.borrowed());

@@ -72,6 +72,7 @@ pub fn run_plan<W: Workload>(
         strict_disks: rules.has_strict_disks,
         start_ms: Some(rules.start_ms),
         final_reads_ms: Some(rules.final_reads_ms),
+        ..spec.config.rules
     };
     system.run_spec(workload, &spec, &RunContext { rules: rules.clone(), ..context(options) }).into()
 }

@@ -340,6 +340,20 @@ impl<N: DrivenNode> Server for Host<N> {
     fn contents(&self) -> Option<String> {
         self.node.contents()
     }
+
+    fn kill(&mut self) -> Vec<(NodeId, DrivenMessage<N>)> {
+        let numbered = |(to, message)| {
+            let to = NodeId(u32::try_from(to).expect("a node has a small number"));
+            (to, DrivenMessage::Peer { number: self.state.next_number(to), message })
+        };
+        self.node.kill().into_iter().map(numbered).collect()
+    }
+
+    fn refusals(message: &DrivenMessage<N>) -> Vec<DrivenMessage<N>> {
+        let DrivenMessage::Peer { message, .. } = message else { return Vec::new() };
+        let unnumbered = |message| DrivenMessage::Peer { number: MessageNumber::default(), message };
+        N::refusals(message).into_iter().map(unnumbered).collect()
+    }
 }
 
 /// The monitor of driven nodes, which check their invariants themselves: it passes on the failures that they report.

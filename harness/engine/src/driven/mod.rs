@@ -74,6 +74,19 @@ pub trait DrivenNode: Sized + 'static {
         "message"
     }
 
+    /// Ends the processes of a node that stands for a machine. Returns the messages that its kernel still sends, each with its
+    /// receiver.
+    #[doc(hidden)]
+    fn kill(&mut self) -> Vec<(u64, Self::Message)> {
+        Vec::new()
+    }
+
+    /// Returns the answers that the kernel of such a node gives to a message until the node starts again.
+    #[doc(hidden)]
+    fn refusals(_message: &Self::Message) -> Vec<Self::Message> {
+        Vec::new()
+    }
+
     /// Returns the parts of a message on which the rules of stories depend.
     #[doc(hidden)]
     fn content(_message: &Self::Message) -> Option<Content> {

@@ -152,6 +152,7 @@ impl<N: DrivenNode> Driven<N> {
             trace: options.trace,
             has_connected_clients: true,
             has_ordered_links: self.has_ordered_links,
+            has_skewed_clocks: plan.config.rules.has_old_meaning,
         };
         let host = |id| self.host(id, plan.config.nodes, decide);
         let servers = (1..=plan.config.nodes).map(NodeId).map(|id| (id, host(id), Vec::new())).collect();

@@ -1,9 +1,11 @@
 //! The clock of one simulated node: an offset and a rate relative to simulated time.
 //!
-//! A node sees only its own clock. A clock that is too fast fires timers early. The clocks of two servers never
-//! agree, and the error that a wrong rate has built up remains when the fault ends: a clock jumps only when a fault
+//! A node sees only its own clock. A clock that is too fast fires timers early. The clocks of a user's nodes
+//! agree until a fault acts, and those of the built-in cluster never do. The error that a wrong rate has built up remains when the fault ends: a clock jumps only when a fault
 //! makes it jump. Of several wrong rates the latest counts, so that small errors do not add up to one beyond the
 //! bound of leases.
+
+use std::time::Duration;
 
 use squall_model::node::{Micros, NodeId};
 use squall_workloads::Decide;
@@ -13,7 +15,8 @@ use crate::nemesis::{ClockChange, FaultId};
 const MILLION: i128 = 1_000_000;
 
 /// The time that clocks show at the start of a run, roughly. It is large, so that a clock can jump backwards.
-const EPOCH_US: i128 = 1_000_000_000_000;
+pub const CLOCK_START: Duration = Duration::from_secs(1_000_000);
+const EPOCH_US: i128 = CLOCK_START.as_micros().cast_signed();
 
 /// The maximum difference between the clocks of two servers at the start, in microseconds (exclusive).
 const START_US_MAX: u64 = 10_000_000;

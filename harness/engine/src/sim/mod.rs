@@ -23,6 +23,8 @@ mod tokio_world;
 mod turmoil_hosts;
 mod world;
 
+#[doc(hidden)]
+pub use clock::CLOCK_START;
 pub(crate) use clock::Clock;
 pub(crate) use contents::first_difference;
 pub use coverage::{Coverage, CoverageCell};

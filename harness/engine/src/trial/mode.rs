@@ -51,6 +51,8 @@ pub struct ModeTraits {
     pub has_patient_final_reads: bool,
     /// True if the messages between the nodes are counted and graded, and their lines of logs printed, as in Maelstrom.
     pub is_graded: bool,
+    /// True if schema 3 has changed the meaning of the plans.
+    pub has_schema_3: bool,
 }
 
 impl SystemMode {
@@ -109,6 +111,7 @@ impl SystemMode {
             may_survive_damage: false,
             has_patient_final_reads: false,
             is_graded: false,
+            has_schema_3: false,
         };
         let of_test = ModeTraits { clients_min: 1, is_of_a_test: true, ..usual };
         match self {
@@ -120,15 +123,21 @@ impl SystemMode {
                 may_survive_damage: true,
                 ..of_test
             },
-            Self::Driven => ModeTraits { may_survive_damage: true, ..of_test },
+            Self::Driven => ModeTraits { has_schema_3: true, may_survive_damage: true, ..of_test },
             Self::Maelstrom => ModeTraits {
                 nodes_max: limits::PROGRAMS_MAX,
                 clients_min: 1,
                 clients_max: limits::PROGRAM_CLIENTS_MAX,
                 is_graded: true,
+                has_schema_3: true,
                 ..usual
             },
-            Self::Servers => ModeTraits { may_survive_damage: true, has_patient_final_reads: true, ..usual },
+            Self::Servers => ModeTraits {
+                may_survive_damage: true,
+                has_patient_final_reads: true,
+                has_schema_3: true,
+                ..usual
+            },
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The result of a run: its findings, its history, and all other data that a story or a report shows.
 
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -61,6 +63,9 @@ pub struct RunResult {
     pub calls_digest: u64,
     /// The number of datagrams that turmoil has carried for the simulated world; 0 in every other simulator.
     pub turmoil_datagrams: u64,
+    /// The files of the host that programs have read or executed.
+    #[serde(skip)]
+    pub files_read: BTreeSet<PathBuf>,
 }
 
 /// The number of operations that succeeded, failed, and ended with an unknown outcome.
@@ -121,6 +126,7 @@ impl RunResult {
             is_repeatable: true,
             calls_digest: 0,
             turmoil_datagrams: 0,
+            files_read: BTreeSet::new(),
         }
     }
 

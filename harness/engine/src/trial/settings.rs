@@ -87,6 +87,10 @@ pub struct SystemRules {
     /// The simulated time in which the final reads must end, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_reads_ms: Option<u64>,
+    /// True if a plan of a user's nodes has a schema before 3. Their clocks then start up to 10 s apart, clients begin when a read
+    /// succeeds, and the faults of disks have only their oldest form. The file of the plan shows this by its schema alone.
+    #[serde(skip)]
+    pub has_old_meaning: bool,
 }
 
 impl SystemRules {
@@ -97,7 +101,7 @@ impl SystemRules {
 
     /// Returns true if no rule is set.
     pub fn is_usual(&self) -> bool {
-        *self == Self::default()
+        Self { has_old_meaning: false, ..*self } == Self::default()
     }
 
     /// Returns the time for the first answer, in milliseconds.
@@ -117,6 +121,7 @@ impl SystemRules {
             strict_disks: self.strict_disks || other.strict_disks,
             start_ms: self.start_ms.or(other.start_ms),
             final_reads_ms: self.final_reads_ms.or(other.final_reads_ms),
+            ..self
         }
     }
 }

@@ -15,7 +15,7 @@ use super::plan::Minima;
 use super::settings::RunSettings;
 
 /// The number of the newest format of plans.
-pub const SCHEMA_LATEST: u32 = 2;
+pub const SCHEMA_LATEST: u32 = 3;
 
 /// Everything that decides a run: its configuration, faults and operations.
 ///

@@ -1,4 +1,4 @@
-//! The file of a plan. It has schema 1 if a release of that schema reads it with the same meaning, and otherwise schema 2.
+//! The file of a plan. It has the oldest schema in which it has the same meaning, so that as many releases as possible read it.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -11,7 +11,8 @@ use super::spec::{RunSpec, SCHEMA_LATEST};
 use crate::nemesis::{CueEvent, Disturbance, Limits, PlannedDisturbance};
 use crate::sim::{LostMessage, PlannedSchedule};
 
-/// A plan as its file has it. Schema 2 adds fields and kinds of faults to schema 1, so one type reads both.
+/// A plan as its file has it. Schema 2 adds fields and kinds of faults to schema 1, and schema 3 only changes their meaning. So
+/// one type reads all.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename = "Plan")]
 pub(crate) struct SpecFile<T> {
@@ -32,15 +33,31 @@ pub(crate) struct SpecFile<T> {
 impl<T> SpecFile<T> {
     /// Returns the fields of the file as they are.
     pub(crate) fn into_fields(self) -> RunSpec<T> {
-        let Self { schema: _, seed, key, config, minima, limits, faults, schedule, lost_messages, script } =
+        let Self { schema, seed, key, config, minima, limits, faults, schedule, lost_messages, script } =
             self;
         RunSpec { seed, key, config, minima, limits, faults, schedule, lost_messages, script }
+            .of_schema(schema)
     }
 }
 
 impl<T> RunSpec<T> {
-    /// Returns the number of the oldest format that has a field for everything in this plan.
+    /// Returns this plan with the meaning that it has in a schema.
+    pub(crate) fn of_schema(mut self, schema: u32) -> Self {
+        self.config.rules.has_old_meaning = schema < 3 && self.config.mode.traits().has_schema_3;
+        self
+    }
+
+    /// Returns the fields of this plan as a file of a schema.
+    pub(crate) fn into_file(self, schema: u32) -> SpecFile<T> {
+        let Self { seed, key, config, minima, limits, faults, schedule, lost_messages, script } = self;
+        SpecFile { schema, seed, key, config, minima, limits, faults, schedule, lost_messages, script }
+    }
+
+    /// Returns the number of the oldest format that has a field for everything in this plan, and gives it the same meaning.
     pub fn schema(&self) -> u32 {
+        if self.config.mode.traits().has_schema_3 && !self.config.rules.has_old_meaning {
+            return 3;
+        }
         let is_old = |planned: &PlannedDisturbance| {
             matches!(planned.fault, Disturbance::Common(_))
                 && planned.on.iter().all(|cue| matches!(cue.event, CueEvent::Named(_)))
@@ -49,27 +66,13 @@ impl<T> RunSpec<T> {
         let has_old_settings =
             workload_settings.is_empty() && rules.is_usual() && bugs.iter().all(|bug| bug.except.is_none());
         let keeps_meaning = self.config.clone().migrated() == self.config;
-        if has_old_settings && keeps_meaning && self.faults.iter().all(is_old) { 1 } else { SCHEMA_LATEST }
+        if has_old_settings && keeps_meaning && self.faults.iter().all(is_old) { 1 } else { 2 }
     }
 }
 
 impl<T: Clone + Serialize> Serialize for RunSpec<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { seed, key, config, minima, limits, faults, schedule, lost_messages, script } =
-            self.clone();
-        SpecFile {
-            schema: self.schema(),
-            seed,
-            key,
-            config,
-            minima,
-            limits,
-            faults,
-            schedule,
-            lost_messages,
-            script,
-        }
-        .serialize(serializer)
+        self.clone().into_file(self.schema()).serialize(serializer)
     }
 }
 
@@ -78,7 +81,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for RunSpec<T> {
         let file = SpecFile::deserialize(deserializer)?;
         match file.schema {
             1 => Ok(file.into_fields().migrated()),
-            SCHEMA_LATEST => Ok(file.into_fields()),
+            2..=SCHEMA_LATEST => Ok(file.into_fields()),
             found => Err(D::Error::custom(InvalidPlan::Schema { found })),
         }
     }

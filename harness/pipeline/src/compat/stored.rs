@@ -46,7 +46,7 @@ pub fn compare(record: Option<&RunRecord>, outcome: &Outcome) -> crate::replay::
 
 /// Formats a plan as the text of `plan.json`, with one line per fault and per step.
 pub fn plan_text<T: Serialize>(plan: &Plan<T>) -> String {
-    text_of_schema(plan.schema, &plan.borrowed().into_fields())
+    text_of_schema(plan.schema, &plan.file_fields())
 }
 
 /// The contents of the files that are written for one run.

@@ -21,6 +21,8 @@ pub use squall_programs::{
     ClusterFile, ClusterFileError, MaelstromSystem, MaelstromTestSystem, ServerSystem,
 };
 use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
+#[doc(hidden)]
+pub use {squall_conductor::interrupt_programs, squall_programs::standings};
 
 use crate::experiment::{Experiment, TestedSystem, UnknownName};
 use crate::invocation::Invocation;
@@ -86,6 +88,12 @@ pub fn examine_machine() -> Vec<(&'static str, Result<(), LaunchError>)> {
         ("servers in a network of their own: network namespaces", network),
         ("an address for each server: veth devices and packet sockets", check_own_addresses()),
     ]
+}
+
+/// Gives this process the rights that programs in simulated time need. This must come before its first thread.
+#[doc(hidden)]
+pub fn gain_rights() {
+    gain_network_rights();
 }
 
 /// The programs that nodes run.

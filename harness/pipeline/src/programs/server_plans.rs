@@ -42,6 +42,8 @@ pub(super) struct ServerPlans {
     /// The same servers with [`WRITE_ONCE_KEYS`] keys, if their workload overwrites values.
     pub(super) write_once: Option<Arc<dyn Runner>>,
 
+    /// The functions of registers for which the clients have no request.
+    pub(super) lacking: Vec<&'static str>,
     /// The actions for which the operator has commands.
     pub(super) actions: Vec<Action>,
     /// The number of nodes that are no monitors.
@@ -65,6 +67,17 @@ impl ServerPlans {
             .unwrap_or(&self.usual)
     }
 
+    /// Returns the plan that every system gets, with a write in place of each operation that the clients cannot issue.
+    fn usual_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        let mut plan = self.usual.plan(settings, seed);
+        for scripted in plan.script.iter_mut().flat_map(|script| &mut script.steps) {
+            if self.lacking.iter().any(|function| scripted.step["f"] == *function) {
+                scripted.step["f"] = json!("write");
+            }
+        }
+        plan
+    }
+
     fn failover_ms(&self, settings: &SeedSettings) -> u64 {
         *self.failover_ms.get_or_init(|| self.measure_failover_ms(&settings.config))
     }
@@ -76,7 +89,7 @@ impl ServerPlans {
         let config = RunSettings { clients, duration_ms, timeout_ms: 200, ..config.clone() };
         let settings =
             SeedSettings { config, nemesis: Selection::None, steps_per_client: None, swarm: false };
-        let mut plan = self.usual.plan(&settings, 0);
+        let mut plan = self.usual_plan(&settings, 0);
         plan.script
             .iter_mut()
             .flat_map(|script| &mut script.steps)
@@ -217,7 +230,7 @@ fn write_once(plan: &mut RunSpec) {
 
 impl Runner for ServerPlans {
     fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
-        let (mut plan, decide) = (self.usual.plan(settings, seed), Decide::new(seed));
+        let (mut plan, decide) = (self.usual_plan(settings, seed), Decide::new(seed));
         let has =
             |site, ppm| Some(decide.at(site, &[])).and_then(|mut draw| draw.chance(ppm).then_some(draw));
         if let Some(mut draw) = has("servers.bursts", BURSTS_PPM) {
@@ -324,8 +337,14 @@ mod tests {
     #[test]
     fn some_seeds_keep_a_server_down_through_a_restart_of_all_until_the_leader_is_cut_off() {
         let (usual, settings) = measured();
-        let plans =
-            ServerPlans { usual, write_once: None, actions: Vec::new(), servers: 5, failover_ms: 800.into() };
+        let plans = ServerPlans {
+            usual,
+            write_once: None,
+            lacking: Vec::new(),
+            actions: Vec::new(),
+            servers: 5,
+            failover_ms: 800.into(),
+        };
         let has_late_return = |seed: &u64| {
             let plan = plans.plan(&settings, *seed);
             assert_eq!(nemesis::check_plan(&plan.faults, &plan.config.topology()), Ok(()));
@@ -346,6 +365,7 @@ mod tests {
             ServerPlans {
                 usual,
                 write_once: None,
+                lacking: Vec::new(),
                 actions: Vec::new(),
                 servers: 5,
                 failover_ms: OnceLock::new(),

@@ -79,6 +79,7 @@ pub(super) fn experiment_of(
         usual: runner,
         write_once: (name == "register").then(|| usual(system, judged(register(WRITE_ONCE_KEYS))).1),
 
+        lacking: ["cas", "delete"].into_iter().filter(|function| !system.has_function(function)).collect(),
         actions,
         servers,
         // Neither real time nor test commands give a measure.
@@ -123,7 +124,10 @@ where
 {
     let config = config(SystemMode::Servers, ServerSystem::nodes(system), &workload);
     let recovery_ms = system.recovery_ms().unwrap_or(config.recovery_ms);
-    let (config, system) =
-        (RunSettings { recovery_ms, survives: system.survives(), ..config }, Arc::new(system.clone()));
+    let timeout_ms = system.timeout_ms().unwrap_or(config.timeout_ms);
+    let (config, system) = (
+        RunSettings { recovery_ms, timeout_ms, survives: system.survives(), ..config },
+        Arc::new(system.clone()),
+    );
     (config, Arc::new(TrialSubject { system, workload, bugs: Vec::new(), rules: Default::default() }))
 }

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use squall_checker::Verdict;
 
 use crate::experiment::{Experiment, ExperimentError, TestedSystem};
+use crate::store::host_file::{HOST, HostFacts};
 use crate::store::{StoreError, below};
 use squall_engine::trial::record::RunRecord;
 
@@ -49,9 +50,12 @@ pub struct LoadedPlan {
 }
 
 impl LoadedPlan {
-    /// Compares a new run of the plan with the stored one.
+    /// Compares a new run of the plan with the stored one. If they differ, this may make a further run.
     pub fn compare(&self, outcome: &RunResult) -> Comparison {
-        compare_for(self.experiment.system(), self.record.as_ref(), outcome)
+        let stored = self.record.as_ref().zip(self.folder.as_deref());
+        compare_with_stored(self.experiment.system(), stored, outcome, &|| {
+            self.experiment.execute(&self.plan)
+        })
     }
 }
 
@@ -122,7 +126,7 @@ pub enum Comparison {
     Same,
     /// The same build gave another run. Holds the difference in words.
     NotDeterministic(String),
-    /// Another build gave another run. Holds the difference in words.
+    /// Another build or another host gave another run. Holds the difference in words.
     OtherBuild(String),
 }
 
@@ -216,7 +220,55 @@ fn read_bytes(path: &Path, what: &'static str) -> Result<Vec<u8>, ReplayError> {
     fs::read(path).map_err(unreadable)
 }
 
-/// Compares a run of this system with the stored record of the same plan.
+/// Compares a run of this system with the stored one of the same plan, given by its record and its folder. The system counts as
+/// not deterministic only if `run_again` gives yet another run. Otherwise the result names what has changed on the host.
+#[doc(hidden)]
+pub fn compare_with_stored(
+    system: &TestedSystem,
+    stored: Option<(&RunRecord, &Path)>,
+    outcome: &RunResult,
+    run_again: &dyn Fn() -> RunResult,
+) -> Comparison {
+    let Some((record, folder)) = stored else { return Comparison::NothingStored };
+    let changes = || host_changes(folder, outcome);
+    match compare_for(system, Some(record), outcome) {
+        Comparison::NotDeterministic(text) if run_again().digest != outcome.digest => {
+            Comparison::NotDeterministic(text)
+        }
+        Comparison::NotDeterministic(_) => {
+            let changes = changes();
+            let unknown = "Squall does not know what has changed; the plan may have been edited, or the run may differ only rarely";
+            Comparison::OtherBuild(format!(
+                "the run differs from the stored one, although two runs here are equal; {}\n  {}",
+                difference(record, outcome),
+                if changes.is_empty() { unknown.into() } else { changes.join("\n  ") }
+            ))
+        }
+        Comparison::OtherBuild(text) => Comparison::OtherBuild([vec![text], changes()].concat().join("\n  ")),
+        same => same,
+    }
+}
+
+/// Returns the things that have changed on the host since a run of programs was stored. Older releases have not stored them.
+fn host_changes(folder: &Path, outcome: &RunResult) -> Vec<String> {
+    let stored =
+        below(folder, HOST).ok().and_then(|path| read_json::<HostFacts>(&path, "facts about a host").ok());
+    stored.map(|stored| HostFacts::new(&outcome.files_read).changes_since(&stored)).unwrap_or_default()
+}
+
+/// Says how a run differs from the stored one.
+fn difference(record: &RunRecord, outcome: &RunResult) -> String {
+    let stored = &record.run;
+    let verdicts = match (stored.verdict, outcome.verdict()) {
+        (Verdict::Invalid, Verdict::Invalid) => "it still fails".to_owned(),
+        (Verdict::Invalid, now) => format!("it no longer fails: the verdict is {now}, not invalid"),
+        (was, now) if was != now => format!("the verdict is {now}, not {was}"),
+        (same, _) => format!("the verdict is still {same}"),
+    };
+    format!("{verdicts}; the digest is {}, not {}", outcome.digest, stored.digest)
+}
+
+/// Compares a run of this system with the stored record of the same plan, and blames the system for a difference.
 #[doc(hidden)]
 pub fn compare_for(system: &TestedSystem, record: Option<&RunRecord>, outcome: &RunResult) -> Comparison {
     let Some(record) = record else { return Comparison::NothingStored };
@@ -224,13 +276,7 @@ pub fn compare_for(system: &TestedSystem, record: Option<&RunRecord>, outcome: &
     if stored.digest == outcome.digest && stored.verdict == outcome.verdict() {
         return Comparison::Same;
     }
-    let verdicts = match (stored.verdict, outcome.verdict()) {
-        (Verdict::Invalid, Verdict::Invalid) => "it still fails".to_owned(),
-        (Verdict::Invalid, now) => format!("it no longer fails: the verdict is {now}, not invalid"),
-        (was, now) if was != now => format!("the verdict is {now}, not {was}"),
-        (same, _) => format!("the verdict is still {same}"),
-    };
-    let difference = format!("{verdicts}; the digest is {}, not {}", outcome.digest, stored.digest);
+    let difference = difference(record, outcome);
     if record.build == system.build() {
         let text =
             format!("not deterministic: the run differs from the stored one of the same build; {difference}");

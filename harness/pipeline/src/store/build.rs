@@ -28,7 +28,7 @@ pub fn have_other_files(one: &str, other: &str) -> bool {
     one.splitn(4, '-').nth(3) != other.splitn(4, '-').nth(3)
 }
 
-fn checksum(path: &Path) -> String {
+pub(super) fn checksum(path: &Path) -> String {
     checksum_of_file(path).unwrap_or_else(|_| "unknown".into())
 }
 

@@ -9,6 +9,7 @@ mod build;
 mod downloaded_soaks;
 mod error;
 mod files;
+pub(crate) mod host_file;
 #[cfg(feature = "soaks")]
 mod lines;
 #[cfg(feature = "soaks")]

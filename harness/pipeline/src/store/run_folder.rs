@@ -12,6 +12,7 @@ use squall_engine::trial::record::RunRecord;
 use super::below::below;
 use super::error::StoreError;
 use super::files::{sync_folder, write_new};
+use super::host_file::{HOST, HostFacts};
 use super::result_file::{HISTORY, RESULT, TRACE, packed_result};
 #[cfg(feature = "soaks")]
 use super::soak_folder::{FAILURES, SoakFolder, read_record};
@@ -103,6 +104,9 @@ fn fill_run_folder(
     write_new(&unfinished.join(HISTORY), run.outcome.history_jsonl().as_bytes())?;
     write_new(&unfinished.join("history.txt"), run.outcome.history_text().as_bytes())?;
     write_new(&unfinished.join("report.html"), (run.report)(&record.run.replay).as_bytes())?;
+    if !run.outcome.files_read.is_empty() {
+        write_new(&unfinished.join(HOST), HostFacts::new(&run.outcome.files_read).text().as_bytes())?;
+    }
     let log = log_text(run.outcome);
     if !log.is_empty() {
         write_new(&unfinished.join("log.txt"), log.as_bytes())?;

@@ -180,7 +180,7 @@ impl FaultWords<'_> {
                 self.name(target)
             ),
             DiskFault::SlowSync { target, .. } => format!("{} has slow fsyncs {time}", self.name(target)),
-            DiskFault::FailedSync { target } => format!("the fsyncs of {} fail {time}", self.name(target)),
+            DiskFault::FailedSync { target } => format!("an fsync of {} may fail {time}", self.name(target)),
             DiskFault::LyingSync { .. } | DiskFault::Truncate { .. } => return None,
         })
     }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_checker::Violation;
 
 use squall_engine::facts::Loss;
-use squall_engine::facts::{Content, Excerpt, TraceEvent, TraceStep};
+use squall_engine::facts::{Content, DiskError, Excerpt, TraceEvent, TraceStep};
 use squall_engine::facts::{Happening, ServerEvent, Wait, WaitReason};
 use squall_engine::trial::RunPhase;
 use squall_engine::trial::StoryStep;
@@ -20,9 +20,12 @@ use super::words::duration;
 use super::{MissedWrite, named_operations};
 
 /// The names of the causes that lie within one machine. The logs add nothing to them.
-pub(super) const LOCAL_CAUSES: [&str; 4] = [BEFORE_SYNC, WITHOUT_SYNC, AFTER_STALL, RACE];
+pub(super) const LOCAL_CAUSES: [&str; 6] =
+    [BEFORE_SYNC, WITHOUT_SYNC, AFTER_FAILED_SYNC, IN_MEMORY, AFTER_STALL, RACE];
 const BEFORE_SYNC: &str = "acknowledged-before-sync";
 const WITHOUT_SYNC: &str = "acknowledged-without-sync";
+const AFTER_FAILED_SYNC: &str = "acknowledged-after-failed-sync";
+const IN_MEMORY: &str = "kept-in-memory";
 const AFTER_STALL: &str = "crash-after-stall";
 const RACE: &str = "race";
 /// The longest time from the end of a stall to a crash that counts as following it, in microseconds.
@@ -166,7 +169,24 @@ fn lost_write(run: &RecordedRun<'_>, write: &RecordedOperation, reader: &Recorde
     let file = loss.name()?;
     let last = spans(run, server, (0, lost_us)).into_iter().rfind(|span| span.syncs_file(file));
     let later = duration((lost_us - answer.at_us).max(1_000));
+    let is_failed_sync = |event: &ServerEvent| {
+        matches!(&event.what, Happening::DiskError(DiskError::FailedSync { file: failed }) if failed == file)
+            && name(run, event) == server
+    };
     let (kind, text) = match last {
+        _ if matches!(loss, Loss::InMemory { .. }) => (
+            IN_MEMORY,
+            format!(
+                "{call} was acknowledged, but {server} kept it in {file}, which a power loss emptied {later} later"
+            ),
+        ),
+        _ if events(run, (write.invoked_us, answer.at_us)).any(is_failed_sync) => (
+            AFTER_FAILED_SYNC,
+            format!(
+                "{call} was acknowledged after an fsync of {file} had failed on {server}. Linux never writes those pages, even if a \
+                 later fsync succeeds, and a power loss took them {later} later"
+            ),
+        ),
         Some(sync) if sync.end_us() >= lost_us => (
             BEFORE_SYNC,
             format!(

@@ -105,6 +105,25 @@ impl Call {
         }
     }
 
+    /// Returns a call that writes a number to the key which this one reads. `None` if this one has no key to itself.
+    pub(crate) fn write_beside(&self, number: i64) -> Option<Self> {
+        let value = Value::Int(number);
+        Some(match self.clone() {
+            Self::Read(key) => Self::Write(key, value),
+            Self::ReadList(key) => Self::Append(key, value),
+            Self::ReadSet(key) => Self::Add(key, value),
+            Self::ReadCounter(key) => Self::Increment(key, 1),
+            Self::Poll(key, _) => Self::Send(key, value),
+            Self::Txn(steps) => match &*steps {
+                [MicroOp::Read { key }] => {
+                    Self::Txn([MicroOp::Append { key: Arc::clone(key), element: number }].into())
+                }
+                _ => return None,
+            },
+            _ => return None,
+        })
+    }
+
     /// Returns true if the call changes nothing.
     pub(crate) fn is_read(&self) -> bool {
         match self {

@@ -46,10 +46,15 @@ impl ClientProtocol {
         if let Self::Http(http) = self { http.mistake() } else { None }
     }
 
+    /// Returns false if the description lacks the request for a function.
+    pub(crate) fn has(&self, function: &str) -> bool {
+        !matches!(self, Self::Http(http) if !http.has(function))
+    }
+
     /// Returns the names of all workloads, each with the requests that the description lacks for it. The missing functions of a
     /// client program are known only when it runs.
     pub(crate) fn workloads(&self) -> Vec<(&'static str, Vec<&'static str>)> {
-        let lacks = |function: &&str| matches!(self, Self::Http(http) if !http.has(function));
+        let lacks = |function: &&str| !self.has(function);
         SERVED_WORKLOADS
             .map(|(name, functions)| (name, functions.iter().copied().filter(lacks).collect()))
             .into()

@@ -18,6 +18,7 @@ use squall_workloads::{ClientScript, Decide, Encoded, IssueContext, ScriptSize, 
 use crate::ServerSystem;
 use crate::clients::command_clients::{CommandClients, Gate, GateRules};
 use crate::running::assertions::merge_assertions;
+use crate::running::program_run::ProgramRun;
 
 /// The time that servers have after the last fault and before a `finally_` command, in simulated milliseconds.
 const CONVERGENCE_MS: u64 = 5_000;
@@ -104,6 +105,20 @@ impl ServerSystem {
         plan: &RunSpec<CommandStep>,
         context: &RunContext,
     ) -> (RunResult, bool) {
+        ProgramRun::make(self.is_in_real_time, context, |programs| {
+            self.attempt_branch(programs, commands, (first.clone(), last.clone()), setup_ms, plan, context)
+        })
+    }
+
+    fn attempt_branch(
+        &self,
+        programs: &Arc<ProgramRun>,
+        commands: &TestCommands,
+        (first, last): (Option<Arc<str>>, Option<Arc<str>>),
+        setup_ms: Option<u64>,
+        plan: &RunSpec<CommandStep>,
+        context: &RunContext,
+    ) -> (RunResult, bool) {
         let has_test_machine = self.cluster.has_test_machine();
         let gate = Gate::new(GateRules {
             waits_for_setup: setup_ms.is_some(),
@@ -115,8 +130,9 @@ impl ServerSystem {
         rules.start_extra_ms = setup_ms.unwrap_or(0);
         let branch = Branch { commands: commands.clone(), first, last, gate: gate.clone(), rules };
         let of_clients = gate.clone();
-        let mut outcome =
-            self.run(&branch, plan, context, move |programs| CommandClients::new(&of_clients, programs));
+        let mut outcome = self.run(programs, &branch, plan, context, move |programs| {
+            CommandClients::new(&of_clients, programs)
+        });
         let mut state = gate.lock();
         outcome.findings.add_remarks(state.remarks.drain(..));
         if setup_ms.is_some() && !state.has_begun {

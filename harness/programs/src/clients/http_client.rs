@@ -10,6 +10,7 @@ use squall_checker::Value;
 
 use crate::clients::calls::{Call, Reply, register_value, shortened};
 use crate::clients::http_conditions::{Conditions, Pointer, Response};
+use crate::clients::http_headers::Headers;
 use crate::clients::served_workloads::SERVED_WORKLOADS;
 
 /// The most headers of a response.
@@ -20,8 +21,13 @@ const PLACEHOLDERS: [&str; 6] = ["key", "value", "from", "to", "amount", "versio
 
 /// The requests by the names of their functions. `create` is the compare-and-set of a key that must be absent.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(transparent)]
-pub(crate) struct HttpProtocol(BTreeMap<String, HttpRequest>);
+pub(crate) struct HttpProtocol {
+    /// The headers of every request.
+    #[serde(default)]
+    headers: Headers,
+    #[serde(flatten)]
+    requests: BTreeMap<String, HttpRequest>,
+}
 
 /// A request with placeholders, and the meaning of its response.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -31,6 +37,8 @@ struct HttpRequest {
     put: Option<String>,
     post: Option<String>,
     delete: Option<String>,
+    /// Further headers, which replace those of the same names.
+    headers: Headers,
     /// The body, as a form.
     form: Option<String>,
     /// The body, as JSON.
@@ -62,14 +70,14 @@ pub(crate) enum HttpStep {
 impl HttpProtocol {
     /// Returns true if the file has a request for this function.
     pub(crate) fn has(&self, function: &str) -> bool {
-        self.0.contains_key(function)
+        self.requests.contains_key(function)
     }
 
     /// Returns a sentence about a mistake in the description; `None` if there is none.
     pub(crate) fn mistake(&self) -> Option<String> {
         let required = SERVED_WORKLOADS.iter().flat_map(|(_, functions)| functions.iter().copied());
         let known: Vec<_> = required.chain(OPTIONAL).collect();
-        for (name, request) in &self.0 {
+        for (name, request) in &self.requests {
             if !known.contains(&name.as_str()) {
                 return Some(format!("client.{name} is unknown; the requests are {}", known.join(", ")));
             }
@@ -85,7 +93,7 @@ impl HttpProtocol {
             if let Some(place) = PLACEHOLDERS.into_iter().find(is_misspelt) {
                 return Some(format!("client.{name} has an unknown encoding; write {{{place}:base64}}"));
             }
-            let has_version = self.0.get("read").is_some_and(|read| read.version.is_some());
+            let has_version = self.requests.get("read").is_some_and(|read| read.version.is_some());
             if request.needs_version() && (name != "cas" || !has_version) {
                 return Some(format!(
                     "client.{name} has {{version}}, which only cas has, and only if client.read has `version`"
@@ -104,7 +112,7 @@ impl HttpProtocol {
     }
 
     fn request_for(&self, call: &Call) -> Option<&HttpRequest> {
-        self.0.get(if matches!(call, Call::Cas { from: Value::Nil, .. }) {
+        self.requests.get(if matches!(call, Call::Cas { from: Value::Nil, .. }) {
             "create"
         } else {
             call.function()
@@ -114,7 +122,11 @@ impl HttpProtocol {
     /// Returns the first request of a call. `None` if the file has none.
     pub(crate) fn request(&self, call: &Call) -> Option<Vec<u8>> {
         let request = self.request_for(call)?;
-        Some(if request.needs_version() { self.0.get("read")? } else { request }.bytes(call, None))
+        Some(if request.needs_version() { self.requests.get("read")? } else { request }.bytes(
+            call,
+            None,
+            &self.headers,
+        ))
     }
 
     /// Returns the step that follows the bytes received for a call's first request or, with `is_second`, for its second. `None` if
@@ -135,13 +147,17 @@ impl HttpProtocol {
         };
         Some(match (call, request.reply(call, &response)) {
             (Call::Cas { key, from, .. }, _) if request.needs_version() && !is_second => {
-                let read = self.0.get("read")?;
+                let read = self.requests.get("read")?;
                 let version = read.version.as_ref()?.find(&response);
                 HttpStep::Reply(match (read.reply(&Call::Read(key.clone()), &response), version) {
                     (Reply::Ok(value), version) => match (register_value(&value), version) {
                         (Some(value), _) if value != *from => Reply::Ok(json!(false)),
                         (Some(_), Some(version)) => {
-                            return Some(HttpStep::Request(request.bytes(call, Some(version))));
+                            return Some(HttpStep::Request(request.bytes(
+                                call,
+                                Some(version),
+                                &self.headers,
+                            )));
                         }
                         _ => Reply::Unusable(format!(
                             "found no value with a version in {}; see `value` and `version` of client.read",
@@ -196,6 +212,16 @@ fn body_length(response: &httparse::Response<'_, '_>) -> Option<usize> {
     header(response, "content-length")?.parse().ok()
 }
 
+/// Returns a text in which the placeholders are filled in for which `text_of` has a text.
+fn filled(text: &str, text_of: &impl Fn(&str) -> Option<String>) -> String {
+    PLACEHOLDERS.iter().fold(text.to_owned(), |text, place| match text_of(place) {
+        Some(own) => text
+            .replace(&format!("{{{place}}}"), &own)
+            .replace(&format!("{{{place}:base64}}"), &BASE64.encode(&own)),
+        None => text,
+    })
+}
+
 /// Returns a text without its quotes, and other JSON as it is written.
 fn plain(json: &Json) -> String {
     json.as_str().map_or_else(|| json.to_string(), str::to_owned)
@@ -212,22 +238,16 @@ impl HttpRequest {
     /// Returns the path and the body, with the placeholders for which `text_of` has a text filled in.
     fn fill(&self, text_of: impl Fn(&str) -> Option<String>) -> impl Iterator<Item = String> {
         let texts = self.targets().map(|(_, path)| path).chain(self.form.as_ref().or(self.json.as_ref()));
-        texts.map(move |text| {
-            PLACEHOLDERS.iter().fold(text.clone(), |text, place| match text_of(place) {
-                Some(own) => text
-                    .replace(&format!("{{{place}}}"), &own)
-                    .replace(&format!("{{{place}:base64}}"), &BASE64.encode(&own)),
-                None => text,
-            })
-        })
+        texts.map(move |text| filled(text, &text_of))
     }
 
     fn needs_version(&self) -> bool {
-        self.fill(|_| None).any(|text| text.contains("{version}") || text.contains("{version:base64}"))
+        let mut texts = self.fill(|_| None).chain(self.headers.values().map(str::to_owned));
+        texts.any(|text| text.contains("{version}") || text.contains("{version:base64}"))
     }
 
-    fn bytes(&self, call: &Call, version: Option<&Json>) -> Vec<u8> {
-        let mut texts = self.fill(|place| match (place, call) {
+    fn bytes(&self, call: &Call, version: Option<&Json>, common: &Headers) -> Vec<u8> {
+        let text_of = |place: &str| match (place, call) {
             ("key", _) => call.key().map(ToString::to_string),
             ("value", Call::Cas { to, .. }) | ("to", Call::Transfer { to, .. }) => Some(to.to_string()),
             ("from", Call::Cas { from, .. } | Call::Transfer { from, .. }) => Some(from.to_string()),
@@ -237,29 +257,32 @@ impl HttpRequest {
             ("value" | "from", _) => Some(String::new()),
             ("version", _) => version.map(plain),
             _ => None,
-        });
+        };
+        let mut texts = self.fill(text_of);
         let (path, body) = (texts.next().unwrap_or_default(), texts.next().unwrap_or_default());
         let (method, _) = self.targets().next().expect("the file was checked");
         let kind = match (&self.form, &self.json) {
-            (Some(_), _) => "Content-Type: application/x-www-form-urlencoded\r\n",
-            (None, Some(_)) => "Content-Type: application/json\r\n",
-            (None, None) => "",
+            (Some(_), _) => Some("application/x-www-form-urlencoded"),
+            (None, Some(_)) => Some("application/json"),
+            (None, None) => None,
         };
+        let headers = filled(&Headers::usual(kind).with(common).with(&self.headers).to_string(), &text_of);
         // Responses to this version have no chunks.
-        let head = format!("{method} {path} HTTP/1.0\r\nHost: squall\r\nConnection: keep-alive\r\n{kind}");
-        format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).into()
+        format!("{method} {path} HTTP/1.0\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len()).into()
     }
 
     fn reply(&self, call: &Call, response: &Response) -> Reply {
         let text = || format!("status {}: {}", response.status, shortened(&response.body));
+        // Some servers report an absent key as one of their errors.
+        let is_missing = call.is_read() && self.missing.hold(response);
         let all = [&self.missing, &self.refused, &self.failed, &self.error];
         if self.failed.hold(response) {
             Reply::Fail(text())
-        } else if self.error.hold(response) {
+        } else if self.error.hold(response) && !is_missing {
             Reply::Info(text())
         } else if self.refused.hold(response) {
             if call.has_condition() { Reply::Ok(json!(false)) } else { Reply::Fail(text()) }
-        } else if call.is_read() && self.missing.hold(response) {
+        } else if is_missing {
             Reply::Ok(Json::Null)
         } else if !response.is_success()
             || response.json.is_none() && all.into_iter().any(Conditions::need_json)

@@ -9,11 +9,12 @@ pub(crate) mod command_clients;
 pub(crate) mod command_run;
 pub(crate) mod http_client;
 pub(crate) mod http_conditions;
+pub(crate) mod http_headers;
 pub(crate) mod line_client;
 pub(crate) mod redis_client;
 pub(crate) mod served_workloads;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -70,6 +71,8 @@ pub(crate) trait Clients: fmt::Debug + Sized + 'static {
 pub(crate) struct WorkloadClients<W: ServedWorkload> {
     workload: W,
     operations: BTreeMap<RequestId, OpOf<W>>,
+    /// The requests that have begun with a write of Squall's own, because the cluster has not taken one yet.
+    trying: BTreeSet<RequestId>,
     callers: Callers,
 }
 
@@ -83,7 +86,7 @@ impl<W: ServedWorkload> WorkloadClients<W> {
             idle: Vec::new(),
             kept: KeptConnections::default(),
         };
-        Self { workload, operations: BTreeMap::new(), callers }
+        Self { workload, operations: BTreeMap::new(), trying: BTreeSet::new(), callers }
     }
 
     fn result(&self, op: &OpOf<W>, reply: Reply, machine: &mut Machine) -> ResultOf<Self> {
@@ -119,20 +122,35 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
     type Spec = W::Spec;
 
     fn request(&mut self, id: RequestId, op: OpOf<W>, machine: &mut Machine) -> Result<(), OpError> {
-        if let Err(reply) = self.callers.begin(id, self.workload.call(&op), machine) {
+        let call = self.workload.call(&op);
+        // Until then, the only operations are the reads by which the run asks whether it can begin.
+        let write = machine.readiness().trial_write(|number| call.write_beside(number));
+        let is_trying = write.is_some();
+        if let Err(reply) = self.callers.begin(id, write.unwrap_or(call), machine) {
             return self.result(&op, reply, machine).map(drop);
         }
+        self.trying.extend(is_trying.then_some(id));
         self.operations.insert(id, op);
         Ok(())
     }
 
     fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, ResultOf<Self>)>, bool) {
-        let (replies, has_acted) = self.callers.advance(machine);
-        let result = |(id, reply)| {
+        let (replies, mut has_acted) = self.callers.advance(machine);
+        let mut results = Vec::new();
+        for (id, reply) in replies {
             let op = self.operations.remove(&id).expect("each request has an operation");
-            (id, self.result(&op, reply, machine))
-        };
-        (replies.into_iter().map(result).collect(), has_acted)
+            let has_tried = self.trying.remove(&id);
+            if matches!(reply, Reply::Ok(_) | Reply::Declined(_)) {
+                machine.readiness().note_first_write();
+                if has_tried {
+                    results.extend(self.request(id, op, machine).err().map(|error| (id, Err(error))));
+                    has_acted = true;
+                    continue;
+                }
+            }
+            results.push((id, self.result(&op, reply, machine)));
+        }
+        (results, has_acted)
     }
 
     fn continues_at(&self, machine: &Machine) -> Option<Duration> {

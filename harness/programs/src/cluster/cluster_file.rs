@@ -11,12 +11,14 @@ use std::time::Duration;
 use serde::Deserialize;
 use squall_conductor::Command;
 use squall_engine::nemesis::SurvivedDamage;
+use squall_engine::trial::limits::WAIT_MS_MAX;
 use squall_workloads::test_commands::{CommandKind, TestCommands, test_commands};
 
 use crate::clients::client_protocol::{ClientProtocol, Words};
 use crate::cluster::disk_keys::{FileSystem, survived_damage};
 use crate::cluster::leader::LeaderSign;
 use crate::cluster::life_cycle::LifeCycle;
+use crate::cluster::machine_keys::{Date, Limits};
 use crate::cluster::operator::Operator;
 use crate::cluster::placeholders::{Mistake, Placeholders};
 use crate::cluster::ports::{PortKind, Ports};
@@ -44,6 +46,10 @@ pub struct ClusterFile {
     pub(crate) life_cycle: LifeCycle,
     /// The time in which the servers must serve again after faults, if the file names one.
     pub(crate) recovery_ms: Option<u64>,
+    /// The time after which a client gives up on an operation, if the file names one.
+    pub(crate) timeout_ms: Option<u64>,
+    pub(crate) date: Date,
+    pub(crate) limits: Limits,
     environment: BTreeMap<String, String>,
     client: Option<ClientProtocol>,
     /// The folder with the test commands, and their names.
@@ -108,6 +114,11 @@ struct Description {
     #[serde(default)]
     operator: Operator,
     recovery_timeout_s: Option<NonZeroU32>,
+    operation_timeout_s: Option<NonZeroU32>,
+    #[serde(default)]
+    date: Date,
+    #[serde(default)]
+    limits: Limits,
 }
 
 /// The nodes that serve no clients.
@@ -257,6 +268,11 @@ impl ClusterFile {
         let command_timeout =
             Duration::from_secs(description.command_timeout_s.map_or(COMMAND_TIMEOUT_S, Into::into).into());
         let signals_setup = description.setup_complete.map_or_else(OnceLock::new, OnceLock::from);
+        let timeout_ms = description.operation_timeout_s.map(|seconds| u64::from(seconds.get()) * 1_000);
+        if timeout_ms.is_some_and(|timeout_ms| timeout_ms > WAIT_MS_MAX) {
+            let words = format!("operation_timeout_s must be at most {}", WAIT_MS_MAX / 1_000);
+            return Err(Mistake("operation_timeout_s".into(), words));
+        }
         let cluster = Self {
             servers,
             nodes,
@@ -264,6 +280,9 @@ impl ClusterFile {
             port: description.port.map(u16::from),
             life_cycle,
             recovery_ms: description.recovery_timeout_s.map(|seconds| u64::from(seconds.get()) * 1_000),
+            timeout_ms,
+            date: description.date,
+            limits: description.limits,
             environment,
             client,
             tests,
@@ -331,6 +350,11 @@ impl ClusterFile {
     /// If the file has none.
     pub(crate) fn protocol(&self) -> &ClientProtocol {
         self.client.as_ref().expect("clients of registers need a protocol")
+    }
+
+    /// Returns false if the file describes its clients and lacks the request for a function.
+    pub(crate) fn has_function(&self, function: &str) -> bool {
+        self.client.as_ref().is_none_or(|client| client.has(function))
     }
 
     /// Returns true if the file says how clients read and write registers.
@@ -429,6 +453,7 @@ impl ClusterFile {
         let mut words =
             words.map(|word| self.file(&word).map_or_else(|| word.into(), PathBuf::into_os_string));
         let command = Command::new(words.next().expect("a command has words")).folder(folder);
+        let command = command.memory_max(self.limits.memory_bytes());
         let command = words.fold(command, Command::arg).env("PATH", search_path()).env("HOME", "/tmp");
         let usual = [("LANG", "C.UTF-8"), ("PYTHONDONTWRITEBYTECODE", "1"), ("GOMAXPROCS", "1")];
         let usual = usual.into_iter().filter(|(name, _)| !self.environment.contains_key(*name));

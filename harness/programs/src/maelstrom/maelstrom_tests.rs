@@ -30,17 +30,29 @@ impl MaelstromSystem {
         plan: &RunSpec<MaelstromStep>,
         context: &RunContext,
     ) -> RunResult {
+        ProgramRun::make(self.is_in_real_time, context, |programs| {
+            self.attempt_test(programs, test, plan, context)
+        })
+    }
+
+    fn attempt_test(
+        &self,
+        programs: &Arc<ProgramRun>,
+        test: &MaelstromTest,
+        plan: &RunSpec<MaelstromStep>,
+        context: &RunContext,
+    ) -> RunResult {
         let folder = tempfile::Builder::new().prefix("squall-nodes-").tempdir();
         let folder = folder
             .unwrap_or_else(|error| panic!("the nodes have no directory for their assertions: {error}"));
         let pace = test.pace();
         let names = Names { first: pace.map_or(1, |pace| pace.first_node), nodes: plan.config.nodes.into() };
-        let programs = ProgramRun::new(self.is_in_real_time, context);
+
         let run = Arc::new(NodeRun {
             test: test.clone(),
             command: (*self.command).clone(),
-            hardware: Hardware::new(&programs, plan, context.options, None),
-            programs,
+            hardware: Hardware::new(programs, plan, context.options, None),
+            programs: Arc::clone(programs),
             names,
             clients: plan.config.clients,
             decide: Decide::new(plan.key),

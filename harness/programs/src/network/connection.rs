@@ -139,14 +139,20 @@ impl Connection {
 
     /// Returns what the program has sent. `None` if that is nothing.
     pub(crate) fn read(&mut self) -> Option<Sent> {
+        self.read_up_to(READ_BYTES_MAX)
+    }
+
+    /// Does the same for at most so many bytes.
+    pub(crate) fn read_up_to(&mut self, bytes_max: usize) -> Option<Sent> {
         if self.has_ended {
             return None;
         }
         let (mut sent, mut buffer) = (Sent::default(), [0; PIECE_BYTES]);
-        while sent.bytes.len() < READ_BYTES_MAX {
+        while sent.bytes.len() < bytes_max {
+            let buffer = &mut buffer[..PIECE_BYTES.min(bytes_max - sent.bytes.len())];
             let read = match &mut self.stream {
-                Stream::Socket(socket) => socket.read(&mut buffer),
-                Stream::Wire(stream) => stream.read(&mut buffer),
+                Stream::Socket(socket) => socket.read(buffer),
+                Stream::Wire(stream) => stream.read(buffer),
             };
             match read {
                 Ok(0) => (sent.has_ended, self.has_ended) = (true, true),

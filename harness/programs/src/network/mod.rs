@@ -6,6 +6,7 @@ pub(crate) mod own_network;
 pub(crate) mod packets;
 pub(crate) mod payloads;
 pub(crate) mod peers;
+pub(crate) mod pieces;
 pub(crate) mod shared_network;
 pub(crate) mod wire;
 
@@ -46,6 +47,9 @@ pub(crate) trait Network: fmt::Debug {
 
     /// Takes what a program of a machine has sent in its last turn.
     fn note_turn(&mut self, side: Side, program: &mut NodeProgram, now: Duration);
+
+    /// Takes what the kernel has sent when it has closed the sockets of killed processes.
+    fn note_kill(&mut self, now: Duration);
 
     /// Returns what programs have begun to send to other machines since the last call.
     fn take_outgoing(&mut self) -> Vec<Outgoing>;

@@ -18,6 +18,9 @@ use crate::servers::server_run::ServerRun;
 /// The ports from which Squall's own clients connect. They lie below those that programs get.
 const SOURCES: std::ops::Range<u16> = 10_000..30_000;
 
+/// The time for which Linux keeps the port of a connection that it has ended first.
+const TIME_WAIT: Duration = Duration::from_secs(60);
+
 #[derive(Debug)]
 pub(crate) struct OwnNetwork {
     run: Arc<ServerRun>,
@@ -97,6 +100,10 @@ impl Network for OwnNetwork {
         self.clients.as_ref().filter(|_| side == Side::Clients).unwrap_or(&self.server).listen(now);
     }
 
+    fn note_kill(&mut self, now: Duration) {
+        self.server.listen(now);
+    }
+
     fn take_outgoing(&mut self) -> Vec<Outgoing> {
         let mut outgoing = Vec::new();
         for departure in self.wires().flat_map(Wire::take_departures) {
@@ -111,6 +118,12 @@ impl Network for OwnNetwork {
                     let nodes = self.nodes_at(datagram.to.ip()).into_iter();
                     outgoing.extend(nodes.map(|node| Outgoing::Datagram(node, datagram.clone())));
                 }
+                Departure::TimeWait(address, since) if *address.ip() == server_address(self.node) => {
+                    let until_ns =
+                        u64::try_from((since + TIME_WAIT).as_nanos()).expect("a time of this century");
+                    self.run.routes(self.node).note_time_wait(address.port(), until_ns);
+                }
+                Departure::TimeWait(..) => {}
                 Departure::Lost(words) => self.run.programs.gaps.note(format!("n{} {words}", self.node)),
             }
         }

@@ -25,6 +25,8 @@ pub(crate) struct Datagram {
 pub(crate) enum Packet {
     /// The request for a connection from an address to another one, with its sequence number.
     Request(SocketAddrV4, SocketAddrV4, i32),
+    /// The last packet that a connection sends from an address to another one.
+    End(SocketAddrV4, SocketAddrV4),
     /// Any other packet of TCP.
     Segment,
     Datagram(Datagram),
@@ -50,6 +52,10 @@ impl Packet {
                 Ok(tcp) if tcp.syn() && !tcp.ack() => {
                     let (from, to) = addresses(tcp.src_port(), tcp.dst_port());
                     Self::Request(from, to, tcp.seq_number().0)
+                }
+                Ok(tcp) if tcp.fin() => {
+                    let (from, to) = addresses(tcp.src_port(), tcp.dst_port());
+                    Self::End(from, to)
                 }
                 _ => Self::Segment,
             },

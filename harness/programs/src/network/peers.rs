@@ -4,138 +4,33 @@
 //! connection there and passes the bytes on. Links keep the order of messages and repeat single lost ones, as TCP does. A cut of the
 //! network loses what was under way, and the next message shows that bytes are missing. Between machines with addresses, most
 //! connections then send these bytes again; all others are reset.
+//!
+//! A connection is a stream with a window. Its bytes travel in parts of whole segments, and the sender waits when the receiver's
+//! machine has not taken the earlier ones.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::fmt;
-use std::sync::Arc;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::cluster::ports::{PortKind, Target, is_client_address};
+use crate::cluster::ports::Target;
 use crate::network::Outgoing;
 use crate::network::connection::{Connection, Sent};
-use crate::network::packets::Datagram;
-use crate::network::payloads::{excerpt, payload_text};
+use crate::network::pieces::{ConnectionId, Piece, Report, is_of_client};
 use crate::servers::machine::Machine;
-use squall_engine::facts::Content;
 
 /// The time between two reports of open connections to the nodes behind them, and between two attempts to connect.
 pub(crate) const ALIVE: Duration = Duration::from_millis(500);
 /// The number of bytes from which a program may have more to send.
 const FULL_BYTES: usize = 1 << 16;
-/// The number of bytes that a connection takes from a program before the receiver has read any of them.
-const UNCONFIRMED_BYTES_MAX: usize = 16 << 20;
+/// The bytes that may be under way on a connection. Like the buffers of Linux, the window grows with what the receiver has taken.
+const WINDOW_BYTES: RangeInclusive<u64> = 128 << 10..=1 << 20;
 
-/// The identity of one end of a connection: the node that has opened it, its restarts, a number, and true at that node's end.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ConnectionId([u64; 3], bool);
+/// The number of bytes after which the receiver says that it has room again.
+const ROOM_BYTES: u64 = 32 << 10;
 
-impl ConnectionId {
-    fn other_end(self) -> Self {
-        Self(self.0, !self.1)
-    }
-}
-
-impl fmt::Debug for ConnectionId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [node, restarts, number] = self.0;
-        write!(f, "connection {node}.{restarts}.{number}")
-    }
-}
-
-/// The state of an open connection at one end.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Report {
-    id: ConnectionId,
-    sent: u64,
-    has_ended: bool,
-    /// The number of bytes that the program has got.
-    confirmed: u64,
-}
-
-/// A message between two nodes: an event of a connection, with the identity of the sender's end, or a datagram.
-#[derive(Clone)]
-pub(crate) enum Piece {
-    /// The connection begins, at this place of the receiver.
-    Open(ConnectionId, Target),
-    /// A program listens at that place.
-    Accept(ConnectionId),
-    /// The next bytes. The first number counts the bytes before them, which have arrived or are lost.
-    Bytes(ConnectionId, u64, Arc<[u8]>),
-    /// The sender sends nothing more after this number of bytes.
-    End(ConnectionId, u64),
-    /// The sender lacks everything after this number of bytes.
-    Again(ConnectionId, u64),
-    /// The connection is broken.
-    Reset(ConnectionId),
-    /// These connections are open at the sender.
-    Alive(Arc<[Report]>),
-    Datagram(Datagram),
-}
-
-impl Piece {
-    pub(crate) fn kind(&self) -> &'static str {
-        match self {
-            Self::Open(..) => "connect",
-            Self::Accept(_) => "accept",
-            Self::Bytes(..) => "bytes",
-            Self::End(..) => "end",
-            Self::Again(..) => "again",
-            Self::Reset(_) => "reset",
-            Self::Alive(_) => "alive",
-            Self::Datagram(_) => "datagram",
-        }
-    }
-
-    /// Returns the parts of the message on which the rules of stories depend.
-    pub(crate) fn content(&self) -> Option<Content> {
-        match self {
-            Self::Open(id, target) if is_of_client(*target) => {
-                Some(Content::ClientConnection { connection: id.0 })
-            }
-            Self::Bytes(id, _, bytes) => Some(Content::Bytes { connection: id.0, excerpt: excerpt(bytes) }),
-            Self::Datagram(Datagram { bytes, is_icmp: false, .. }) => {
-                Some(Content::Datagram { excerpt: excerpt(bytes) })
-            }
-            _ => None,
-        }
-    }
-
-    /// Returns the bytes that a program has sent.
-    pub(crate) fn payload(&self) -> &[u8] {
-        if let Self::Bytes(.., bytes) | Self::Datagram(Datagram { bytes, .. }) = self { bytes } else { &[] }
-    }
-}
-
-impl fmt::Debug for Piece {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bytes = self.payload();
-        let (count, shown) = (bytes.len(), payload_text(bytes));
-        match self {
-            Self::Open(id, Target::Port(PortKind::Peer)) => write!(f, "open {id:?} to the port for servers"),
-            Self::Open(id, Target::Port(PortKind::Client)) => {
-                write!(f, "open {id:?} to the port for clients")
-            }
-            Self::Open(id, Target::Address(address)) => write!(f, "open {id:?} to {address}"),
-            Self::Open(id, target @ Target::Between(_, to)) if is_of_client(*target) => {
-                write!(f, "open {id:?} of a client to {to}")
-            }
-            Self::Open(id, Target::Between(from, to)) => write!(f, "open {id:?} from {from} to {to}"),
-            Self::Accept(id) => write!(f, "accept {id:?}"),
-            Self::Bytes(id, ..) => write!(f, "{count} bytes on {id:?}: {shown}"),
-            Self::Datagram(Datagram { to, is_icmp: true, .. }) => write!(f, "ICMP to {}", to.ip()),
-            Self::Datagram(Datagram { to, .. }) => write!(f, "{count} bytes of UDP to {to}: {shown}"),
-            Self::End(id, _) => write!(f, "end of {id:?}"),
-            Self::Again(id, from) => write!(f, "repeat {id:?} from byte {from}"),
-            Self::Reset(id) => write!(f, "reset of {id:?}"),
-            Self::Alive(reports) => write!(f, "{} open connections", reports.len()),
-        }
-    }
-}
-
-/// Returns true if a connection to this target comes from the machine of the clients.
-fn is_of_client(target: Target) -> bool {
-    matches!(target, Target::Between(from, _) if is_client_address(*from.ip()))
-}
+/// The bytes in a segment on Ethernet, and the most segments that a network card joins.
+const SEGMENT_BYTES: usize = 1_448;
+const JOINED_SEGMENTS_MAX: usize = 45;
 
 /// A connection to another machine.
 #[derive(Debug)]
@@ -148,6 +43,9 @@ struct PeerConnection {
     is_of_client: bool,
     sent: u64,
     received: u64,
+    /// The number of sent bytes that the other machine has taken, and the number that this end has last said so of.
+    confirmed: u64,
+    reported: u64,
     /// The last bytes that were sent, if the connection sends lost ones again.
     unconfirmed: Option<VecDeque<u8>>,
 }
@@ -162,12 +60,41 @@ impl PeerConnection {
             is_of_client: is_of_client(target),
             sent: 0,
             received: 0,
+            confirmed: 0,
+            reported: 0,
             unconfirmed,
         }
     }
 
+    /// Returns the number of received bytes that the machine has taken.
+    fn taken(&self) -> u64 {
+        self.received - self.connection.pending_bytes()
+    }
+
+    /// Returns the number of bytes that the window still has room for.
+    fn room(&self) -> usize {
+        let window = self.confirmed.clamp(*WINDOW_BYTES.start(), *WINDOW_BYTES.end());
+        usize::try_from((self.confirmed + window).saturating_sub(self.sent)).expect("a window is small")
+    }
+
+    /// Returns the messages that carry these bytes, the last of which is the last that was sent.
+    fn parts(&self, id: ConnectionId, mut bytes: &[u8], machine: &Machine) -> Vec<(u64, Piece)> {
+        let (ConnectionId([node, restarts, number], is_opener), mut parts) = (id, Vec::new());
+        while !bytes.is_empty() {
+            let before = self.sent - bytes.len() as u64;
+            let most = bytes.len().div_ceil(SEGMENT_BYTES).min(JOINED_SEGMENTS_MAX) as u64;
+            let more = machine.draw_for_stream(&[node, restarts, number, is_opener.into(), before], most);
+            let segments = 1 + usize::try_from(more).expect("few segments");
+            let (part, rest) = bytes.split_at(bytes.len().min(segments * SEGMENT_BYTES));
+            parts.push((self.peer, Piece::Bytes(id, before, part.into())));
+            bytes = rest;
+        }
+        parts
+    }
+
     /// Forgets the bytes before a position.
     fn confirm(&mut self, position: u64) {
+        self.confirmed = self.confirmed.max(position);
         if let Some(bytes) = &mut self.unconfirmed {
             let kept = usize::try_from(self.sent - position).expect("bytes in memory");
             bytes.drain(..bytes.len().saturating_sub(kept));
@@ -207,26 +134,43 @@ impl Peers {
                 }
             }
         }
-        self.send_bytes(std::mem::take(&mut machine.may_have_sent))
+        let may_have_sent = std::mem::take(&mut machine.may_have_sent);
+        self.send_bytes(may_have_sent, machine)
     }
 
-    fn send_bytes(&mut self, may_have_sent: bool) -> bool {
+    /// Sends everything that the killed processes of the server have left in their sockets, and then the ends of all connections.
+    pub(crate) fn close_all(&mut self, machine: &mut Machine) {
+        self.send(machine);
+        loop {
+            // The kernel sends all of it in the end, so it does not wait for the window.
+            self.connections.values_mut().for_each(|open| open.confirmed = open.sent);
+            if !self.send_bytes(true, machine) {
+                break;
+            }
+        }
+        for (id, open) in std::mem::take(&mut self.connections) {
+            self.outbox.extend((!open.connection.has_ended()).then_some((open.peer, Piece::Reset(id))));
+        }
+    }
+
+    fn send_bytes(&mut self, may_have_sent: bool, machine: &Machine) -> bool {
         let all = self.connections.values().map(|open| &open.connection);
         let readable =
             if may_have_sent { Connection::are_readable(all) } else { vec![false; self.connections.len()] };
         let (mut has_more, mut readable) = (false, readable.into_iter());
         self.connections.retain(|id, open| {
-            let has_room = open.unconfirmed.as_ref().is_none_or(|bytes| bytes.len() < UNCONFIRMED_BYTES_MAX);
             let is_broken = !open.connection.flush();
-            let read = if readable.next() == Some(true) && has_room { open.connection.read() } else { None };
+            if open.taken() >= open.reported + ROOM_BYTES {
+                open.reported = open.taken();
+                self.outbox.push_back((open.peer, Piece::Room(*id, open.reported)));
+            }
+            let read =
+                if readable.next() == Some(true) { open.connection.read_up_to(open.room()) } else { None };
             let Sent { bytes, has_ended, is_broken: is_reset } = read.unwrap_or_default();
             has_more |= bytes.len() >= FULL_BYTES;
-            if !bytes.is_empty() {
-                let before = open.sent;
-                open.sent += bytes.len() as u64;
-                open.unconfirmed.iter_mut().for_each(|unconfirmed| unconfirmed.extend(&bytes));
-                self.outbox.push_back((open.peer, Piece::Bytes(*id, before, bytes.into())));
-            }
+            open.sent += bytes.len() as u64;
+            open.unconfirmed.iter_mut().for_each(|unconfirmed| unconfirmed.extend(&bytes));
+            self.outbox.extend(open.parts(*id, &bytes, machine));
             if is_broken || is_reset {
                 self.outbox.push_back((open.peer, Piece::Reset(*id)));
             } else if has_ended {
@@ -254,7 +198,7 @@ impl Peers {
                         id: *id,
                         sent: open.sent,
                         has_ended: open.connection.has_ended(),
-                        confirmed: open.received - open.connection.pending_bytes(),
+                        confirmed: open.taken(),
                     }),
                 }
             }
@@ -290,7 +234,14 @@ impl Peers {
             Piece::End(id, before) => self.update(from, id, |open| {
                 if open.received == before { open.connection.end() } else { open.unconfirmed.is_some() }
             }),
-            Piece::Again(id, position) => self.repeat(id.other_end(), position),
+            Piece::Again(id, position) => self.repeat(id.other_end(), position, machine),
+            Piece::Room(id, position) => {
+                let Some(open) = self.connections.get_mut(&id.other_end()) else { return false };
+                let was_full = open.room() == 0;
+                open.confirm(position);
+                machine.may_have_sent |= was_full;
+                return was_full;
+            }
             Piece::Reset(id) => {
                 // A connection that has ended on both sides still hands over its last bytes.
                 let is_ending =
@@ -351,13 +302,11 @@ impl Peers {
     }
 
     /// Sends everything after a number of bytes again.
-    fn repeat(&mut self, id: ConnectionId, position: u64) {
+    fn repeat(&mut self, id: ConnectionId, position: u64, machine: &Machine) {
         let Some(open) = self.connections.get_mut(&id) else { return };
         open.confirm(position);
-        let bytes: Arc<[u8]> = open.unconfirmed.iter().flatten().copied().collect();
-        if !bytes.is_empty() {
-            self.outbox.push_back((open.peer, Piece::Bytes(id, open.sent - bytes.len() as u64, bytes)));
-        }
+        let bytes: Vec<u8> = open.unconfirmed.iter().flatten().copied().collect();
+        self.outbox.extend(open.parts(id, &bytes, machine));
         self.outbox.extend(open.connection.has_ended().then_some((open.peer, Piece::End(id, open.sent))));
     }
 }

@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_conductor::{Routes, Traffic, isolate_network, widen};
+use squall_conductor::{Routes, Traffic, isolate_network, settle_network, widen};
 
 use crate::cluster::ports::{PortKind, Ports, Target};
 use crate::network::connection::{Connection, relay};
@@ -121,6 +121,12 @@ impl Network for SharedNetwork {
             self.outgoing.extend(
                 accepted.map(|connection| Outgoing::Connection(node, Target::Port(kind), connection)),
             );
+        }
+    }
+
+    fn note_kill(&mut self, _now: Duration) {
+        if !self.run.is_in_real_time() {
+            settle_network();
         }
     }
 

@@ -35,6 +35,8 @@ pub(crate) enum Departure {
     /// A connection from an address to another one. It waits to be accepted, and is refused when it is dropped before.
     Connection(SocketAddrV4, SocketAddrV4, WireStream),
     Datagram(Datagram),
+    /// The machine has ended a connection at this address before the other side has, at this time.
+    TimeWait(SocketAddrV4, Duration),
     /// Something that the cable cannot carry, in words that follow the name of a node.
     Lost(String),
 }
@@ -233,6 +235,14 @@ impl Stack {
                     let number = self.insert(pair, End::Requested(packet));
                     self.new_connections.push((pair, number));
                 }
+            }
+            Packet::End(from, to) => {
+                if let Some((_, End::Open(handle))) = self.ends.get(&(from, to))
+                    && self.sockets.get::<Socket<'_>>(*handle).state() == State::Established
+                {
+                    self.departures.push(Departure::TimeWait(from, (self.now - Instant::ZERO).into()));
+                }
+                self.queues.from_machine.push_back(packet);
             }
             Packet::Segment => self.queues.from_machine.push_back(packet),
             Packet::Datagram(datagram) => self.departures.push(Departure::Datagram(datagram)),

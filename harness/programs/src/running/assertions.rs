@@ -36,7 +36,9 @@ struct Assertion {
     must_hit: bool,
     assert_type: AssertType,
     message: String,
-    condition: bool,
+    /// The library for Python passes on any value that its caller has given.
+    #[serde(default)]
+    condition: Json,
     #[serde(default)]
     details: Json,
 }
@@ -49,6 +51,18 @@ enum AssertType {
     Reachability,
 }
 
+/// Returns true if Python takes a value for true.
+fn is_true(value: &Json) -> bool {
+    match value {
+        Json::Null => false,
+        Json::Bool(flag) => *flag,
+        Json::Number(number) => number.as_f64() != Some(0.0),
+        Json::String(text) => !text.is_empty(),
+        Json::Array(items) => !items.is_empty(),
+        Json::Object(fields) => !fields.is_empty(),
+    }
+}
+
 /// What the programs of a run have asserted and signalled.
 #[derive(Debug, Default)]
 pub(crate) struct Assertions {
@@ -56,6 +70,8 @@ pub(crate) struct Assertions {
     wanted: BTreeMap<String, Option<Unmet>>,
     /// True when a program has signalled `setup_complete`.
     pub(crate) is_set_up: bool,
+    /// The reason why the first line that looks like an assertion cannot be read.
+    unreadable: Option<String>,
 }
 
 impl Assertions {
@@ -68,9 +84,16 @@ impl Assertions {
 
     /// Notes a line of a program. Returns a sentence if it says that an assertion is broken.
     pub(crate) fn note(&mut self, line: &str) -> Option<String> {
-        let line = serde_json::from_str::<Line>(line).ok()?;
+        let note_error = |error: &serde_json::Error| {
+            // A crash may cut a line short.
+            if error.is_data() {
+                self.unreadable.get_or_insert_with(|| error.to_string());
+            }
+        };
+        let line = serde_json::from_str::<Line>(line).inspect_err(note_error).ok()?;
         self.is_set_up |= line.antithesis_setup["status"] == "complete";
         let Assertion { hit, must_hit, assert_type, message, condition, details } = line.antithesis_assert?;
+        let condition = is_true(&condition);
         let is_sometimes = assert_type == AssertType::Sometimes;
         if is_sometimes || must_hit {
             let missing = if is_sometimes { Unmet::NeverHeld } else { Unmet::NeverReached };
@@ -93,6 +116,12 @@ impl Assertions {
 
     /// Adds a finding for each assertion to the result of the run.
     pub(crate) fn complete(&self, outcome: &mut RunResult) {
+        if let Some(error) = &self.unreadable {
+            let words = format!(
+                "an assertion of a program cannot be read: {error}; write it as Antithesis' libraries do"
+            );
+            outcome.findings.add(Finding::Undecided { words });
+        }
         if self.wanted.len() == ASSERTIONS_MAX {
             outcome.findings.add(Finding::remark(format!(
                 "only the first {ASSERTIONS_MAX} assertions are listed if they are not met"

@@ -40,6 +40,11 @@ impl Gaps {
         lock(&self.fatal).insert(sentence);
     }
 
+    /// Returns a gap that leaves the run without a verdict, if there is one.
+    pub(crate) fn first(&self) -> Option<String> {
+        lock(&self.fatal).first().cloned()
+    }
+
     /// Notes a gap that only makes the faults milder than they should be.
     pub(crate) fn remark(&self, sentence: String) {
         lock(&self.remarks).insert(sentence);

@@ -5,9 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use squall_conductor::{
-    DiskConditions, DiskRules, FileDamage, Program, SealedMachine, StallChoice, Stalls, Tearing,
-};
+use squall_conductor::{DiskRules, FileDamage, Program, SealedMachine, StallChoice, Stalls, Tearing};
 use squall_engine::facts::{Happening, WaitReason};
 use squall_engine::nemesis::{Action, DiskEffect, DiskLoss, Family, Fault, FaultId};
 use squall_engine::nemesis::{CueEvent, ServerFault};
@@ -19,6 +17,7 @@ use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::disk_keys::FileSystem;
 use crate::cluster::leader::Traffic;
 use crate::cluster::operator::Agenda;
+use crate::running::disk_faults::DiskFaults;
 use crate::running::program_run::ProgramRun;
 
 /// The calls at which threads stall. Each fault draws one of these choices.
@@ -34,6 +33,8 @@ pub(crate) struct Hardware {
     /// The shortest and the longest time of a sync.
     sync_ns: (u64, u64),
     decide: Decide,
+    /// True if the faults of disks have only their first forms.
+    has_old_meaning: bool,
     /// True if the run records all stalls and syncs, and true if a trigger waits for a line of a log.
     is_traced: bool,
     awaits_lines: bool,
@@ -48,7 +49,11 @@ pub(crate) struct Hardware {
 #[derive(Debug, Default)]
 struct NodeHardware {
     machine: Option<SealedMachine>,
-    conditions: DiskConditions,
+    disk: DiskFaults,
+    /// The last fault after whose failed sync the server has started again without a reboot.
+    restarted_by: Option<u64>,
+    /// True if the machine has lost its kernel since this was taken last.
+    has_rebooted: bool,
     stalls: Option<Stalls>,
     agenda: Agenda,
     /// The lines of output that the simulated world has not taken yet.
@@ -79,6 +84,7 @@ impl Hardware {
             traffic: Mutex::new(Traffic::new(servers)),
             sync_ns: (plan.config.sync_min_ms * 1_000_000, plan.config.sync_max_ms * 1_000_000),
             decide: Decide::new(plan.key),
+            has_old_meaning: plan.config.rules.has_old_meaning,
             machines: Mutex::default(),
         })
     }
@@ -107,6 +113,25 @@ impl Hardware {
     /// Returns true if the disk of the node with this number lacks its first files: it is new, or was wiped.
     pub(crate) fn is_blank(&self, node: u32) -> bool {
         self.machine(node as usize - 1).is_none()
+    }
+
+    /// Returns true if the machine of the node with this number has lost its kernel since the last call.
+    pub(crate) fn take_reboot(&self, node: u32) -> bool {
+        self.machines().get_mut(&(node as usize - 1)).is_some_and(|own| std::mem::take(&mut own.has_rebooted))
+    }
+
+    /// Returns true if the server with this number, which has exited, is to start again at once because a sync has failed. That
+    /// may cost it its data, so it happens to only one server of a run.
+    pub(crate) fn take_restart(&self, node: u32) -> bool {
+        let (server, mut machines) = (node as usize - 1, self.machines());
+        let is_first = machines.iter().all(|(other, own)| *other == server || own.restarted_by.is_none());
+        let Some(own) = machines.get_mut(&server).filter(|_| is_first) else { return false };
+        let has_failed =
+            |fault: &u64| own.machine.as_ref().is_some_and(|machine| machine.has_failed_sync(*fault));
+        own.disk
+            .restarting
+            .filter(has_failed)
+            .is_some_and(|fault| own.restarted_by.replace(fault) != Some(fault))
     }
 
     /// Reads or changes the steps of the operator on the node with this number.
@@ -144,7 +169,7 @@ impl Hardware {
         let own = machines.entry(server).or_default();
         change(own);
         if let Some(machine) = &own.machine {
-            machine.set_disk_conditions(own.conditions);
+            machine.set_disk_conditions(own.disk.conditions);
             machine.set_stalls(own.stalls);
         }
     }
@@ -174,18 +199,9 @@ impl ServerMachines for Hardware {
         self.run.real_time.is_none()
     }
 
-    fn set_disk_effects(&self, server: usize, effects: &[DiskEffect]) {
-        let delay_ms = |effect: &DiskEffect| match effect {
-            DiskEffect::SlowSync { delay_ms } => *delay_ms,
-            _ => 0,
-        };
-        let conditions = DiskConditions {
-            sync_delay_ns: effects.iter().map(delay_ms).sum::<u64>() * 1_000_000,
-            syncs_fail: effects.contains(&DiskEffect::FailedSync),
-            syncs_lie: effects.contains(&DiskEffect::LyingSync),
-            is_full: effects.contains(&DiskEffect::Full),
-        };
-        self.change(server, |own| own.conditions = conditions);
+    fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffect)]) {
+        let faults = DiskFaults::new(effects, (!self.has_old_meaning).then_some(self.decide));
+        self.change(server, |own| own.disk = faults);
     }
 
     fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>) {
@@ -208,14 +224,12 @@ impl ServerMachines for Hardware {
             gaps.remark("in real time, a power loss only ends the processes, and loses no writes".into());
         }
         let Some(machine) = self.machine(server) else { return Vec::new() };
-        match machine.lose_power(self.decide.at("machine.power", &[node, starts]).u64(), tearing) {
-            Ok(None) => {}
-            Ok(Some(file)) => gaps.remark(format!(
-                "n{node} has synced {}, but a power loss only reaches the files in {{dir}}; keep its data there",
-                file.display()
-            )),
-            Err(error) => gaps.note(format!("the power loss of n{node} was not simulated: {error}")),
+        if let Err(error) =
+            machine.lose_power(self.decide.at("machine.power", &[node, starts]).u64(), tearing)
+        {
+            gaps.note(format!("the power loss of n{node} was not simulated: {error}"));
         }
+        self.change(server, |own| own.has_rebooted = true);
         machine.take_lost_changes().into_iter().map(Happening::Lost).collect()
     }
 
@@ -228,7 +242,9 @@ impl ServerMachines for Hardware {
         let node = server as u64 + 1;
         let seed = self.decide.at("machine.damage", &[node, fault.into()]).u64();
         let machine = self.machine(server)?;
-        self.change(server, |own| drop(own.machine.take_if(|_| damage == FileDamage::Wipe)));
+        if damage == FileDamage::Wipe {
+            self.change(server, |own| (own.machine, own.has_rebooted) = (None, true));
+        }
         machine.damage_disk(seed, damage).unwrap_or_else(|error| {
             self.run.gaps.note(format!("the damage to the disk of n{node} was not simulated: {error}"));
             None
@@ -260,6 +276,7 @@ impl ServerMachines for Hardware {
         let activity = machine.take_activity();
         MachineNews {
             is_disk_disturbed: activity.is_disk_disturbed,
+            has_unwritten_pages: self.machines()[&server].restarted_by.is_some(),
             disk_error: disk_error.map(Happening::DiskError),
             has_stalled: waits
                 .iter()

@@ -2,6 +2,7 @@
 
 pub(crate) mod assertion_file;
 pub(crate) mod assertions;
+pub(crate) mod disk_faults;
 pub(crate) mod gaps;
 pub(crate) mod hardware;
 pub(crate) mod last_words;
@@ -12,4 +13,5 @@ pub(crate) mod real_time;
 pub(crate) mod sealed_machines;
 pub(crate) mod search_path;
 pub(crate) mod sights;
+pub(crate) mod standing;
 pub(crate) mod stream_log;

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_conductor::{Command, End, Program, SealedMachine};
+use squall_conductor::{Command, Cutoff, End, Program, SealedMachine, are_programs_interrupted};
 use squall_engine::driven::{DrivenNode, Io};
+use squall_engine::sim::CLOCK_START;
 
 use crate::running::last_words::LastWords;
 use crate::running::program_run::ProgramRun;
@@ -27,9 +28,9 @@ impl NodeTime {
         Self { steady: io.steady(), wall_ahead_ns: nanoseconds(io.now()) - nanoseconds(io.steady()) }
     }
 
-    /// Returns the first time of a node whose wall clock is behind by so many nanoseconds.
-    pub(crate) fn behind(nanoseconds: i64) -> Self {
-        Self { steady: Duration::ZERO, wall_ahead_ns: -nanoseconds }
+    /// Returns this time with a wall clock that is further ahead by so many nanoseconds.
+    pub(crate) fn ahead(self, nanoseconds: i64) -> Self {
+        Self { wall_ahead_ns: self.wall_ahead_ns + nanoseconds, ..self }
     }
 
     fn steady_ns(self) -> u64 {
@@ -108,8 +109,12 @@ impl NodeProgram {
             }),
         };
         self.running = Some(running.map_err(|error| self.run.gaps.note_launch(node, &error))?);
-        let wants_calls = StreamLog::wants_calls() || self.run.calls.is_some();
-        self.simulated().filter(|_| wants_calls).into_iter().for_each(Program::log_calls);
+        if let Some(Running::Simulated(program)) = &mut self.running {
+            program.expect_loops(&self.run.loops);
+            if StreamLog::wants_calls() || self.run.calls.is_some() {
+                program.log_calls();
+            }
+        }
         Ok(())
     }
 
@@ -134,6 +139,11 @@ impl NodeProgram {
 
     /// Lets the program run at a time until it waits, and returns what it has written to its standard output.
     pub(crate) fn run(&mut self, now: NodeTime) -> Vec<u8> {
+        let mut standing = self.run.standing();
+        // The time of a setup begins at 0.
+        (standing.node, standing.time) =
+            (self.node, now.steady.checked_sub(CLOCK_START).unwrap_or(now.steady));
+        drop(standing);
         let [output, errors] = match &mut self.running {
             Some(Running::Simulated(program)) => {
                 if self.log.as_ref().is_none_or(StreamLog::is_of_server)
@@ -143,7 +153,12 @@ impl NodeProgram {
                     stop.offer(self.node, || program.give_to_debugger());
                 }
                 program.set_wall_offset_ns(now.wall_ahead_ns);
+                let stops = program.stops();
                 program.run(now.steady_ns());
+                self.run.standing().calls += program.stops() - stops;
+                if let Some(cutoff) = program.cutoff() {
+                    self.run.note_cutoff(self.node, cutoff);
+                }
                 if let Some(what) = program.unsupported() {
                     self.run.gaps.note_unsupported(self.node, what);
                 }
@@ -152,14 +167,23 @@ impl NodeProgram {
                 self.run.calls.iter().for_each(|all| all.add(self.node, name, &calls));
                 [program.take_output(), program.take_errors()]
             }
-            Some(Running::Real(program)) => program.take_output(),
+            Some(Running::Real(program)) => {
+                if are_programs_interrupted() {
+                    self.run.note_cutoff(self.node, &Cutoff::Interrupt);
+                }
+                program.take_output()
+            }
             None => return Vec::new(),
         };
         let has_ended = self.end().is_some();
         self.new_lines = self.log.iter_mut().flat_map(|log| log.add([&output, &errors], has_ended)).collect();
         match &self.log {
             Some(_) if self.is_server => {
-                self.new_lines.iter().for_each(|line| self.run.sights.note_line(line))
+                self.new_lines.iter().for_each(|line| self.run.sights.note_line(line));
+                self.new_lines
+                    .last()
+                    .into_iter()
+                    .for_each(|line| self.run.standing().note_line(self.node, line));
             }
             Some(_) => {}
             None => String::from_utf8_lossy(&errors).lines().for_each(|line| self.run.sights.note_line(line)),
@@ -196,16 +220,35 @@ impl NodeProgram {
 
     /// Returns the way in which the program ended by itself: the name of the failure, and a description.
     pub(crate) fn failure(&self) -> Option<(&'static str, String)> {
+        if self.run.is_cut_off() {
+            return Some(("stuck", "was ended with its run".into()));
+        }
+        let absent = match &self.running {
+            Some(Running::Simulated(program)) => program.absent_call(),
+            _ => None,
+        };
+        let absent =
+            absent.map(|call| format!(", after its call {call} had failed, which Squall does not offer"));
         match self.end()? {
-            end @ (End::Exited(_) | End::Killed(_)) => Some(("exit", end.to_string())),
+            end @ (End::Exited(_) | End::Killed(_)) => {
+                Some(("exit", format!("{end}{}", absent.unwrap_or_default())))
+            }
             End::Stuck(reason) => Some(("stuck", format!("was ended: {reason}"))),
         }
     }
 
     /// Ends the program after a failure. Returns what it wrote last, to follow the description of the failure.
     pub(crate) fn stop(&mut self) -> String {
-        self.running = None;
+        self.finish();
         self.last_words()
+    }
+
+    fn finish(&mut self) {
+        if let Some(Running::Simulated(program)) = &self.running {
+            self.run.note_program(self.node, program);
+        }
+        self.running = None;
+        self.run.note_end();
     }
 
     /// Returns what the program wrote last, to follow a sentence about it.
@@ -216,9 +259,6 @@ impl NodeProgram {
 
 impl Drop for NodeProgram {
     fn drop(&mut self) {
-        let was_interrupted = self.simulated().is_some_and(|program| program.was_interrupted());
-        let calls_digest = self.simulated().map_or(0, |program| program.digest());
-        self.running = None;
-        self.run.note_end(was_interrupted, calls_digest);
+        self.finish();
     }
 }

@@ -1,10 +1,12 @@
 //! What the programs of one run share: the time of the world, if they need it, and what the outcome says about them.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use squall_conductor::take_processor_time;
+use squall_conductor::{Cutoff, Preemption, Program, THREADS_MAX, WaitingLoop, take_processor_time};
 use squall_engine::trial::{CallRecord, DebuggerStop, RunContext, RunResult};
 
 use crate::running::assertions::Assertions;
@@ -13,6 +15,13 @@ use crate::running::gaps::Gaps;
 use crate::running::real_time::RealTime;
 use crate::running::sealed_machines::SealedMachines;
 use crate::running::sights::Sights;
+use crate::running::standing::{Standing, lock};
+
+/// The most loops for which a run begins again.
+const LOOPS_MAX: usize = 8;
+
+/// The directories of a machine that never show files of the host.
+const OWN_DIRECTORIES: [&str; 4] = ["/squall", "/proc", "/sys", "/dev"];
 
 /// The state that all programs of a run share.
 #[derive(Debug)]
@@ -24,14 +33,46 @@ pub(crate) struct ProgramRun {
     pub(crate) calls: Option<CallRecord>,
     pub(crate) debugger: Option<DebuggerStop>,
     pub(crate) sights: Sights,
-    was_interrupted: AtomicBool,
+    /// The loops in which threads have waited in earlier attempts at this run.
+    pub(crate) loops: Vec<WaitingLoop>,
+    standing: Arc<Mutex<Standing>>,
+    /// The reason why the run ends early, although its programs have done nothing wrong.
+    cutoff: OnceLock<Cutoff>,
+    /// The first computation that was interrupted, with its node.
+    preemption: OnceLock<(u64, Preemption)>,
+    files_read: Mutex<BTreeSet<PathBuf>>,
     processor_us: AtomicU64,
     calls_digest: AtomicU64,
     assertions: Mutex<Assertions>,
 }
 
 impl ProgramRun {
-    pub(crate) fn new(is_in_real_time: bool, context: &RunContext) -> Arc<Self> {
+    /// Makes a run by calling `attempt`. If a thread has waited in a loop at a place that differs from run to run, the run begins
+    /// again, and the thread then pauses at a fixed place.
+    pub(crate) fn make<T>(
+        is_in_real_time: bool,
+        context: &RunContext,
+        attempt: impl Fn(&Arc<Self>) -> T,
+    ) -> T {
+        let (mut loops, mut processor_us) = (Vec::new(), 0);
+        loop {
+            let run = Self::new(is_in_real_time, context, loops.clone(), processor_us);
+            let result = attempt(&run);
+            match run.cutoff.get() {
+                Some(Cutoff::Loop(found)) if loops.len() < LOOPS_MAX => loops.push(found.clone()),
+                _ => return result,
+            }
+            processor_us = run.processor_us.load(Ordering::Relaxed);
+            context.calls.iter().for_each(|calls| drop(calls.take()));
+        }
+    }
+
+    fn new(
+        is_in_real_time: bool,
+        context: &RunContext,
+        loops: Vec<WaitingLoop>,
+        processor_us: u64,
+    ) -> Arc<Self> {
         Arc::new(Self {
             real_time: is_in_real_time.then(RealTime::new),
             gaps: Gaps::default(),
@@ -39,8 +80,12 @@ impl ProgramRun {
             calls: context.calls.clone(),
             debugger: context.debugger.clone(),
             sights: Sights::default(),
-            was_interrupted: AtomicBool::new(false),
-            processor_us: AtomicU64::new(0),
+            loops,
+            standing: Standing::begin(),
+            cutoff: OnceLock::new(),
+            preemption: OnceLock::new(),
+            files_read: Mutex::default(),
+            processor_us: processor_us.into(),
             calls_digest: AtomicU64::new(0),
             assertions: Mutex::default(),
         })
@@ -53,10 +98,48 @@ impl ProgramRun {
         }
     }
 
-    /// Notes the end of a program. `was_interrupted` is true if the conductor has interrupted it while it computed.
-    pub(crate) fn note_end(&self, was_interrupted: bool, calls_digest: u64) {
-        self.calls_digest.fetch_add(calls_digest, Ordering::Relaxed);
-        self.was_interrupted.fetch_or(was_interrupted, Ordering::Relaxed);
+    pub(crate) fn standing(&self) -> MutexGuard<'_, Standing> {
+        lock(&self.standing)
+    }
+
+    /// Notes that a program of a node was ended although it has done nothing wrong. The run then ends without a verdict.
+    pub(crate) fn note_cutoff(&self, node: u64, cutoff: &Cutoff) {
+        if self.cutoff.set(cutoff.clone()).is_err() {
+            return;
+        }
+        self.gaps.note(match cutoff {
+            Cutoff::Disk => format!(
+                "the files of n{node} have reached the limit that protects the host; raise `disk_mib` in [limits]"
+            ),
+            Cutoff::Output => format!(
+                "a program of n{node} has reached the limit of its output; let it log less, or raise `output_mib` in [limits]"
+            ),
+            Cutoff::Threads => format!(
+                "a program of n{node} has {THREADS_MAX} threads and processes, which is the limit; let it start fewer"
+            ),
+            Cutoff::Interrupt => format!("a signal has ended the run: {}", self.standing()),
+            Cutoff::Loop(_) => format!(
+                "threads wait in more than {LOOPS_MAX} different loops without a system call, the last on n{node}; use --real-time"
+            ),
+        });
+    }
+
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.cutoff.get().is_some()
+    }
+
+    /// Notes what a program of a node has shown, just before it ends.
+    pub(crate) fn note_program(&self, node: u64, program: &Program) {
+        self.calls_digest.fetch_add(program.digest(), Ordering::Relaxed);
+        if let Some(preemption) = program.preemption() {
+            self.preemption.get_or_init(|| (node, preemption.clone()));
+        }
+        let is_of_host = |path: &&PathBuf| !OWN_DIRECTORIES.iter().any(|own| path.starts_with(own));
+        lock(&self.files_read).extend(program.files_read().iter().filter(is_of_host).cloned());
+    }
+
+    /// Counts the processor time of the programs that have ended.
+    pub(crate) fn note_end(&self) {
         let time = u64::try_from(take_processor_time().as_micros()).unwrap_or(u64::MAX);
         self.processor_us.fetch_add(time, Ordering::Relaxed);
     }
@@ -73,13 +156,17 @@ impl ProgramRun {
 
     /// Adds to the outcome of the run what the programs have shown.
     pub(crate) fn complete(&self, mut outcome: RunResult) -> RunResult {
-        let was_interrupted = self.was_interrupted.load(Ordering::Relaxed);
+        let was_interrupted =
+            self.preemption.get().is_some() || self.cutoff.get() == Some(&Cutoff::Interrupt);
         outcome.is_repeatable = self.real_time.is_none() && !was_interrupted;
+        outcome.files_read = std::mem::take(&mut lock(&self.files_read));
         outcome.calls_digest = self.calls_digest.load(Ordering::Relaxed);
         outcome.processor_time += Duration::from_micros(self.processor_us.load(Ordering::Relaxed));
-        if was_interrupted {
-            let text = "a program computed for seconds while others waited, and was interrupted: the run may not repeat";
-            outcome.findings.add_remarks([text.into()]);
+        if let Some((node, Preemption { thread, stack })) = self.preemption.get() {
+            let place = if stack.is_empty() { String::new() } else { format!(" in {}", stack.join(" < ")) };
+            outcome.findings.add_remarks([format!(
+                "thread {thread} of n{node} computed for seconds{place} while others waited, and was interrupted: the run may not repeat"
+            )]);
         }
         self.assertions.lock().expect("no panic while they are in use").complete(&mut outcome);
 

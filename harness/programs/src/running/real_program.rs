@@ -5,14 +5,21 @@
 
 use std::io::{self, Read, Write};
 use std::process::{Child, ChildStdin, Command as Process, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
 use squall_conductor::{Command, End, LaunchError};
 
-/// The script of the guard. Its argument is the program's group of processes.
-const GUARD: &str = r#"while read -r signal; do kill -s "$signal" -- "-$1"; done; kill -s KILL -- "-$1""#;
+/// The script of the guard.
+const GUARD: &str = include_str!("guard.sh");
+
+/// The variable by which the guard finds the processes of its program that have lost their parents.
+const MARK: &str = "SQUALL_PROGRAM";
+
+/// The number of programs that this process has started.
+static STARTED: AtomicU64 = AtomicU64::new(0);
 /// The most bytes that are read at once.
 const READ_BYTES: usize = 1 << 16;
 
@@ -104,14 +111,19 @@ impl RealProgram {
     /// Starts a program.
     pub(crate) fn launch(command: &Command) -> Result<Self, LaunchError> {
         let mut process = command.to_process();
+        let mark = format!("{}.{}.", std::process::id(), STARTED.fetch_add(1, Ordering::Relaxed));
+        process.env(MARK, &mark);
         process.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let program = process.get_program().to_string_lossy().into_owned();
         let failed = |error| LaunchError::Start { program: program.clone(), error };
         let mut child = spawn_group(&mut process).map_err(failed)?;
         // The number of the group is that of its first process.
         let group = child.id().to_string();
-        let guard =
-            spawn_group(Process::new("/bin/sh").args(["-c", GUARD, "guard", &group]).stdin(Stdio::piped()));
+        let guard = spawn_group(
+            Process::new("/bin/sh")
+                .args(["-c", GUARD, "guard", &group, &format!("{MARK}={mark}")])
+                .stdin(Stdio::piped()),
+        );
         let mut guard = guard.inspect_err(|_| drop(child.kill())).map_err(failed)?;
         let signals = Signals(Arc::new(Mutex::new(guard.stdin.take())));
         let (input, lines) = channel::<Vec<u8>>();

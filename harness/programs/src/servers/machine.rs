@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use squall_conductor::{Command, SealedMachine};
 use squall_engine::driven::Blame;
+use squall_workloads::OpError;
 
 use crate::clients::client_protocol::Words;
 use crate::cluster::cluster_file::ClusterFile;
@@ -22,8 +23,9 @@ use crate::network::shared_network::SharedNetwork;
 use crate::network::{Network, Outgoing, Side};
 use crate::running::assertion_file::AssertionFile;
 use crate::running::node_program::{NodeProgram, NodeTime};
+use crate::running::standing::Stage;
 use crate::running::stream_log::SERVER;
-use crate::servers::readiness::{Lack, Signs};
+use crate::servers::readiness::{Lack, Readiness, Signs};
 use crate::servers::server_run::ServerRun;
 use crate::servers::setup::set_up_on_host;
 use crate::servers::site::Site;
@@ -104,8 +106,41 @@ impl Machine {
 
     /// Begins a turn at this time. In real time, this waits for it.
     pub(crate) fn begin_turn(&mut self, now: NodeTime) {
-        self.now = now;
+        self.set_time(now);
         self.run.programs.begin_turn(self.number.into(), now.steady);
+    }
+
+    pub(crate) fn set_time(&mut self, now: NodeTime) {
+        self.now = now.ahead(self.cluster().date.ahead_ns());
+    }
+
+    pub(crate) fn readiness(&self) -> &Readiness {
+        &self.run.readiness
+    }
+
+    /// Notes that a client has got a result from this node.
+    pub(crate) fn note_result<T>(&self, result: &Result<T, OpError>) {
+        self.signs(|signs| signs.note_result(result));
+        if result.is_ok() {
+            self.run.programs.standing().stage = Stage::Work;
+        }
+    }
+
+    /// Takes what the kernel has sent when the processes of the server were killed.
+    pub(crate) fn note_kill(&mut self) {
+        let now = self.now.steady;
+        self.network().note_kill(now);
+        self.may_have_sent = true;
+    }
+
+    /// Returns true if the server, which has exited, is to start again at once because of its disk.
+    pub(crate) fn take_restart(&self) -> bool {
+        self.run.hardware.take_restart(self.number)
+    }
+
+    /// Returns a number below a bound, which depends only on the plan and on this place in a connection.
+    pub(crate) fn draw_for_stream(&self, place: &[u64], bound: u64) -> u64 {
+        self.run.decide.at("server.parts", place).below(bound)
     }
 
     /// Gives the machine its network, and its disk what the setup or the last crash has left.
@@ -119,6 +154,9 @@ impl Machine {
                 .map_err(|error| error.to_string())
         };
         self.network = Some(network.map_err(|error| format!("has no network: {error}"))?);
+        if run.hardware.take_reboot(number) {
+            run.routes(number).end_time_waits();
+        }
         let site = self.site(Side::Server)?;
         let set_up = match (&site.machine, self.restarts) {
             (Some(machine), _) if run.hardware.is_blank(number) => {
@@ -136,7 +174,9 @@ impl Machine {
         let is_upgraded = self.run.hardware.agenda(self.number, |agenda| agenda.is_upgraded);
         let command =
             self.command(Side::Server, self.cluster().services(self.number, is_upgraded)[index].words())?;
-        self.start_at(Side::Server, name, command)
+        let mut service = self.start_at(Side::Server, name, command)?;
+        service.program.simulated().into_iter().for_each(|program| program.allow_background(true));
+        Ok(service)
     }
 
     /// Starts the command of this key of the cluster's file.
@@ -165,14 +205,15 @@ impl Machine {
             return Ok(Site::on_host(data, folder.join("assertions")));
         }
         let create = |name: &str, files: &_| {
-            let machine = SealedMachine::in_current_network(name, files)?;
+            let machine = SealedMachine::in_current_network(name, files, cluster.limits.disk_bytes())?;
             if ports.has_own_addresses() {
                 let nodes = (1..=cluster.machines()).map(|node| format!("{} n{node}\n", ports.host(node)));
                 let hosts =
                     format!("127.0.0.1 localhost\n127.0.1.1 {CLIENTS}\n{}", nodes.collect::<String>());
-                machine
-                    .name_hosts(&hosts)
-                    .unwrap_or_else(|error| programs.gaps.note(format!("{name} knows no names: {error}")));
+                let card = || (side == Side::Server).then(|| machine.describe_card(ports.host(self.number)));
+                if let Err(error) = machine.name_hosts(&hosts).and_then(|()| card().unwrap_or(Ok(()))) {
+                    programs.gaps.note(format!("{name} does not know its network: {error}"));
+                }
             }
             Ok(machine)
         };
@@ -199,6 +240,7 @@ impl Machine {
             site.machine.as_ref().zip(program.simulated()).filter(|_| side == Side::Server)
         {
             self.run.hardware.install(node, machine, program);
+            program.limit_output(self.run.cluster.limits.output_bytes());
         }
         Ok(MachineProgram { program, side, assertions })
     }
@@ -214,6 +256,9 @@ impl Machine {
             self.network().note_turn(running.side, &mut running.program, now);
         }
         let lines = std::mem::take(&mut running.program.new_lines);
+        if let Some(remedy) = lines.iter().find_map(|line| self.cluster().date.remedy(line)) {
+            self.remark(&remedy);
+        }
         if running.side == Side::Server && !lines.is_empty() {
             if let Some(LeaderSign::Text(text)) = self.cluster().leader_sign(self.number)
                 && lines.iter().any(|line| line.contains(text))

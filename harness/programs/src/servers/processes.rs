@@ -10,6 +10,9 @@ use crate::servers::machine::{Machine, MachineProgram};
 
 /// The time after which a process that has ended starts again, if the cluster's file says so.
 const RESTART: Duration = Duration::from_secs(1);
+/// The time after which a server starts again that has ended because a sync has failed, if the fault says so.
+const QUICK_RESTART: Duration = Duration::from_millis(10);
+
 /// The times of a check of readiness, and of the commands of an operator.
 const CHECK: Pace = Pace { limit: Duration::from_secs(5), pause: Duration::from_millis(200) };
 /// The times of the question whether a server leads.
@@ -124,6 +127,7 @@ impl Processes {
         if let (Process::Running(server), Some(words)) = (&mut self.services[0], &operator.stop)
             && server.program.end().is_none()
         {
+            server.program.simulated().into_iter().for_each(|program| program.allow_background(false));
             if now <= *since + STOP_MAX {
                 match (operator.signal(), server.program.simulated()) {
                     _ if *has_asked => {}
@@ -153,6 +157,11 @@ impl Processes {
             let failure = running.program.failure().filter(|(kind, _)| !may_end || *kind != "exit");
             let Some((kind, text)) = failure else { continue };
             let text = if index == 0 { text } else { format!("has a sidecar that {text}") };
+            if kind == "exit" && machine.take_restart() {
+                machine.remark("ended after a failed fsync, and was started again without a reboot");
+                *process = Process::Due(machine.now.steady + QUICK_RESTART);
+                continue;
+            }
             if kind != "exit" || !machine.cluster().life_cycle.restarts {
                 return Some((kind, text + &running.program.stop()));
             }

@@ -1,6 +1,7 @@
 //! The readiness of the servers in a run. A run says nothing about a cluster of which a part never came up.
 //!
 //! A server is ready when it has listened and passed its check, and has not stayed silent on everything that clients have asked it.
+//! Clients begin when the cluster has taken a write to a key that no history has.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -8,7 +9,7 @@ use std::time::Duration;
 
 use squall_checker::{Verdict, Violation};
 use squall_engine::facts::{Finding, GapCause};
-use squall_engine::trial::{RunPhase, RunResult};
+use squall_engine::trial::{RunPhase, RunResult, RunSettings};
 use squall_workloads::OpError;
 
 use crate::cluster::life_cycle::{LifeCycle, Task};
@@ -22,6 +23,8 @@ const SILENT_REQUESTS_MIN: u64 = 8;
 pub(crate) struct Readiness {
     /// The time for which clients and faults wait until all is ready; `None` if they do not.
     timeout: Option<Duration>,
+    /// The time after which a client gives up on an operation.
+    operation_timeout: Duration,
     state: Mutex<State>,
 }
 
@@ -30,6 +33,8 @@ struct State {
     nodes: BTreeMap<u32, Signs>,
     /// The lack of the step after the start.
     after_start: Option<Lack>,
+    /// The number of writes that were tried; `None` once the cluster has taken one.
+    trial_writes: Option<i64>,
 }
 
 /// The thing that has yet to happen.
@@ -98,12 +103,18 @@ impl Signs {
 
 impl Readiness {
     /// Creates the record of servers, each with its number and where it must listen.
-    pub(crate) fn new(duties: impl Iterator<Item = (u32, String)>, life_cycle: &LifeCycle) -> Self {
+    pub(crate) fn new(
+        duties: impl Iterator<Item = (u32, String)>,
+        life_cycle: &LifeCycle,
+        settings: &RunSettings,
+    ) -> Self {
         let signs = |(node, duty)| (node, Signs { lack: Some(Lack::Listener(duty)), ..Signs::default() });
         let after_start = life_cycle.after_start.as_ref().map(|_| Lack::Success(None));
+        let trial_writes = (!settings.rules.has_old_meaning).then_some(0);
         Self {
             timeout: life_cycle.ready_timeout,
-            state: Mutex::new(State { nodes: duties.map(signs).collect(), after_start }),
+            operation_timeout: Duration::from_millis(settings.timeout_ms),
+            state: Mutex::new(State { nodes: duties.map(signs).collect(), after_start, trial_writes }),
         }
     }
 
@@ -120,6 +131,17 @@ impl Readiness {
     pub(crate) fn is_forming(&self) -> bool {
         let state = self.lock();
         self.timeout.is_some() && (state.after_start.is_some() || !state.are_all_ready())
+    }
+
+    /// Returns the write with which to try the cluster, unless it has taken one. `write` gets a number that is new each time.
+    pub(crate) fn trial_write<T>(&self, write: impl FnOnce(i64) -> Option<T>) -> Option<T> {
+        let mut state = self.lock();
+        let tried = state.trial_writes.as_mut()?;
+        write(*tried + 1).inspect(|_| *tried += 1)
+    }
+
+    pub(crate) fn note_first_write(&self) {
+        self.lock().trial_writes = None;
     }
 
     /// Returns the task that a node has now. The first node takes the step after the start.
@@ -146,11 +168,15 @@ impl Readiness {
         // No fault has happened and no operation has succeeded, so the file is the likely cause of a failure.
         let never_formed =
             self.timeout.filter(|_| outcome.phases.iter().all(|(phase, _)| *phase == RunPhase::Start));
+        // A server that ends once it has been ready and has got a write is at fault, whatever the file says.
+        let is_at_work = |violation: &Violation| violation.kind == "exit" && state.has_refused_writes();
         let is_of_start = |violation: &Violation| {
             violation.check == "start"
-                || never_formed.is_some() && ["exit", "start"].contains(&&*violation.kind)
+                || never_formed.is_some()
+                    && ["exit", "start"].contains(&&*violation.kind)
+                    && !is_at_work(violation)
         };
-        let sentence = never_served(&outcome);
+        let sentence = never_served(&outcome, self.operation_timeout);
         outcome.findings.add_gaps(GapCause::NotReady, sentence);
         if outcome.verdict() == Verdict::Unknown || !outcome.findings.violations().all(is_of_start) {
             return outcome;
@@ -168,6 +194,9 @@ impl Readiness {
                 }
             }
         }
+        if sentences.is_empty() && state.has_refused_writes() {
+            sentences.push(format!("the cluster never became ready: {}", state.silence()));
+        }
         outcome.findings.add_gaps(GapCause::NotReady, sentences);
         outcome
     }
@@ -175,7 +204,7 @@ impl Readiness {
 
 /// Describes a function that has never succeeded in a run without faults, if the run has failed only by waiting for it. The likely
 /// cause is then the client or the configuration.
-fn never_served(outcome: &RunResult) -> Option<String> {
+fn never_served(outcome: &RunResult, timeout: Duration) -> Option<String> {
     let is_waiting = |violation: &Violation| violation.check == "recovery";
     if !outcome.faults.is_empty()
         || outcome.first_violation().is_none()
@@ -186,12 +215,28 @@ fn never_served(outcome: &RunResult) -> Option<String> {
     let last = outcome.lines.iter().rfind(|line| line.error.is_some())?;
     let (function, error) = (&last.f, last.error.as_ref()?);
     let has_succeeded = outcome.lines.iter().any(|line| line.kind == "ok" && line.f == *function);
-    (!has_succeeded).then(|| format!("no {function} has ever succeeded, without any fault; check the client, whose last error was: {error}"))
+    let remedy =
+        format!("check the client, or raise `operation_timeout_s` if it takes more than {timeout:?}");
+    (!has_succeeded).then(|| {
+        format!("no {function} has ever succeeded, without any fault; {remedy}. The last error was: {error}")
+    })
 }
 
 impl State {
     fn are_all_ready(&self) -> bool {
         self.nodes.values().all(|signs| signs.lack.is_none())
+    }
+
+    fn has_refused_writes(&self) -> bool {
+        self.trial_writes.is_some_and(|tried| tried > 0)
+    }
+
+    /// Says why clients have not begun although all servers are ready.
+    fn silence(&self) -> String {
+        let missing =
+            if self.has_refused_writes() { "it has taken no write" } else { "no request was answered" };
+        let last_error = self.nodes.values().find_map(|signs| signs.last_error.as_deref()).unwrap_or("none");
+        format!("{missing}; the last error of a client: {last_error}")
     }
 
     /// Returns the reasons why a cluster has not begun to serve within a time.
@@ -209,11 +254,10 @@ impl State {
         if !self.are_all_ready() {
             return self.nodes.iter().filter_map(lacking).collect();
         }
-        let last_error = self.nodes.values().find_map(|signs| signs.last_error.as_deref()).unwrap_or("none");
-        let unanswered = || format!("no request was answered; the last error of a client: {last_error}");
+
         vec![format!(
             "the cluster {late}: {}",
-            self.after_start.as_ref().map_or_else(unanswered, |lack| lack.words(Task::AfterStart))
+            self.after_start.as_ref().map_or_else(|| self.silence(), |lack| lack.words(Task::AfterStart))
         )]
     }
 }

@@ -8,7 +8,8 @@ use squall_engine::driven::{Blame, Boot, DrivenNode, Io, RequestId};
 use squall_engine::facts::Content;
 use squall_workloads::OpError;
 
-use crate::network::peers::{ALIVE, Peers, Piece};
+use crate::network::peers::{ALIVE, Peers};
+use crate::network::pieces::Piece;
 use crate::running::node_program::NodeTime;
 use crate::servers::machine::Machine;
 use crate::servers::packed::{AnyClients, Packed, PackedSpec};
@@ -68,7 +69,7 @@ impl ServerNode {
             let has_received = Self::dispatch(peers, machine, io);
             machine.check_listening();
             for (id, result) in results {
-                machine.signs(|signs| signs.note_result(&result));
+                machine.note_result(&result);
                 io.reply(id, result);
             }
             if !(machine.take_has_delivered() || has_woken || has_more || has_client_acted || has_received) {
@@ -104,21 +105,25 @@ impl ServerNode {
         has_received
     }
 
+    fn keep_last_words(&self) {
+        if let Some(last_words) = self.processes.as_ref().and_then(Processes::last_words) {
+            self.machine.signs(|signs| signs.last_words = last_words);
+        }
+    }
+
     /// Starts the server if that has not happened yet. Returns false if the node has failed.
     fn begin(&mut self, io: &mut Io<Self>) -> bool {
         if self.processes.is_none() {
             self.advance(io);
         }
-        self.machine.now = NodeTime::of(io);
+        self.machine.set_time(NodeTime::of(io));
         !self.has_failed
     }
 }
 
 impl Drop for ServerNode {
     fn drop(&mut self) {
-        if let Some(last_words) = self.processes.as_ref().and_then(Processes::last_words) {
-            self.machine.signs(|signs| signs.last_words = last_words);
-        }
+        self.keep_last_words();
     }
 }
 
@@ -157,6 +162,20 @@ impl DrivenNode for ServerNode {
                 io.reply(id, Err(error));
             }
         }
+    }
+
+    fn kill(&mut self) -> Vec<(u64, Piece)> {
+        self.keep_last_words();
+        if self.processes.take().is_none() {
+            return Vec::new();
+        }
+        self.machine.note_kill();
+        self.peers.close_all(&mut self.machine);
+        self.peers.outbox.drain(..).filter(|(to, _)| *to != u64::from(self.machine.number)).collect()
+    }
+
+    fn refusals(piece: &Piece) -> Vec<Piece> {
+        piece.refusals()
     }
 
     fn is_leader(&self) -> bool {

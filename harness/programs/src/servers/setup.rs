@@ -11,17 +11,23 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use squall_conductor::{Command, DATA_DIRECTORY, HostFiles, Routes, SealedMachine, isolate_network};
+use squall_engine::sim::CLOCK_START;
 use squall_engine::trial::RunContext;
 
 use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::ports::Ports;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::program_run::ProgramRun;
+use crate::running::standing::Stage;
 
 /// The time that the command may take.
 const SETUP_MAX: Duration = Duration::from_secs(600);
 /// The time by which the clock of the command is behind that of a run, in nanoseconds.
 const EARLIER_NS: i64 = 3_600_000_000_000;
+/// The steady time at which a run starts, in nanoseconds. That of the command starts at 0.
+#[expect(clippy::cast_possible_wrap, reason = "twelve days")]
+const CLOCK_START_NS: i64 = CLOCK_START.as_secs() as i64 * 1_000_000_000;
+
 /// The least time between two turns of the command.
 const STEP: Duration = Duration::from_micros(100);
 
@@ -53,9 +59,11 @@ impl Setup {
                 );
                 let content = match done.iter().find(|(other, _)| *other == input) {
                     Some((_, content)) => Arc::clone(content),
-                    None => run_sealed(cluster, node, &ports)
-                        .map_err(|error| format!("the setup of n{node} {error}"))?
-                        .into(),
+                    None => ProgramRun::make(false, &RunContext::default(), |programs| {
+                        run_sealed(programs, cluster, node, &ports)
+                    })
+                    .map_err(|error| format!("the setup of n{node} {error}"))?
+                    .into(),
                 };
                 done.push((input, content));
             }
@@ -98,9 +106,12 @@ pub(crate) fn set_up_on_host(
     write_files(cluster, node, ports, data)
         .map_err(|error| format!("the files of n{node} are not written: {error}"))?;
     let command = cluster.setup(node, data, ports);
-    command
-        .map_or(Ok(()), |command| run(None, &command))
-        .map_err(|error| format!("the setup of n{node} {error}"))
+    let run_here = |command| {
+        ProgramRun::make(true, &RunContext::default(), |programs| {
+            run(programs, None, cluster, node, &command)
+        })
+    };
+    command.map_or(Ok(()), run_here).map_err(|error| format!("the setup of n{node} {error}"))
 }
 
 fn write_files(cluster: &ClusterFile, node: u32, ports: &Ports, data: &Path) -> io::Result<()> {
@@ -112,14 +123,23 @@ fn write_files(cluster: &ClusterFile, node: u32, ports: &Ports, data: &Path) -> 
 }
 
 /// Runs the command of a node on a machine of its own, and returns the files that it leaves.
-fn run_sealed(cluster: &ClusterFile, node: u32, ports: &Ports) -> Result<Content, String> {
+fn run_sealed(
+    programs: &Arc<ProgramRun>,
+    cluster: &ClusterFile,
+    node: u32,
+    ports: &Ports,
+) -> Result<Content, String> {
     let files = HostFiles::new(&cluster.all_commands(ports));
-    let machine = isolate_network().and_then(|()| SealedMachine::in_current_network("setup", &files));
+    let machine = isolate_network()
+        .and_then(|()| SealedMachine::in_current_network("setup", &files, cluster.limits.disk_bytes()));
     let machine = machine.map_err(|error| format!("has no machine: {error}"))?;
     let disk = machine.path(Path::new(DATA_DIRECTORY));
     write_files(cluster, node, ports, &disk).map_err(|error| format!("has no files: {error}"))?;
     run(
+        programs,
         Some(&machine),
+        cluster,
+        node,
         &cluster.setup(node, Path::new(DATA_DIRECTORY), ports).expect("a server has the command"),
     )?;
     let mut content = Content::default();
@@ -130,22 +150,33 @@ fn run_sealed(cluster: &ClusterFile, node: u32, ports: &Ports) -> Result<Content
 }
 
 /// Runs a command to its end: in simulated time on a machine, or else in real time.
-fn run(machine: Option<&SealedMachine>, command: &Command) -> Result<(), String> {
-    let (programs, mut now) =
-        (ProgramRun::new(machine.is_none(), &RunContext::default()), NodeTime::behind(EARLIER_NS));
-    let mut program = NodeProgram::new(&programs).logged("setup".into(), true);
-    program.start_on(machine, command, 0, 0, now).map_err(|error| format!("did not start: {error}"))?;
-    program.simulated().into_iter().for_each(|program| program.join_network(&Routes::default(), 0, 0));
+fn run(
+    programs: &Arc<ProgramRun>,
+    machine: Option<&SealedMachine>,
+    cluster: &ClusterFile,
+    node: u32,
+    command: &Command,
+) -> Result<(), String> {
+    programs.standing().stage = Stage::Setup;
+    let (node, mut now) = (node.into(), NodeTime::default());
+    now = now.ahead(cluster.date.ahead_ns() + CLOCK_START_NS - EARLIER_NS);
+    let mut program = NodeProgram::new(programs).logged("setup".into(), true);
+    program.start_on(machine, command, 0, node, now).map_err(|error| format!("did not start: {error}"))?;
+    if let Some(program) = program.simulated() {
+        program.join_network(&Routes::default(), 0, 0);
+        program.limit_output(cluster.limits.output_bytes());
+    }
     loop {
         program.run(now);
         let next = program.continues_at(now).map(|next| next.max(now.steady + STEP));
         let failure = match (program.end(), next) {
             (Some(squall_conductor::End::Exited(0)), _) => return Ok(()),
+            _ if programs.is_cut_off() => format!("was ended: {}", programs.gaps.first().unwrap_or_default()),
             (Some(end), _) => end.to_string(),
             (None, None) => "waits for something that never comes".into(),
             (None, Some(next)) if next > SETUP_MAX => format!("did not end within {SETUP_MAX:?}"),
             (None, Some(next)) => {
-                programs.begin_turn(0, next);
+                programs.begin_turn(node, next);
                 now.steady = next;
                 continue;
             }

@@ -194,7 +194,13 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self.print_log(&plan);
         let run = FinishedRun::new(system, stored, self.run_plan(&plan, false), 0);
         let (summary, outcome) = (run.summary(None), &run.outcome);
-        let comparison = match replay::compare_for(system, record.as_ref(), outcome) {
+        let run_again = || self.run_once(&plan, &self.options.into());
+        let comparison = match replay::compare_with_stored(
+            system,
+            record.as_ref().zip(path.parent()),
+            outcome,
+            &run_again,
+        ) {
             Comparison::NotDeterministic(difference) => panic!("{summary}\n{difference}"),
             Comparison::OtherBuild(difference) => difference,
             Comparison::Same => format!("same run as stored: digest {}", outcome.digest),

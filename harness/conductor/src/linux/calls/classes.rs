@@ -46,6 +46,7 @@ pub(super) enum Handler {
     Submit,
     Sync,
     Resources,
+    Absent,
 }
 
 /// Returns the name and the class of the system call with this number.
@@ -98,7 +99,10 @@ mod tests {
             Handler::Resources => {
                 "Show one CPU, 8 GiB of memory, 64 GiB of disk and no load, as `/proc` does."
             }
-            Handler::Map => "Stops only for shared mappings. A sync or a power loss compares their pages.",
+            Handler::Map => {
+                "A sync or a power loss compares the pages of shared mappings. RDRAND and RDSEED in mapped code follow from the seed."
+            }
+            Handler::Absent => "Fails with `ENOSYS`. If the program then ends, the message names the call.",
             Handler::Submit => "Completes its requests at once, on the simulated disk.",
             Handler::Sync => {
                 "Make files durable after a simulated time. `sync_file_range` makes nothing durable."

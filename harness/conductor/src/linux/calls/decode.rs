@@ -24,7 +24,7 @@ pub(super) fn request(number: c_long, arguments: Arguments) -> Request {
         Some((_, Class::Unsupported)) => return Request::Unsupported,
         _ => return Request::Passing,
     };
-    let [a, b, c, _, e, _] = arguments;
+    let [a, b, c, ..] = arguments;
     match handler {
         Handler::Clock => Request::ReadClock(clock_reading(number, arguments)),
         Handler::Sleep => Request::Sleep(sleep(number, arguments)),
@@ -51,10 +51,8 @@ pub(super) fn request(number: c_long, arguments: Arguments) -> Request {
         Handler::Name => Request::File(FileRequest::ChangeName(name_change(number, arguments))),
         Handler::Length => Request::File(FileRequest::Resize(resize(number, arguments))),
         Handler::FileTimes => Request::File(file_times(number, arguments)),
-        Handler::Map => Request::File(FileRequest::Map {
-            descriptor: e as c_int,
-            is_writable: c as c_int & libc::PROT_WRITE != 0,
-        }),
+        Handler::Map => map(number, arguments),
+        Handler::Absent => Request::Absent,
         Handler::Submit => Request::File(FileRequest::Submit { requests: Address(c), count: b }),
         Handler::Sync => Request::File(FileRequest::Sync(sync(number, arguments))),
         Handler::Resources => Request::Resources(resource(number, arguments)),
@@ -315,7 +313,24 @@ fn resize(number: c_long, [a, b, c, d, ..]: Arguments) -> Resize {
         libc::SYS_truncate => Resize::Path(path(a)),
         libc::SYS_ftruncate => Resize::Descriptor(a as c_int),
         libc::SYS_fallocate => {
-            Resize::Allocate { descriptor: a as c_int, mode: b as c_int, end: c.saturating_add(d) }
+            Resize::Allocate { descriptor: a as c_int, mode: b as c_int, start: c, end: c.saturating_add(d) }
+        }
+        _ => not_decoded(number),
+    }
+}
+
+fn map(number: c_long, [a, b, c, d, e, f]: Arguments) -> Request {
+    let descriptor = e as c_int;
+    match number {
+        libc::SYS_mmap if d as c_int & libc::MAP_ANONYMOUS != 0 => Request::Passing,
+        libc::SYS_mmap if d as c_int & libc::MAP_SHARED == 0 => {
+            Request::MapCode(MapCode { descriptor, offset: f, length: b })
+        }
+        libc::SYS_mmap => {
+            Request::File(FileRequest::Map { descriptor, is_writable: c as c_int & libc::PROT_WRITE != 0 })
+        }
+        libc::SYS_mprotect | libc::SYS_pkey_mprotect => {
+            Request::File(FileRequest::MakeWritable(buffer(a, b)))
         }
         _ => not_decoded(number),
     }

@@ -20,6 +20,8 @@ const CONDITIONS: &[(c_long, u32, c_int)] = &[
     (libc::SYS_epoll_wait, 3, !0),
     (libc::SYS_epoll_pwait, 3, !0),
     (libc::SYS_mmap, 3, libc::MAP_SHARED),
+    (libc::SYS_mprotect, 2, libc::PROT_WRITE),
+    (libc::SYS_pkey_mprotect, 2, libc::PROT_WRITE),
     (libc::SYS_open, 1, CHANGING),
     (libc::SYS_openat, 2, CHANGING),
 ];
@@ -56,6 +58,14 @@ pub(crate) fn filter() -> Vec<sock_filter> {
         statement(RETURN, libc::SECCOMP_RET_TRACE | FOREIGN),
         statement(LOAD, NUMBER),
     ];
+    // Code is mapped with a stop, whatever its other arguments are.
+    filter.extend([
+        jump(JUMP_IF_EQUAL, libc::SYS_mmap as u32, 0, 4),
+        statement(LOAD, ARGUMENTS + 16),
+        jump(JUMP_IF_ANY_BIT, libc::PROT_EXEC as u32, 0, 1),
+        statement(RETURN, libc::SECCOMP_RET_TRACE),
+        statement(LOAD, NUMBER),
+    ]);
     let mut by_argument = |call: c_long, argument: u32, test: u16, value: c_int, action: u32| {
         filter.extend([
             jump(JUMP_IF_EQUAL, call as u32, 0, 4),

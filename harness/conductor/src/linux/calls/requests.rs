@@ -39,7 +39,18 @@ pub(crate) enum Request {
     Socket(SocketRequest),
     CloseRange(CloseRange),
     File(FileRequest),
+    MapCode(MapCode),
     Resources(Resource),
+    /// The call fails as on a kernel without it, and some programs cannot do without.
+    Absent,
+}
+
+/// A call that maps bytes of a file, which the program may then execute.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MapCode {
+    pub(crate) descriptor: c_int,
+    pub(crate) offset: u64,
+    pub(crate) length: u64,
 }
 
 /// A reading of a clock, with the place for the time.
@@ -342,6 +353,8 @@ pub(crate) enum FileRequest {
         descriptor: c_int,
         is_writable: bool,
     },
+    /// The call lets the program write to this memory.
+    MakeWritable(Buffer),
     /// `io_submit`, with an array of pointers to `iocb`.
     Submit {
         requests: Address,
@@ -387,10 +400,11 @@ pub(crate) enum NameChange {
 pub(crate) enum Resize {
     Path(PathArgument),
     Descriptor(c_int),
-    /// `fallocate`, for a range that ends before the byte `end`.
+    /// `fallocate`, for the bytes from `start` to before `end`.
     Allocate {
         descriptor: c_int,
         mode: c_int,
+        start: u64,
         end: u64,
     },
 }

@@ -24,11 +24,13 @@ pub(crate) struct Streams {
 struct Stream {
     pipe: File,
     bytes: Vec<u8>,
+    /// The number of all bytes that the program has written.
+    total: u64,
 }
 
 impl Streams {
     pub(crate) fn new(input: File, output: File, errors: File) -> Self {
-        let stream = |pipe| Stream { pipe, bytes: Vec::new() };
+        let stream = |pipe| Stream { pipe, bytes: Vec::new(), total: 0 };
         Self { input, pending_input: VecDeque::new(), output: stream(output), errors: stream(errors) }
     }
 
@@ -61,6 +63,11 @@ impl Streams {
         self.errors.collect();
     }
 
+    /// Returns the number of bytes that the program has written to both streams.
+    pub(crate) fn written_bytes(&self) -> u64 {
+        self.output.total + self.errors.total
+    }
+
     pub(crate) fn take_output(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.output.bytes)
     }
@@ -76,6 +83,7 @@ impl Stream {
         // An error says that the pipe is empty for now, and so does a piece that is not full.
         while let Ok(count) = self.pipe.read(&mut buffer) {
             self.bytes.extend_from_slice(&buffer[..count]);
+            self.total += count as u64;
             if count < PIECE_BYTES {
                 return;
             }

@@ -11,12 +11,14 @@ use std::path::{Path, PathBuf};
 use squall_durability::{PAGE_BYTES, Store};
 
 use super::image::{Image, Name};
+use super::places::{self, Places};
 
 /// The files of a disk.
 #[derive(Debug, Default)]
 pub(super) struct DiskFiles {
     /// The path by which the conductor reaches the root directory.
     pub(super) path: PathBuf,
+    pub(super) places: Places,
     pub(super) image: Image,
     pub(super) unnoted: BTreeMap<u64, Unnoted>,
     /// The files that have lost a durable name.
@@ -37,8 +39,8 @@ pub(super) struct Unnoted {
 }
 
 impl DiskFiles {
-    pub(super) fn new(path: PathBuf) -> Self {
-        Self { path, ..Self::default() }
+    pub(super) fn new(path: PathBuf, places: Places, image: Image) -> Self {
+        Self { path, places, image, ..Self::default() }
     }
 
     /// Forgets the paths, which programs may have changed. With the file that is needed next, they are seldom looked up again.
@@ -59,11 +61,19 @@ impl DiskFiles {
         Ok(files)
     }
 
-    /// Returns the name of a file below the root directory, for messages.
-    pub(super) fn name_of(&self, file: u64) -> PathBuf {
+    /// Returns the path at which programs see a file that the conductor reaches by this one.
+    pub(super) fn shown(&self, path: &Path) -> PathBuf {
+        self.places.shown(path.strip_prefix(&self.path).expect("a file of the disk"))
+    }
+
+    /// Returns the name of a file, for messages.
+    pub(super) fn name_of(&self, file: u64) -> String {
         let path = self.all().ok().and_then(|mut all| all.remove(&file));
-        let name = path.as_ref().and_then(|path| path.strip_prefix(&self.path).ok());
-        name.unwrap_or(Path::new("the data directory")).to_owned()
+        match path.map(|path| places::name_of(&self.shown(&path))) {
+            None => "a file without a name".into(),
+            Some(name) if name.is_empty() => "the data directory".into(),
+            Some(name) => name,
+        }
     }
 
     /// Opens a file. `None` if it has no name, or is no regular file.

@@ -13,18 +13,22 @@ use squall_durability::{PAGE_BYTES, WHOLE};
 
 use crate::WaitReason;
 use crate::linux::calls::requests::{FileRequest, Request, SyncRequest};
-use crate::linux::machine::layout::DATA_DIRECTORY;
+
 use crate::linux::machine::sealed::SealedMachine;
 use crate::linux::random::Random;
 use crate::linux::threads::thread::{Handled, Handling, Thread};
 use crate::linux::time::clock::Clock;
-use crate::linux::tracing::mappings::shared_place;
+use crate::linux::tracing::mappings::Mappings;
 use crate::linux::tracing::memory::Buffer;
 
-use super::disk::{Disk, PendingSync};
+use super::disk::{Disk, Located, PendingSync};
 use super::paths::path_of;
+use super::places;
 use super::synced_files::SyncedFiles;
 use super::times::FileTimes;
+
+/// A disk, and one of its files.
+pub(super) type OnDisk<'a> = (MutexGuard<'a, Disk>, Located);
 
 /// The follower of a program's changes to files.
 #[derive(Debug)]
@@ -72,9 +76,16 @@ impl DiskFollower {
         self.followed.as_ref().map(|followed| followed.machine.disk())
     }
 
-    /// Returns the disk, if it follows this program and has this file.
-    pub(super) fn disk_of(&self, file: &Metadata) -> Option<MutexGuard<'_, Disk>> {
-        self.disk().filter(|disk| disk.device == file.dev())
+    /// Returns the disk and its file behind one of the program, if the disk follows this program and has the file.
+    pub(super) fn locate(&self, file: &File, metadata: &Metadata) -> Handling<Option<OnDisk<'_>>> {
+        let Some(mut disk) = self.disk() else { return Ok(None) };
+        let located = disk.locate(file, metadata).map_err(lose_track)?;
+        Ok(located.map(|located| (disk, located)))
+    }
+
+    /// Returns true if the files of the machine have reached their limit.
+    pub(crate) fn is_at_limit(&self) -> bool {
+        self.disk().is_some_and(|disk| !disk.has_room_for(0))
     }
 
     pub(super) fn times(&self) -> MutexGuard<'_, FileTimes> {
@@ -86,15 +97,14 @@ impl DiskFollower {
         self.times().note_change(file, clock.show_ns(libc::CLOCK_REALTIME));
     }
 
-    /// Fails the call of a thread, which needs room for a file, if that is on the disk and the disk is full.
-    pub(super) fn require_room(
-        &self,
-        thread: &Thread,
-        file: impl FnOnce() -> Option<Metadata>,
-    ) -> Handling<()> {
-        let is_full = self.disk().is_some_and(|disk| disk.conditions.is_full);
-        if is_full && let Some(mut disk) = file().and_then(|file| self.disk_of(&file)) {
-            disk.note_refusal(thread.call.name());
+    /// Fails the call of a thread, which needs room in a file or a directory, if that is on the disk and the disk is full.
+    pub(super) fn require_room(&self, thread: &Thread, file: impl FnOnce() -> Option<File>) -> Handling<()> {
+        let is_full = self.disk().is_some_and(|disk| disk.conditions.fullness.is_some());
+        if is_full
+            && let Some(file) = file()
+            && let Some((mut disk, _)) = self.locate(&file, &file.metadata().map_err(lose_track)?)?
+        {
+            disk.note_refusal(thread.call.name(), false);
             return Err(thread.fail(libc::ENOSPC));
         }
         Ok(())
@@ -131,30 +141,51 @@ impl DiskFollower {
         is_data_only: bool,
     ) -> Handling<Option<PendingSync>> {
         let metadata = file.metadata().map_err(lose_track)?;
-        let Some(mut disk) = self.disk() else { return Ok(None) };
-        if metadata.dev() == disk.device {
-            let opened = File::open(path_of(file)).map_err(lose_track)?;
-            return disk
-                .begin_sync(metadata.ino(), Some(opened), bytes, is_data_only)
-                .map(Some)
-                .map_err(lose_track);
-        }
-        if metadata.is_file() && disk.synced_elsewhere.is_none() {
-            disk.synced_elsewhere = fs::read_link(path_of(file)).ok();
-        }
-        Ok(None)
+        let Some((mut disk, file)) = self.locate(file, &metadata)? else { return Ok(None) };
+        let opened = File::open(&file.path).map_err(lose_track)?;
+        disk.begin_sync(file.metadata.ino(), Some(opened), bytes, is_data_only).map(Some).map_err(lose_track)
     }
 
     fn begin_sync_of_memory(&self, thread: &Thread, range: Buffer) -> Handling<Option<PendingSync>> {
-        let Some(place) = shared_place(thread.id, range.address) else { return Ok(None) };
-        let Some(mut disk) = self.disk().filter(|disk| disk.device == place.device) else { return Ok(None) };
-        disk.unnoted(place.inode).is_mapped = true;
-        let end = place
-            .offset
-            .saturating_add(range.length)
-            .checked_next_multiple_of(PAGE_BYTES)
-            .unwrap_or(WHOLE.end);
-        disk.begin_sync(place.inode, None, &(place.offset..end), true).map(Some).map_err(lose_track)
+        let mut files = self.mapped_files(thread, range)?;
+        // Changes of protection cut a mapping into pieces.
+        files.dedup_by(|(file, bytes), (last, joined)| {
+            let continues = file == last && bytes.start == joined.end;
+            joined.end = if continues { bytes.end } else { joined.end };
+            continues
+        });
+        let (mut disk, mut last) = (self.syncing().machine.disk(), None);
+        for (file, bytes) in files {
+            // A thread waits for one sync, so the others end at once.
+            if let Some(earlier) = last {
+                disk.finish_sync(PendingSync::infallible(earlier));
+            }
+            disk.unnoted(file).is_mapped = true;
+            last = Some(disk.begin_sync(file, None, &bytes, true).map_err(lose_track)?);
+        }
+        Ok(last)
+    }
+
+    /// Returns the files of the disk that a thread shares in this memory, each with the bytes that it has mapped there.
+    pub(super) fn mapped_files(&self, thread: &Thread, range: Buffer) -> Handling<Vec<(u64, Range<u64>)>> {
+        let Some(device) = self.disk().map(|disk| disk.device) else { return Ok(Vec::new()) };
+        let end = range.address.0.saturating_add(range.length).checked_next_multiple_of(PAGE_BYTES);
+        let addresses = range.address.0..end.unwrap_or(WHOLE.end);
+        let mut files = Vec::new();
+        for mapping in Mappings::read(thread.id).iter().filter(|mapping| mapping.is_shared) {
+            let bytes = mapping.bytes_behind(&addresses);
+            if bytes.is_empty() {
+                continue;
+            }
+            if mapping.start.device == device {
+                files.push((mapping.start.inode, bytes));
+            } else if let Some(file) = mapping.open(thread.id)
+                && let Some((_, file)) = self.locate(&file, &file.metadata().map_err(lose_track)?)?
+            {
+                files.push((file.metadata.ino(), bytes));
+            }
+        }
+        Ok(files)
     }
 
     /// Notes that a thread begins to wait for a sync, and returns the length of that wait.
@@ -194,16 +225,12 @@ pub(crate) fn describe_sync(thread: &Thread) -> WaitReason {
         Request::File(FileRequest::Sync(SyncRequest::File { descriptor, .. })) => Some(descriptor),
         Request::File(FileRequest::Sync(_)) => None,
         Request::Write(transfer) => Some(transfer.descriptor),
-        Request::Splice(splice) if thread.call.number() == libc::SYS_sendfile => splice.to,
-        // The other copies are reported with their source. The words of a wait are a part of the digests of stored runs.
-        Request::Splice(splice) => Some(splice.from),
+        Request::Splice(splice) => splice.to,
         request => unreachable!("{request:?} begins no sync"),
     };
     let file = descriptor.and_then(|descriptor| thread.copy_descriptor(descriptor));
     let path = file.and_then(|file| fs::read_link(path_of(&file)).ok());
-    match path.as_ref().and_then(|path| path.strip_prefix(DATA_DIRECTORY).ok()) {
-        Some(name) if name.as_os_str().is_empty() => WaitReason::Sync { file: None, is_data_directory: true },
-        Some(name) => WaitReason::Sync { file: Some(name.display().to_string()), is_data_directory: false },
-        None => WaitReason::Sync { file: None, is_data_directory: false },
-    }
+    let name = path.map(|path| places::name_of(&path));
+    let is_data_directory = name.as_ref().is_some_and(String::is_empty);
+    WaitReason::Sync { file: name.filter(|_| !is_data_directory), is_data_directory }
 }

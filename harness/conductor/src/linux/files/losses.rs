@@ -17,17 +17,23 @@ const FILES_MAX: usize = 20;
 const TEXT_BYTES_MAX: usize = 1 << 16;
 const ZEROS: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
 
-/// Compares the files below a directory with what is durable of them. Returns a loss for each file that differs.
-pub(super) fn find(image: &mut Image, root: u64, directory: &Path) -> io::Result<Vec<Loss>> {
+/// Compares the files below a directory with what is durable of them. Returns a loss for each file that differs. `root` is the
+/// durable inode of the directory, or `None` if every boot empties it. `name_of` returns the name of a file for messages.
+pub(super) fn find(
+    image: &Image,
+    root: Option<u64>,
+    directory: &Path,
+    name_of: &dyn Fn(&Path) -> String,
+) -> io::Result<Vec<Loss>> {
     let mut losses = Vec::new();
     // Each directory that is left to compare, with its inode if it is durable.
-    let mut directories = vec![(Some(root), directory.to_owned())];
+    let mut directories = vec![(root, directory.to_owned())];
     while let Some((parent, path)) = directories.pop() {
         for entry in fs::read_dir(path)? {
             let entry = entry?;
             let path = entry.path();
             let file = entry.metadata()?;
-            let name = path.strip_prefix(directory).unwrap_or(&path).display().to_string();
+            let name = name_of(&path);
             let durable = parent.and_then(|parent| image.entry(parent, &entry.file_name()));
             let kept = durable.filter(|durable| *durable == file.ino());
             if file.is_dir() {
@@ -38,8 +44,9 @@ pub(super) fn find(image: &mut Image, root: u64, directory: &Path) -> io::Result
                 continue;
             }
             let Some(Ok(opened)) = file.is_file().then(|| File::open(path)) else { continue };
-            let (range, text) = lost_bytes(&opened, kept.map(|kept| &*image.inode(kept)))?;
+            let (range, text) = lost_bytes(&opened, kept.and_then(|kept| image.find(kept)))?;
             losses.push(match (durable, kept, range) {
+                (None, ..) if root.is_none() => Loss::InMemory { name, text },
                 (None, ..) => Loss::File { name, bytes: file.len(), text },
                 (Some(_), None, _) => Loss::Replacement { name, text },
                 (.., Some((first, last))) => Loss::Bytes { name, first, last, text },
@@ -47,14 +54,21 @@ pub(super) fn find(image: &mut Image, root: u64, directory: &Path) -> io::Result
             });
         }
     }
-    // Files with text come first, because the others may be left out.
-    losses.sort_by_cached_key(|loss| (loss.text().is_empty(), loss.name().map(str::to_owned)));
+    Ok(losses)
+}
+
+/// Returns the losses that are most likely to matter: those with text first, and of those the ones in the data directory.
+pub(super) fn most_telling(mut losses: Vec<Loss>) -> Vec<Loss> {
+    let is_elsewhere = |loss: &Loss| loss.name().is_some_and(|name| Path::new(name).is_absolute());
+    losses.sort_by_cached_key(|loss| {
+        (loss.text().is_empty(), is_elsewhere(loss), loss.name().map(str::to_owned))
+    });
     if losses.len() > FILES_MAX {
         let count = (losses.len() - FILES_MAX) as u64;
         losses.truncate(FILES_MAX);
         losses.push(Loss::MoreFiles { count });
     }
-    Ok(losses)
+    losses
 }
 
 /// Returns the first and the last byte of a file that are not durable, and the words among these bytes.

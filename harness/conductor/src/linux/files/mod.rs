@@ -7,9 +7,12 @@
 //! At a power loss, those rules decide which of the other changes reach the image. The files are then written anew from it, and
 //! their differences are reported as [`losses`].
 //!
+//! The disk has every file that a program can write, apart from those in `/run` and `/dev/shm`: see [`places`].
+//!
 //! The conductor finds the files that a call names by their [`paths`], and corrects their [`times`]. A program without a sealed
 //! machine has no disk; [`synced_files`] is a simpler model for it, which Squall itself does not use.
 
+mod attributes;
 pub(crate) mod disk;
 mod disk_files;
 pub(crate) mod follower;
@@ -17,13 +20,14 @@ mod image;
 mod losses;
 mod names;
 pub(crate) mod paths;
+pub(crate) mod places;
 pub(crate) mod synced_files;
 pub(crate) mod times;
 pub(crate) mod writes;
 
 use super::calls::requests::FileRequest;
 use super::threads::runner::Runner;
-use super::threads::thread::{Handled, Handling, Thread};
+use super::threads::thread::{Handling, Thread};
 
 use follower::DiskFollower;
 
@@ -41,8 +45,10 @@ pub(crate) fn handle(
         FileRequest::Describe { place } => times::describe(thread, place, follower, runner),
         FileRequest::DescribeExtended { place } => times::describe_extended(thread, place, follower, runner),
         FileRequest::SetTimes(set) => times::set(thread, set, follower, runner),
-        FileRequest::Map { is_writable: false, .. } => Ok(Handled::Continues),
-        FileRequest::Map { descriptor, .. } => Ok(writes::map(thread, descriptor, follower)),
+        FileRequest::Map { descriptor, is_writable } => {
+            writes::map(thread, descriptor, is_writable, follower)
+        }
+        FileRequest::MakeWritable(range) => writes::make_writable(thread, range, follower),
         FileRequest::Submit { requests, count } => writes::submit(thread, requests, count, follower, runner),
         FileRequest::Sync(sync) => follower.sync(thread, sync),
     }

@@ -2,6 +2,8 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::ops::Range;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
@@ -12,6 +14,7 @@ use crate::linux::calls::requests::{NameChange, Open, PathArgument, Resize};
 use crate::linux::threads::runner::Runner;
 use crate::linux::threads::thread::{Handled, Handling, Thread};
 use crate::linux::time::clock::Clock;
+use crate::linux::tracing::copies::open_flags;
 
 use super::follower::{DiskFollower, lose_track};
 use super::paths::{self, Opened};
@@ -50,14 +53,14 @@ pub(super) fn open(
         Some(file) if file.file_type().is_fifo() => return Ok(Handled::Continues),
         Some(file) if file.is_file() && flags & libc::O_TRUNC == 0 => return Ok(Handled::Continues),
         None if flags & libc::O_CREAT != 0 => {
-            follower.require_room(thread, || paths::find(thread.id, path.parent()?)?.metadata().ok())?;
+            follower.require_room(thread, || paths::find(thread.id, path.parent()?))?;
         }
         _ => {}
     }
     let descriptor = runner.execute(thread)?;
     let Some(file) = thread.copy_descriptor(descriptor as c_int) else { return Ok(Handled::Continues) };
     let length_before = before.as_ref().filter(|before| before.is_file()).map(fs::Metadata::len);
-    note_length(&file, length_before, follower, runner.clock());
+    note_length(&file, length_before, follower, runner.clock())?;
     let is_created = before.is_none() && file.metadata().is_ok_and(|file| file.is_file() && file.nlink() > 0);
     // A symbolic link may have led to another name than that of the call.
     if is_created
@@ -83,6 +86,10 @@ pub(super) fn change(
     let find = |name: PathArgument| Entry::find(thread, &paths::absolute(thread.id, name)?);
     let entries: Option<Vec<Entry>> = names.into_iter().map(find).collect();
     let is_replacement = matches!(entries.as_deref(), Some([to, _from]) if to.path.exists());
+    if let (NameChange::Create(_), Some([entry])) = (change, entries.as_deref()) {
+        follower
+            .require_room(thread, || entry.directory.try_clone().ok().filter(|_| !entry.path.exists()))?;
+    }
     if runner.execute(thread)? != 0 {
         return Ok(Handled::Continues);
     }
@@ -110,13 +117,14 @@ fn note_names(
     follower: &DiskFollower,
     clock: &Clock,
 ) -> Handling<()> {
-    let directories: Vec<_> = entries.iter().filter_map(|entry| entry.directory.metadata().ok()).collect();
     let mut names = Vec::new();
-    for (directory, entry) in directories.iter().zip(entries) {
-        follower.touch(directory, clock);
-        names.push((directory.ino(), entry.path.as_path()));
+    for Entry { directory, path } in entries {
+        let Ok(metadata) = directory.metadata() else { continue };
+        follower.touch(&metadata, clock);
+        let located = follower.locate(directory, &metadata)?.map(|(_, located)| located);
+        names.extend(located.zip(path.file_name()));
     }
-    match directories.first().and_then(|directory| follower.disk_of(directory)) {
+    match follower.disk().filter(|_| !names.is_empty()) {
         Some(mut disk) => disk.note_names(&names, is_replacement).map_err(lose_track),
         None => Ok(()),
     }
@@ -137,43 +145,72 @@ pub(super) fn resize(
     };
     let Some(file) = file else { return Ok(Handled::Continues) };
     let Ok(before) = file.metadata() else { return Ok(Handled::Continues) };
-    if let Resize::Allocate { mode, end, .. } = resize {
-        if mode == 0 && end > before.len() {
-            follower.require_room(thread, || Some(before.clone()))?;
+    match resize {
+        Resize::Allocate { mode, start, end, .. } if before.is_file() => {
+            allocate(thread, &file, mode, start..end, follower, runner)?;
         }
-        if reserve(&file, mode, end) {
-            thread.skip(0);
-        } else {
-            runner.execute(thread)?;
-            // The other modes make holes.
-            if before.is_file()
-                && let Some(mut disk) = follower.disk_of(&before)
-            {
-                disk.unnoted(before.ino()).is_changed_anywhere = true;
-            }
-        }
-    } else {
-        runner.execute(thread)?;
+        _ => _ = runner.execute(thread)?,
     }
-    note_length(&file, Some(before.len()), follower, runner.clock());
+    note_length(&file, Some(before.len()), follower, runner.clock())?;
     Ok(Handled::Continues)
 }
 
 /// Notes that a file was created, or may have another length than before.
-fn note_length(file: &File, before: Option<u64>, follower: &DiskFollower, clock: &Clock) {
-    let Some(file) = file.metadata().ok().filter(fs::Metadata::is_file) else { return };
-    follower.touch(&file, clock);
-    if before.is_some_and(|before| before != file.len())
-        && let Some(mut disk) = follower.disk_of(&file)
+fn note_length(file: &File, before: Option<u64>, follower: &DiskFollower, clock: &Clock) -> Handling<()> {
+    let Some(metadata) = file.metadata().ok().filter(fs::Metadata::is_file) else { return Ok(()) };
+    follower.touch(&metadata, clock);
+    if before.is_some_and(|before| before != metadata.len())
+        && let Some((mut disk, file)) = follower.locate(file, &metadata)?
     {
-        disk.note_length(&file);
+        disk.note_length(&file.metadata);
     }
+    Ok(())
 }
 
-/// Reserves space without using any: a disk in memory would allocate every page. Returns false for other modes of `fallocate`.
-fn reserve(file: &File, mode: c_int, end: u64) -> bool {
-    let Some(length) = file.metadata().ok().filter(fs::Metadata::is_file).map(|file| file.len()) else {
-        return false;
-    };
-    mode == libc::FALLOC_FL_KEEP_SIZE || mode == 0 && (end <= length || file.set_len(end).is_ok())
+/// Carries out `fallocate` on a regular file. Reserved bytes use no memory, although a file system in memory would allocate them.
+fn allocate(
+    thread: &mut Thread,
+    file: &File,
+    mode: c_int,
+    bytes: Range<u64>,
+    follower: &DiskFollower,
+    runner: &mut Runner<'_>,
+) -> Handling<()> {
+    let before = file.metadata().map_err(lose_track)?;
+    let is_valid = !bytes.is_empty()
+        && bytes.end <= i64::MAX as u64
+        && open_flags(file) & libc::O_ACCMODE != libc::O_RDONLY;
+    let reserves = is_valid && mode & !(libc::FALLOC_FL_KEEP_SIZE | libc::FALLOC_FL_ZERO_RANGE) == 0;
+    if let Some((mut disk, file)) = follower.locate(file, &before)? {
+        if reserves && disk.fitting_bytes(&file, &bytes).map_err(lose_track)? < bytes.end - bytes.start {
+            disk.note_refusal(thread.call.name(), false);
+            return Err(thread.fail(libc::ENOSPC));
+        }
+        if reserves {
+            disk.reserve(&file, bytes.clone());
+        }
+        // The other modes change the content.
+        if mode & !libc::FALLOC_FL_KEEP_SIZE != 0 {
+            disk.unnoted(file.metadata.ino()).is_changed_anywhere = true;
+        }
+    }
+    if !reserves {
+        return runner.execute(thread).map(drop);
+    }
+    let is_longer = mode & libc::FALLOC_FL_KEEP_SIZE == 0 && bytes.end > before.len();
+    let zeroed = if mode & libc::FALLOC_FL_ZERO_RANGE == 0 { Ok(()) } else { punch_hole(file, &bytes) };
+    let result = zeroed.and_then(|()| if is_longer { file.set_len(bytes.end) } else { Ok(()) });
+    thread.fail(result.map_or_else(|error| error.raw_os_error().unwrap_or(libc::EIO), |()| 0));
+    Ok(())
+}
+
+fn punch_hole(file: &File, bytes: &Range<u64>) -> io::Result<()> {
+    let mode = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
+    // SAFETY: the call has no pointers.
+    match unsafe {
+        libc::fallocate(file.as_raw_fd(), mode, bytes.start as i64, (bytes.end - bytes.start) as i64)
+    } {
+        0 => Ok(()),
+        _ => Err(io::Error::last_os_error()),
+    }
 }

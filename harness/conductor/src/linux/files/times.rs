@@ -38,12 +38,14 @@ impl FileTimes {
         Self { began, changed_ns: BTreeMap::new(), devices: Vec::new() }
     }
 
-    /// Lets the files of a device keep their times under new inodes.
-    pub(crate) fn renumber(&mut self, device: u64, inodes: &BTreeMap<u64, u64>) {
-        for (old, new) in inodes {
-            if let Some(time_ns) = self.changed_ns.remove(&(device, *old)) {
-                self.changed_ns.insert((device, *new), time_ns);
-            }
+    /// Lets the files of the disk keep their times and their device in a new boot. The kernel may reuse the numbers of all other
+    /// devices.
+    pub(crate) fn reboot(&mut self, old_disk: u64, new_disk: u64) {
+        let of_disk =
+            std::mem::take(&mut self.changed_ns).into_iter().filter(|((device, _), _)| *device == old_disk);
+        self.changed_ns = of_disk.map(|((_, inode), time_ns)| ((new_disk, inode), time_ns)).collect();
+        for device in &mut self.devices {
+            *device = if *device == old_disk { new_disk } else { u64::MAX };
         }
     }
 

@@ -3,9 +3,9 @@
 //! A write to a file that was opened with `O_SYNC` or `O_DSYNC` includes a sync of its bytes.
 
 use std::fs::{File, Metadata};
-use std::io::Seek;
+use std::io::{Seek, SeekFrom};
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 
 use libc::c_int;
 use squall_durability::WHOLE;
@@ -13,15 +13,19 @@ use squall_durability::WHOLE;
 use crate::linux::calls::requests::{Transfer, read_vector};
 use crate::linux::threads::runner::Runner;
 use crate::linux::threads::thread::{Handled, Handling, Thread};
-use crate::linux::time::clock::Clock;
+
+use crate::Cutoff;
 use crate::linux::tracing::copies::open_flags;
 use crate::linux::tracing::memory::{Address, BadAddress, Buffer, Memory};
 
-use super::follower::DiskFollower;
+use super::follower::{DiskFollower, OnDisk, lose_track};
 
 /// The most bytes that the kernel writes in one call, and the most requests of `io_submit`.
 const WRITTEN_BYTES_MAX: u64 = 1 << 31;
 const REQUESTS_MAX: u64 = 1 << 16;
+/// The unit of transfers that pass the page cache.
+const SECTOR_BYTES: u64 = 512;
+
 /// The operations of `io_submit`.
 const READ: u16 = 0;
 const WRITE: u16 = 1;
@@ -35,7 +39,7 @@ struct IncludedSync {
     is_data_only: bool,
 }
 
-/// A write to a file of the disk.
+/// A write to a regular file that is about to happen.
 struct FileWrite {
     bytes: Range<u64>,
     /// True if the write includes an `fdatasync` of its bytes, and an `fsync`.
@@ -44,23 +48,17 @@ struct FileWrite {
 }
 
 impl FileWrite {
-    /// Returns the place of a write that is about to happen, and gives the file its new time. `flags` are those of `pwritev2`.
-    /// `None` if the disk does not follow the file.
-    fn locate(
+    /// Finds the place of a write. `flags` are those of `pwritev2`. `None` if the kernel refuses it for its descriptor.
+    fn new(
         mut file: &File,
-        metadata: &Metadata,
+        length: u64,
         offset: Option<u64>,
         buffers: &[Buffer],
         flags: c_int,
-        follower: &DiskFollower,
-        clock: &Clock,
     ) -> Option<Self> {
-        follower.touch(metadata, clock);
-        drop(follower.disk_of(metadata)?);
-        let opened = open_flags(file);
+        let opened = Some(open_flags(file)).filter(|opened| opened & libc::O_ACCMODE != libc::O_RDONLY)?;
         let is_appended = opened & libc::O_APPEND != 0 || flags & libc::RWF_APPEND != 0;
-        let start =
-            if is_appended { metadata.len() } else { offset.or_else(|| file.stream_position().ok())? };
+        let start = if is_appended { length } else { offset.or_else(|| file.stream_position().ok())? };
         let length = buffers.iter().map(|buffer| buffer.length).fold(0, u64::saturating_add);
         let syncs_all = opened & libc::O_SYNC == libc::O_SYNC || flags & libc::RWF_SYNC != 0;
         let syncs_data = syncs_all || opened & libc::O_DSYNC != 0 || flags & libc::RWF_DSYNC != 0;
@@ -71,12 +69,13 @@ impl FileWrite {
         })
     }
 
+    fn length(&self) -> u64 {
+        self.bytes.end - self.bytes.start
+    }
+
     /// Notes the write on the disk. Returns the sync that it includes.
-    fn note(self, metadata: &Metadata, follower: &DiskFollower) -> Option<IncludedSync> {
-        follower
-            .disk_of(metadata)
-            .expect("a write is located only on the disk")
-            .note_write(metadata.ino(), &self.bytes);
+    fn note(self, (mut disk, file): OnDisk<'_>) -> Option<IncludedSync> {
+        disk.note_write(file.metadata.ino(), &self.bytes);
         self.syncs_data.then_some(IncludedSync { bytes: self.bytes, is_data_only: !self.syncs_all })
     }
 }
@@ -92,19 +91,62 @@ pub(crate) fn write(
 ) -> Handling {
     // The kernel knows the right error for a vector that cannot be read.
     let Ok(buffers) = transfer.data.buffers(thread.memory()) else { return Ok(Handled::Continues) };
+    follower.touch(metadata, runner.clock());
+    if follower.disk().is_none() {
+        return Ok(Handled::Continues);
+    }
     let Transfer { offset, file_flags, .. } = transfer;
-    let Some(write) =
-        FileWrite::locate(file, metadata, offset, &buffers, file_flags, follower, runner.clock())
-    else {
+    let Some(mut write) = FileWrite::new(file, metadata.len(), offset, &buffers, file_flags) else {
         return Ok(Handled::Continues);
     };
-    if write.bytes.end > metadata.len() {
-        follower.require_room(thread, || Some(metadata.clone()))?;
+    if follower.disk().is_some_and(|mut disk| !disk.is_within_limit(write.length())) {
+        return Ok(Handled::CutOff(Cutoff::Disk));
     }
-    match write.note(metadata, follower) {
-        Some(sync) => execute_and_sync(thread, file, &sync, follower, runner),
-        None => Ok(Handled::Continues),
+    let Some((mut disk, located)) = follower.locate(file, metadata)? else { return Ok(Handled::Continues) };
+    if open_flags(file) & libc::O_DIRECT != 0 && !is_aligned(write.bytes.start, &buffers) {
+        return Ok(thread.fail(libc::EINVAL));
     }
+    let fitting = disk.fitting_bytes(&located, &write.bytes).map_err(lose_track)?;
+    let is_short = fitting < write.length();
+    if is_short {
+        disk.note_refusal(thread.call.name(), fitting > 0);
+        if fitting == 0 {
+            return Ok(thread.fail(libc::ENOSPC));
+        }
+        write.bytes.end = write.bytes.start + fitting;
+        write_part(thread, file, &buffers, &write.bytes, offset.is_none())?;
+    }
+    let Some(sync) = write.note((disk, located)) else { return Ok(Handled::Continues) };
+    if !is_short {
+        runner.execute(thread)?;
+    }
+    await_sync(file, &sync, follower)
+}
+
+/// Returns true if a transfer that passes the page cache may begin at this place of a file, with these buffers.
+fn is_aligned(start: u64, buffers: &[Buffer]) -> bool {
+    buffers.iter().map(|buffer| buffer.length).chain([start]).all(|bytes| bytes.is_multiple_of(SECTOR_BYTES))
+}
+
+/// Writes the beginning of some buffers to these bytes of a file, in the place of a thread's call.
+fn write_part(
+    thread: &Thread,
+    mut file: &File,
+    buffers: &[Buffer],
+    bytes: &Range<u64>,
+    moves_position: bool,
+) -> Handling<()> {
+    let mut part = Vec::new();
+    for buffer in buffers {
+        let missing = bytes.end - bytes.start - part.len() as u64;
+        part.extend(thread.memory().read(buffer.address, buffer.length.min(missing))?);
+    }
+    file.write_all_at(&part, bytes.start).map_err(lose_track)?;
+    if moves_position {
+        file.seek(SeekFrom::Start(bytes.end)).map_err(lose_track)?;
+    }
+    thread.skip(part.len() as i64);
+    Ok(())
 }
 
 /// Handles a call that copies bytes into a regular file from another descriptor.
@@ -115,38 +157,52 @@ pub(crate) fn copy_into(
     follower: &DiskFollower,
     runner: &mut Runner<'_>,
 ) -> Handling {
-    follower.require_room(thread, || Some(metadata.clone()))?;
+    follower.require_room(thread, || file.try_clone().ok())?;
     follower.touch(metadata, runner.clock());
-    match follower.disk_of(metadata) {
-        Some(mut disk) => disk.unnoted(metadata.ino()).is_changed_anywhere = true,
-        None => return Ok(Handled::Continues),
+    if let Some((mut disk, file)) = follower.locate(file, metadata)? {
+        disk.unnoted(file.metadata.ino()).is_changed_anywhere = true;
     }
+    runner.execute(thread)?;
     if open_flags(file) & libc::O_DSYNC == 0 {
         return Ok(Handled::Continues);
     }
-    execute_and_sync(thread, file, &IncludedSync { bytes: WHOLE, is_data_only: false }, follower, runner)
+    await_sync(file, &IncludedSync { bytes: WHOLE, is_data_only: false }, follower)
 }
 
-fn execute_and_sync(
-    thread: &mut Thread,
-    file: &File,
-    sync: &IncludedSync,
-    follower: &DiskFollower,
-    runner: &mut Runner<'_>,
-) -> Handling {
-    runner.execute(thread)?;
+fn await_sync(file: &File, sync: &IncludedSync, follower: &DiskFollower) -> Handling {
     let sync = follower.begin_sync(file, &sync.bytes, sync.is_data_only)?;
     Ok(sync.map_or(Handled::Continues, Handled::Syncs))
 }
 
-/// Handles a call that maps a file so that writes to the memory change it.
-pub(super) fn map(thread: &Thread, descriptor: c_int, follower: &DiskFollower) -> Handled {
-    if let Some(Ok(file)) = thread.copy_descriptor(descriptor).map(|file| file.metadata())
-        && let Some(mut disk) = follower.disk_of(&file)
+/// Handles a call that maps a file and shares the memory with it.
+pub(super) fn map(
+    thread: &Thread,
+    descriptor: c_int,
+    is_writable: bool,
+    follower: &DiskFollower,
+) -> Handling {
+    let file =
+        thread.copy_descriptor(descriptor).filter(|file| open_flags(file) & libc::O_ACCMODE == libc::O_RDWR);
+    if let Some(file) = file
+        && let Some((mut disk, file)) = follower.locate(&file, &file.metadata().map_err(lose_track)?)?
     {
-        disk.unnoted(file.ino()).is_mapped = true;
+        if is_writable {
+            disk.unnoted(file.metadata.ino()).is_mapped = true;
+        } else {
+            disk.has_protected_mapping = true;
+        }
     }
-    Handled::Continues
+    Ok(Handled::Continues)
+}
+
+/// Handles a call that lets a program write to memory, which may be that of files.
+pub(super) fn make_writable(thread: &Thread, range: Buffer, follower: &DiskFollower) -> Handling {
+    if follower.disk().is_some_and(|disk| disk.has_protected_mapping) {
+        for (file, _) in follower.mapped_files(thread, range)? {
+            follower.disk().expect("only a disk has mapped files").unnoted(file).is_mapped = true;
+        }
+    }
+    Ok(Handled::Continues)
 }
 
 /// A request of `io_submit`: the fields of an `iocb`.
@@ -220,9 +276,11 @@ pub(super) fn submit(
             _ => continue,
         };
         let Submission { offset, flags, .. } = request;
-        let write =
-            FileWrite::locate(&file, &metadata, Some(offset), &buffers, flags, follower, runner.clock());
-        if let Some(sync) = write.and_then(|write| write.note(&metadata, follower)) {
+        follower.touch(&metadata, runner.clock());
+        let write = FileWrite::new(&file, metadata.len(), Some(offset), &buffers, flags);
+        if let Some(sync) =
+            write.zip(follower.locate(&file, &metadata)?).and_then(|(write, place)| write.note(place))
+        {
             syncs.push((file, sync));
         }
     }

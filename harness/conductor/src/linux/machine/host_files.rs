@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use crate::Command;
 
 /// The directories for temporary files, of which each machine has its own.
-pub(crate) const TEMPORARY: [&str; 3] = ["/tmp", "/run", "/dev/shm"];
+const TEMPORARY: [&str; 3] = ["/tmp", "/run", "/dev/shm"];
 /// The other directories that a machine does not get from the host.
 const REPLACED: [&str; 4] = ["/proc", "/sys", "/dev", "/squall"];
 /// The directories of the operating system, to which no program writes.
@@ -154,7 +154,8 @@ fn temporary_paths_in(file: &Path) -> Vec<PathBuf> {
     paths
 }
 
-fn position(text: &[u8], part: &[u8]) -> Option<usize> {
+/// Returns the place at which a text first has a part.
+pub(super) fn position(text: &[u8], part: &[u8]) -> Option<usize> {
     // SAFETY: both buffers have these lengths.
     let found = unsafe { libc::memmem(text.as_ptr().cast(), text.len(), part.as_ptr().cast(), part.len()) };
     (!found.is_null()).then(|| found.addr() - text.as_ptr().addr())

@@ -1,6 +1,6 @@
 //! Starts a process that is traced from its first instruction.
 //!
-//! The process belongs to a namespace of its own, so that its number is the same in every run. Everything that it needs is
+//! The process belongs to the namespace of its machine, or else to one of its own, so that its number is the same in every run. Everything that it needs is
 //! prepared before it is created: between `clone` and `execve` it must not allocate memory.
 
 use std::ffi::{CString, NulError, OsString};
@@ -18,13 +18,15 @@ use crate::linux::time::page::{DESCRIPTOR, TimePage};
 use crate::linux::tracing::ptrace::{self, Stop};
 use crate::{Command, LaunchError};
 
-use super::sealed::Entry;
 use super::steps::{Step, take_all};
 
 /// The capacity of the pipes of a program, in bytes: the most that an ordinary user may have.
 const PIPE_BYTES: c_int = 1 << 20;
 /// The first number for descriptors that a new process keeps.
 const KEPT_MIN: c_int = 500;
+/// The least limit of open files. The descriptor of the time page lies below it.
+const DESCRIPTORS_MIN: u64 = 1_024;
+
 /// The exit code of a process that could not execute its program.
 const NOT_PREPARED: c_int = 200;
 /// Variables for runtimes that use what the conductor does not simulate: OpenSSL draws random numbers from the processor, and Java
@@ -35,8 +37,8 @@ const VARIABLES: [&str; 2] =
 /// A process at its first instruction, with the conductor's ends of its standard streams.
 #[derive(Debug)]
 pub(crate) struct Launched {
-    /// The processes that have started it, the last one first. They are always stopped and end with the program. One of them is
-    /// the first process of the namespace, in whose place the program itself could not be killed by signals.
+    /// The process that has started a program without a machine. It is always stopped, and ends with the program. It is the first
+    /// process of the namespace, in whose place the program itself could not be killed by signals.
     pub(crate) ancestors: Vec<pid_t>,
     pub(crate) process: pid_t,
     pub(crate) streams: Streams,
@@ -82,12 +84,13 @@ fn pointers(texts: &[CString]) -> Vec<*const c_char> {
 /// The reason why it does not start.
 pub(crate) fn launch(
     command: &Command,
-    entry: Option<&Entry>,
+    entry: Option<&[Step]>,
     time: &TimePage,
 ) -> Result<Launched, LaunchError> {
     let program = command.program.to_string_lossy().into_owned();
     let untraceable = |what: &str, error: io::Error| LaunchError::Untraceable(format!("{what}: {error}"));
     let prepared = Prepared::new(command).map_err(|_| LaunchError::ZeroByte { program: program.clone() })?;
+    allow_descriptors()?;
     let pipe = || io::pipe().map_err(|error| untraceable("it has no pipes left", error));
     let ((input, to_input), (from_output, output), (from_errors, errors)) = (pipe()?, pipe()?, pipe()?);
     let (gate, mut open_gate) = pipe()?;
@@ -126,12 +129,6 @@ pub(crate) fn launch(
             Stop::NewProcess(next) => {
                 ancestors.insert(0, std::mem::replace(&mut process, next));
                 drop(closing.take());
-                // The third process is the one that has a namespace of users.
-                if let Some(entry) = entry
-                    && ancestors.len() == 2
-                {
-                    entry.map_users(process);
-                }
             }
             Stop::Exited(_) | Stop::Killed(_) | Stop::Vanished => {
                 ancestors.into_iter().for_each(end);
@@ -143,9 +140,30 @@ pub(crate) fn launch(
             _ => ptrace::resume(process, 0),
         }
     }
+    if entry.is_some() {
+        // The first process of the machine adopts the program.
+        ancestors.drain(..).for_each(end);
+    }
     let streams =
         Streams::new(stream(to_input.into()), stream(from_output.into()), stream(from_errors.into()));
     Ok(Launched { ancestors, process, streams })
+}
+
+/// Raises the limit of open files, which programs inherit, to the least that they need.
+fn allow_descriptors() -> Result<(), LaunchError> {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: the calls read or write one `rlimit`.
+    let is_enough = unsafe {
+        libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit);
+        let raised = libc::rlimit { rlim_cur: DESCRIPTORS_MIN, ..limit };
+        limit.rlim_cur >= DESCRIPTORS_MIN || libc::setrlimit(libc::RLIMIT_NOFILE, &raw const raised) == 0
+    };
+    is_enough.then_some(()).ok_or_else(|| {
+        let most = limit.rlim_max;
+        LaunchError::Untraceable(format!(
+            "it allows only {most} open files; raise `ulimit -n` to {DESCRIPTORS_MIN}"
+        ))
+    })
 }
 
 /// The step at which a new process has failed, as it reports it through a pipe.
@@ -173,7 +191,7 @@ impl Failure {
         Some(Self { step: number(0)? as usize, error: io::Error::from_raw_os_error(number(4)?) })
     }
 
-    fn into_error(self, command: &Command, entry: Option<&Entry>) -> LaunchError {
+    fn into_error(self, command: &Command, entry: Option<&[Step]>) -> LaunchError {
         let (Self { step, error }, program) = (self, command.program.to_string_lossy().into_owned());
         let what = match step {
             EXECUTE => return LaunchError::Start { program, error },
@@ -185,11 +203,7 @@ impl Failure {
             SECCOMP => "does not allow seccomp".into(),
             ADDRESSES => "does not allow fixed addresses (personality)".into(),
             CLONE => "cannot create a process in a namespace".into(),
-            _ => {
-                let mut steps =
-                    entry.iter().flat_map(|entry| [&entry.outside, &entry.init, &entry.program]).flatten();
-                format!("cannot {}", steps.nth(step).expect("a step of the entry"))
-            }
+            _ => format!("cannot {}", entry.expect("only an entry has further steps")[step]),
         };
         LaunchError::Untraceable(format!("it {what}: {error}"))
     }
@@ -256,7 +270,7 @@ const CLONE: usize = 1_005;
 /// Everything that a new process needs until it executes the program.
 struct Child<'a> {
     filter: &'a [sock_filter],
-    entry: Option<&'a Entry>,
+    entry: Option<&'a [Step]>,
     arguments: &'a [*const c_char],
     environment: &'a [*const c_char],
     command: &'a Prepared,
@@ -284,24 +298,26 @@ impl Child<'_> {
             self.close_others();
             // The kernel removes the processes that outlive their parents if the first one ignores their ends.
             libc::signal(libc::SIGCHLD, libc::SIG_IGN);
-            if let Some(Entry { outside, init, program, .. }) = self.entry {
-                self.take(outside, 0);
-                self.continue_in_child(0);
-                self.take(init, outside.len());
-                // The machine has no terminal.
-                libc::setsid();
-                self.continue_in_child(libc::CLONE_NEWUSER);
-                self.take(program, outside.len() + init.len());
+            if let Some(entry) = self.entry {
+                if let Some(step) = take_all(entry) {
+                    self.fail(step);
+                }
                 libc::umask(0o022);
-            } else {
-                self.continue_in_child(0);
+                // Only the children of this process belong to the machine, and only theirs are adopted there.
+                self.continue_in_child();
             }
+            self.continue_in_child();
             libc::signal(libc::SIGCHLD, libc::SIG_DFL);
             let mut signals: libc::sigset_t = std::mem::zeroed();
             libc::sigemptyset(&raw mut signals);
             libc::sigprocmask(libc::SIG_SETMASK, &raw const signals, std::ptr::null_mut());
             libc::signal(libc::SIGPIPE, libc::SIG_DFL);
-            libc::setpgid(0, 0);
+            // A machine has no terminal.
+            if self.entry.is_some() {
+                libc::setsid();
+            } else {
+                libc::setpgid(0, 0);
+            }
             if libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) < 0 {
                 self.fail(ADDRESSES);
             }
@@ -340,16 +356,9 @@ impl Child<'_> {
         }
     }
 
-    /// Takes steps, the first of which has this index.
-    fn take(&self, steps: &[Step], first: usize) {
-        if let Some(step) = take_all(steps) {
-            self.fail(first + step);
-        }
-    }
-
     /// Creates a process that continues in place of this one, which the conductor never lets run again.
-    fn continue_in_child(&self, namespaces: c_int) {
-        if !matches!(clone_process(&[namespaces]), Ok((0, _))) {
+    fn continue_in_child(&self) {
+        if !matches!(clone_process(&[0]), Ok((0, _))) {
             self.fail(CLONE);
         }
     }

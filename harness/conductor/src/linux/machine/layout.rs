@@ -1,13 +1,19 @@
 //! The root directory of a sealed machine, as the steps that build it.
+//!
+//! Whatever a program can write lies on one of two file systems in memory. The *disk* outlasts a power loss. The *stage* does not:
+//! it has `/run`, `/dev/shm`, and the files of Squall itself.
 
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use super::host_files::{HostFiles, TEMPORARY};
+use crate::linux::files::places::Places;
+use crate::linux::random::mix;
+
+use super::host_files::HostFiles;
 use super::steps::{Step, text};
 
-/// The path of a machine's disk.
+/// The directory of a machine in which its server keeps its data.
 pub const DATA_DIRECTORY: &str = "/squall/data";
 /// The number of the only user of a machine, and of its group.
 pub(crate) const USER: u32 = 1_000;
@@ -15,6 +21,21 @@ pub(crate) const USER: u32 = 1_000;
 /// The root is put together over a directory of the host that the machine does not get.
 const STAGE: &str = "/sys";
 const ROOT: &str = "/sys/root";
+const DISK: &str = "/sys/disk";
+
+/// The directory that the disk follows, and one beside it in which files are made anew after a power loss.
+pub(crate) const FOLLOWED: &str = "files";
+pub(crate) const NURSERY: &str = "new";
+
+/// The descriptors by which the first process of a machine keeps the disk and the stage.
+pub(super) const DISK_DESCRIPTOR: libc::c_int = 100;
+pub(super) const STAGE_DESCRIPTOR: libc::c_int = 101;
+
+/// The directories for programs that every boot empties, each with its name on the stage.
+pub(crate) const VOLATILE: [(&str, &str); 2] = [("run", "/run"), ("shm", "/dev/shm")];
+
+/// The most files on the disk, and on the stage.
+const FILES_MAX: u64 = 500_000;
 const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
 const DEVICE_LINKS: [(&str, &str); 5] = [
     ("/proc/self/fd", "fd"),
@@ -29,85 +50,157 @@ fn staged(path: impl AsRef<Path>) -> PathBuf {
     Path::new(ROOT).join(path.as_ref().strip_prefix("/").expect("an absolute path"))
 }
 
-/// Returns the steps that build the root of a machine with this name, and enter it.
-pub(crate) fn build(name: &str, files: &HostFiles) -> Vec<Step> {
-    let memory = |path: &Path| Step::Mount(c"tmpfs", text(path), text("mode=755"));
-    let mut steps =
-        vec![Step::Detach, memory(Path::new(STAGE)), Step::Directory(text(ROOT)), memory(Path::new(ROOT))];
-    for directory in
-        TEMPORARY.into_iter().chain(["/proc", "/dev/pts", "/sys/devices/system/cpu/cpu0", DATA_DIRECTORY])
-    {
-        let ancestors: Vec<_> = Path::new(directory).ancestors().collect();
-        steps.extend(ancestors.into_iter().rev().map(|path| Step::Directory(text(staged(path)))));
+/// The root directory of a machine.
+#[derive(Debug)]
+pub(super) struct Layout {
+    /// The steps that build it and enter it. They create the same files with the same inodes at every boot.
+    pub(super) steps: Vec<Step>,
+    pub(super) places: Places,
+}
+
+impl Layout {
+    /// Plans the root of a machine with this name. The disk and the stage each hold so many bytes.
+    pub(super) fn new(name: &str, files: &HostFiles, disk_bytes: u64) -> Self {
+        let mut layout = Self { steps: vec![Step::Detach], places: Places::default() };
+        layout.add_own_directories(disk_bytes);
+        layout.add_devices();
+        for path in &files.shown {
+            layout.show(path, files.writable.contains(path));
+        }
+        for path in files.writable.difference(&files.shown) {
+            let overlay = layout.overlay(path);
+            layout.steps.push(Step::Try(overlay, Vec::new()));
+        }
+        layout.steps.extend([
+            Step::Directory(text(format!("{DISK}/{NURSERY}"))),
+            Step::Enter(text(ROOT)),
+            Step::HostName(text(name)),
+        ]);
+        layout.add_configuration(name);
+        layout
     }
-    // The kernel lets a program mount its own `/proc` only over a complete one.
-    steps.extend([Step::Bind(text("/proc"), text(staged("/proc"))), memory(&staged(DATA_DIRECTORY))]);
-    for list in ["online", "possible", "present"] {
-        steps.push(Step::Write(text(staged(format!("/sys/devices/system/cpu/{list}"))), "0\n".into()));
-    }
-    for device in
-        DEVICES.map(|device| format!("/dev/{device}")).into_iter().filter(|device| Path::new(device).exists())
-    {
-        steps.extend([
-            Step::Write(text(staged(&device)), Vec::new()),
-            Step::Bind(text(&device), text(staged(&device))),
+
+    fn add_own_directories(&mut self, disk_bytes: u64) {
+        let options = text(format!("mode=755,size={disk_bytes},nr_inodes={FILES_MAX}"));
+        self.steps.extend([
+            Step::Mount(c"tmpfs", text(STAGE), options.clone()),
+            Step::Keep(text(STAGE), STAGE_DESCRIPTOR),
+            Step::Directory(text(DISK)),
+            Step::Mount(c"tmpfs", text(DISK), options),
+            Step::Keep(text(DISK), DISK_DESCRIPTOR),
+            Step::Directory(text(format!("{DISK}/{FOLLOWED}"))),
+        ]);
+        self.add_on_disk("root", "/");
+        for (directory, path) in
+            [("dev", "/dev"), ("sys", "/sys"), ("squall", "/squall")].iter().chain(&VOLATILE)
+        {
+            self.add_directory(format!("{STAGE}/{directory}"), path);
+        }
+        self.add_on_disk("tmp", "/tmp");
+        self.add_on_disk("data", DATA_DIRECTORY);
+        self.steps.extend([
+            Step::Directory(text(staged("/proc"))),
+            Step::Mount(c"proc", text(staged("/proc")), text("")),
         ]);
     }
-    steps.extend(
-        DEVICE_LINKS.map(|(target, name)| Step::Link(text(target), text(staged(format!("/dev/{name}"))))),
-    );
-    let terminals = Step::Mount(c"devpts", text(staged("/dev/pts")), text("ptmxmode=666"));
-    steps.push(Step::Try(vec![terminals], Vec::new()));
-    steps.extend(
-        files
-            .shown
-            .iter()
-            .enumerate()
-            .flat_map(|(number, path)| show(path, files.writable.contains(path).then_some(number))),
-    );
-    let below = (files.shown.len()..).zip(files.writable.difference(&files.shown));
-    steps.extend(below.map(|(number, path)| Step::Try(overlay(path, number), Vec::new())));
-    steps.extend([Step::Enter(text(ROOT)), Step::HostName(text(name))]);
-    for (file, content) in configuration(name) {
-        let own = text(format!("/squall/{file}"));
-        let replace =
-            vec![Step::Write(own.clone(), content.into()), Step::Bind(own, text(format!("/etc/{file}")))];
-        steps.push(Step::Try(replace, Vec::new()));
-    }
-    steps
-}
 
-/// Returns the steps that show a path of the host: read-only, or with an overlay of this number.
-fn show(path: &Path, overlay_number: Option<usize>) -> Vec<Step> {
-    let place = text(staged(path));
-    if let Ok(target) = fs::read_link(path) {
-        return vec![Step::Link(text(target), place)];
+    fn add_on_disk(&mut self, directory: &str, path: &str) {
+        self.places.add(directory, Path::new(path));
+        self.add_directory(format!("{DISK}/{FOLLOWED}/{directory}"), path);
     }
-    let empty =
-        if path.is_dir() { Step::Directory(place.clone()) } else { Step::Write(place.clone(), Vec::new()) };
-    let read_only = vec![Step::Bind(text(path), place.clone()), Step::ReadOnly(place)];
-    match overlay_number {
-        Some(_) if fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none()) => vec![empty],
-        Some(number) => vec![empty, Step::Try(overlay(path, number), read_only)],
+
+    /// Creates a directory, and shows it at a path of the machine.
+    fn add_directory(&mut self, directory: String, path: &str) {
+        let (directory, place) = (text(directory), text(staged(path)));
+        self.steps.extend([
+            Step::Directory(directory.clone()),
+            Step::Directory(place.clone()),
+            Step::Bind(directory, place),
+        ]);
+    }
+
+    fn add_devices(&mut self) {
+        let devices = DEVICES.map(|device| format!("/dev/{device}"));
+        for device in devices.into_iter().filter(|device| Path::new(device).exists()) {
+            let place = text(staged(&device));
+            self.steps.extend([Step::Write(place.clone(), Vec::new()), Step::Bind(text(&device), place)]);
+        }
+        let link = |(target, name)| Step::Link(text(target), text(staged(format!("/dev/{name}"))));
+        self.steps.extend(DEVICE_LINKS.map(link));
+        let place = text(staged("/dev/pts"));
+        let terminals = Step::Mount(c"devpts", place.clone(), text("ptmxmode=666"));
+        self.steps.extend([Step::Directory(place), Step::Try(vec![terminals], Vec::new())]);
+    }
+
+    /// Shows a path of the host: read-only, or with an overlay.
+    fn show(&mut self, path: &Path, is_writable: bool) {
+        let place = text(staged(path));
+        if let Ok(target) = fs::read_link(path) {
+            return self.steps.push(Step::Link(text(target), place));
+        }
         // A path that has vanished, or that the user may not examine, stays away.
-        None if !path.exists() => Vec::new(),
-        None => [vec![empty], read_only].concat(),
+        if !path.exists() {
+            return;
+        }
+        let empty = if path.is_dir() {
+            Step::Directory(place.clone())
+        } else {
+            Step::Write(place.clone(), Vec::new())
+        };
+        self.steps.push(empty);
+        let read_only = vec![Step::Bind(text(path), place.clone()), Step::ReadOnly(place)];
+        if !is_writable {
+            self.steps.extend(read_only);
+        } else if !fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none()) {
+            let overlay = self.overlay(path);
+            self.steps.push(Step::Try(overlay, read_only));
+        }
+    }
+
+    /// Returns the steps that show a directory of the host, and keep the changes to it on the machine.
+    fn overlay(&mut self, path: &Path) -> Vec<Step> {
+        let number = self.steps.len();
+        let directory = format!("changes{number}");
+        let (changes, work) = if VOLATILE.iter().any(|(_, volatile)| path.starts_with(volatile)) {
+            (format!("{STAGE}/{directory}"), format!("{STAGE}/work{number}"))
+        } else {
+            self.places.add_overlay(&directory, path);
+            (format!("{DISK}/{FOLLOWED}/{directory}"), format!("{DISK}/work{number}"))
+        };
+        let mut options = format!("userxattr,upperdir={changes},workdir={work},lowerdir=").into_bytes();
+        for byte in path.as_os_str().as_bytes() {
+            options.extend(b",:\\".contains(byte).then_some(b'\\').into_iter().chain([*byte]));
+        }
+        let mount = Step::Mount(c"overlay", text(staged(path)), text(std::ffi::OsStr::from_bytes(&options)));
+        vec![Step::Directory(text(changes)), Step::Directory(text(work)), mount]
+    }
+
+    /// Replaces the files of `/etc` that describe the machine.
+    fn add_configuration(&mut self, name: &str) {
+        self.steps.push(Step::Directory(text("/squall/etc")));
+        let files = configuration(name);
+        for (file, content) in &files {
+            self.steps.push(Step::Write(text(format!("/squall/etc/{file}")), content.clone().into()));
+        }
+        // Only an overlay can add a file that the host lacks. The kernel refuses it to some users.
+        if files.iter().any(|(file, _)| !Path::new("/etc").join(file).exists()) {
+            let overlay = Step::Mount(c"overlay", text("/etc"), text("lowerdir=/squall/etc:/etc"));
+            self.steps.push(Step::Try(vec![overlay], Vec::new()));
+        }
+        for (file, _) in files {
+            let replace = Step::Bind(text(format!("/squall/etc/{file}")), text(format!("/etc/{file}")));
+            self.steps.push(Step::Try(vec![replace], Vec::new()));
+        }
     }
 }
 
-/// Returns the steps that show a directory of the host, and keep the changes to it in memory.
-fn overlay(path: &Path, number: usize) -> Vec<Step> {
-    let (changes, work) = (format!("{STAGE}/changes{number}"), format!("{STAGE}/work{number}"));
-    let mut options = format!("userxattr,upperdir={changes},workdir={work},lowerdir=").into_bytes();
-    for byte in path.as_os_str().as_bytes() {
-        options.extend(b",:\\".contains(byte).then_some(b'\\').into_iter().chain([*byte]));
-    }
-    let mount = Step::Mount(c"overlay", text(staged(path)), text(std::ffi::OsStr::from_bytes(&options)));
-    vec![Step::Directory(text(changes)), Step::Directory(text(work)), mount]
+/// Returns a number that only the machine with this name has.
+pub(super) fn identity(name: &str) -> u64 {
+    name.bytes().fold(1, |hash, byte| mix(hash ^ u64::from(byte)))
 }
 
 /// Returns the files of `/etc` that describe the machine, with their contents.
-fn configuration(name: &str) -> [(&'static str, String); 6] {
+fn configuration(name: &str) -> [(&'static str, String); 7] {
     let with_own = |file: &str, own: String| {
         let known = fs::read_to_string(file).unwrap_or_default();
         let others = known.lines().filter(|line| line.split(':').nth(2) != Some(&USER.to_string()));
@@ -122,5 +215,6 @@ fn configuration(name: &str) -> [(&'static str, String); 6] {
         ("resolv.conf", "nameserver 127.0.0.1\n".into()),
         ("nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n".into()),
         ("hostname", format!("{name}\n")),
+        ("machine-id", format!("{:016x}{:016x}\n", identity(name), mix(identity(name)))),
     ]
 }

@@ -8,8 +8,12 @@ use libc::pid_t;
 
 use crate::linux::random::Random;
 use crate::linux::time::page::{TimePage, replacement};
+use crate::linux::tracing::mappings::Mappings;
 use crate::linux::tracing::memory::{Address, BadAddress, Memory};
 use crate::linux::tracing::ptrace;
+
+use super::host_reads::HostReads;
+use super::random_instructions::RandomInstructions;
 
 /// The largest vDSO that is searched for functions, in bytes.
 const VDSO_BYTES_MAX: u64 = 64 << 10;
@@ -25,9 +29,20 @@ const SYMBOL_BYTES: usize = 24;
 /// # Errors
 ///
 /// The step that the operating system refused.
-pub(crate) fn prepare(process: pid_t, time: &TimePage, random: &mut Random) -> io::Result<()> {
+pub(crate) fn prepare(
+    process: pid_t,
+    time: &TimePage,
+    random: &mut Random,
+    reads: &mut HostReads,
+) -> io::Result<()> {
     time.install(process)?;
     let memory = Memory::of(process);
+    for mapping in Mappings::read(process).iter().filter(|mapping| mapping.is_code && !mapping.is_shared) {
+        let Some(file) = mapping.open(process) else { continue };
+        let (metadata, bytes) = (file.metadata()?, mapping.bytes_behind(&mapping.addresses));
+        reads.note(&file, &metadata);
+        RandomInstructions::of(&file, &metadata).trap(memory, Address(mapping.addresses.start), &bytes)?;
+    }
     for (kind, value) in auxiliary_vector(process)? {
         match kind {
             libc::AT_SYSINFO_EHDR => {

@@ -5,12 +5,16 @@
 //! namespaces cannot hide is answered by the conductor: see [`resources`].
 //!
 //! [`launch`] creates the process, which enters the machine by prepared [`steps`], installs the filter and executes the program.
-//! Before its first instruction, and after each later `execve`, the program that was [`loaded`] gets its clocks and random bytes.
+//! Before its first instruction, and after each later `execve`, the program that was [`loaded`] gets its clocks and random bytes,
+//! and loses its [`random_instructions`]. A machine runs from one [`boot`] to its next power loss.
 
+pub(crate) mod boot;
 pub(crate) mod host_files;
+pub(crate) mod host_reads;
 pub(crate) mod launch;
 pub(crate) mod layout;
 pub(crate) mod loaded;
+pub(crate) mod random_instructions;
 pub(crate) mod resources;
 pub(crate) mod sealed;
 pub(crate) mod steps;

@@ -8,7 +8,6 @@ use std::io::{Seek, SeekFrom};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt};
 
-use crate::EPOCH_S;
 use crate::linux::calls::requests::{Resource, Transfer};
 use crate::linux::files::paths;
 use crate::linux::random::{Random, mix};
@@ -85,11 +84,12 @@ pub(crate) fn show(thread: &mut Thread, resource: Resource, runner: &mut Runner<
 pub(crate) struct Sources {
     seed: u64,
     random: Random,
+    boot_id: u64,
 }
 
 impl Sources {
-    pub(crate) fn new(seed: u64) -> Self {
-        Self { seed, random: Random::new(seed) }
+    pub(crate) fn new(seed: u64, boot_id: u64) -> Self {
+        Self { seed, random: Random::new(seed), boot_id }
     }
 
     pub(crate) fn seed(&self) -> u64 {
@@ -218,7 +218,8 @@ impl Sources {
             ["stat"] => {
                 let (times, boot_s) = (
                     format!("0 0 0 {up_s}00 0 0 0 0 0 0"),
-                    EPOCH_S - clock.page().show_ns(libc::CLOCK_MONOTONIC, 0) / NS_PER_S,
+                    clock.show_ns(libc::CLOCK_REALTIME).saturating_sub(clock.show_ns(libc::CLOCK_MONOTONIC))
+                        / NS_PER_S,
                 );
                 format!(
                     "cpu  {times}\ncpu0 {times}\nctxt 0\nbtime {boot_s}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n"
@@ -228,7 +229,7 @@ impl Sources {
             ["uptime"] => format!("{up_s}.00 {up_s}.00\n"),
             ["cpuinfo"] => without(&["cpu MHz", "bogomips"])?.split_inclusive("\n\n").next()?.into(),
             ["sys", "kernel", "random", "uuid"] => identifier(self.random.next()),
-            ["sys", "kernel", "random", "boot_id"] => identifier(mix(self.seed)),
+            ["sys", "kernel", "random", "boot_id"] => identifier(self.boot_id),
             ["sys", "fs", "file-nr"] => "1024\t0\t1048576\n".into(),
             _ => return None,
         })
@@ -247,7 +248,8 @@ fn process_statistics(real: &str) -> Option<String> {
     let correct = |(field, number): (&str, u32)| match number {
         3 if field != "Z" => "S".to_owned(),
         10..=17 | 35 | 39 | 42..=44 => "0".into(),
-        22 => "100000".into(),
+        // Every process seems to have started a second after the boot.
+        22 => "100".into(),
         24 => (RESIDENT_KIB / 4).to_string(),
         _ => field.into(),
     };

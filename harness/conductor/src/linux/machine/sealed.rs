@@ -1,73 +1,52 @@
 //! A sealed machine: the files, the name and the user that the programs of one node have, for as long as a run lasts.
 //!
-//! An idle process holds its namespaces, and programs enter them. Its files are in memory, so nothing is left when that process ends.
+//! Its programs share a [boot](super::boot), and with it the numbers of processes and IPC. A power loss ends that boot. The next one
+//! begins with what the disk has kept.
 
-use std::io::{self, Read};
-use std::os::fd::AsRawFd;
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::{fs, io};
 
-use libc::{c_int, pid_t};
+use libc::c_int;
 
 use crate::linux::files::disk::Disk;
 use crate::linux::files::times::FileTimes;
+use crate::linux::network::interfaces;
 use crate::linux::random::Random;
 use crate::{
-    DiskConditions, DiskError, DiskRules, FileDamage, LaunchError, Loss, MachineActivity, Span, SpanKind,
-    Stalls, Tearing, Wait, WaitReason,
+    DISK_BYTES, DiskConditions, DiskError, DiskRules, FileDamage, LaunchError, Loss, MachineActivity, Span,
+    SpanKind, Stalls, Tearing, Wait, WaitReason,
 };
 
+use super::boot::Boot;
 use super::host_files::HostFiles;
-use super::launch::{self, Failure};
-use super::layout::{self, DATA_DIRECTORY, USER};
-use super::steps::{Step, map_user, take_all, text};
+use super::layout::{self, Layout};
+use super::steps::Step;
 
-/// A machine with its own `/proc`, `/tmp`, IPC, host name and user, on which programs run in simulated time.
+/// A machine with its own files, processes, IPC, host name and user, on which programs run in simulated time.
 ///
 /// It ends with its last clone, or with the thread that has created it.
 #[derive(Clone, Debug)]
-pub struct SealedMachine(Arc<Holder>);
+pub struct SealedMachine(Arc<Machine>);
 
-/// The process that holds the namespaces of a machine.
 #[derive(Debug)]
-struct Holder {
-    process: pid_t,
-    namespaces: c_int,
+struct Machine {
+    /// The things from which each boot is made.
+    layout: Vec<Step>,
+    network: c_int,
+    identity: u64,
+    /// The files that each boot gets besides its layout, by their paths.
+    provided: Mutex<BTreeMap<PathBuf, String>>,
+    boot: Mutex<Arc<Boot>>,
     times: Arc<Mutex<FileTimes>>,
-    /// The disk, from the moment at which the machine is built.
-    disk: OnceLock<Mutex<Disk>>,
+    disk: Mutex<Disk>,
     stalls: Mutex<Option<Stalls>>,
 }
 
-/// The steps by which a program enters a machine, for each of the three processes that its start needs.
-#[derive(Debug, Default)]
-pub(crate) struct Entry {
-    pub(crate) outside: Vec<Step>,
-    pub(crate) init: Vec<Step>,
-    /// The steps of the last process, which has a namespace of users.
-    pub(crate) program: Vec<Step>,
-    /// True if Squall runs as root, whose programs may read all files of the host.
-    is_root: bool,
-}
-
-impl Entry {
-    /// Maps all users of the host for a program of root. Otherwise, or if that fails, the program maps only its own.
-    pub(crate) fn map_users(&self, process: pid_t) {
-        for file in ["uid_map", "gid_map"].into_iter().filter(|_| self.is_root) {
-            // Root and the user of the machine change places. A container may have only 16 bits of users.
-            let map = |count: u32| {
-                format!(
-                    "{USER} 0 1\n0 {USER} 1\n1 1 {}\n{next} {next} {}",
-                    USER - 1,
-                    count - USER - 1,
-                    next = USER + 1
-                )
-            };
-            let _ = [u32::MAX, 1 << 16]
-                .into_iter()
-                .find(|count| std::fs::write(format!("/proc/{process}/{file}"), map(*count)).is_ok());
-        }
-    }
+fn lock<T>(part: &Mutex<T>) -> MutexGuard<'_, T> {
+    part.lock().expect("no panic while a part of a machine is in use")
 }
 
 impl SealedMachine {
@@ -77,67 +56,88 @@ impl SealedMachine {
     ///
     /// The step that the operating system refused.
     pub fn new(name: &str, files: &HostFiles) -> Result<Self, LaunchError> {
-        Self::create(name, files, libc::CLONE_NEWNET)
+        Self::create(name, files, libc::CLONE_NEWNET, DISK_BYTES)
     }
 
-    /// Creates a machine in the network of the current thread: see [`isolate_network`](crate::isolate_network).
+    /// Creates a machine in the network of the current thread: see [`isolate_network`](crate::isolate_network). Its files may
+    /// take so many bytes.
     ///
     /// # Errors
     ///
     /// The step that the operating system refused.
-    pub fn in_current_network(name: &str, files: &HostFiles) -> Result<Self, LaunchError> {
-        Self::create(name, files, 0)
+    pub fn in_current_network(name: &str, files: &HostFiles, disk_bytes: u64) -> Result<Self, LaunchError> {
+        Self::create(name, files, 0, disk_bytes)
     }
 
-    fn create(name: &str, files: &HostFiles, network: c_int) -> Result<Self, LaunchError> {
-        let refused =
-            |what: &str, error: io::Error| LaunchError::Untraceable(format!("it cannot {what}: {error}"));
+    fn create(name: &str, files: &HostFiles, network: c_int, disk_bytes: u64) -> Result<Self, LaunchError> {
         let times = Arc::new(Mutex::new(FileTimes::new()));
-        // SAFETY: the calls have no arguments.
-        let mut steps = Vec::from(unsafe { map_user(libc::geteuid(), libc::getegid()) });
-        let user_steps = steps.len();
-        steps.extend((network != 0).then_some(Step::Loopback).into_iter().chain(layout::build(name, files)));
-        let (mut reports, report) = io::pipe().map_err(|error| refused("create a pipe", error))?;
-        let _closing = launch::copy_descriptors();
-        // Only root may create these namespaces; others also need one of users.
-        let own = libc::CLONE_NEWNS | libc::CLONE_NEWUTS | network;
-        let created = launch::clone_process(&[own, own | libc::CLONE_NEWUSER]);
-        let (process, namespaces) = created.map_err(|error| refused("create namespaces", error))?;
-        let steps = &steps[if namespaces == own { user_steps } else { 0 }..];
-        if process == 0 {
-            hold(steps, report.as_raw_fd());
-        }
-        drop(report);
-        let machine = Self(Arc::new(Holder {
-            process,
-            namespaces,
-            times,
-            disk: OnceLock::new(),
-            stalls: Mutex::default(),
-        }));
-        let mut bytes = Vec::new();
-        reports.read_to_end(&mut bytes).map_err(|error| refused("read a pipe", error))?;
-        if let Some(Failure { step, error }) = Failure::parse(&bytes) {
-            return Err(refused(&steps[step].to_string(), error));
-        }
-        let disk = Disk::new(machine.path(Path::new(DATA_DIRECTORY)))
-            .map_err(|error| refused("reach a disk", error))?;
-        machine.0.disk.get_or_init(|| disk.into());
+        let Layout { steps: layout, places } = Layout::new(name, files, Disk::size_for(disk_bytes));
+        let identity = layout::identity(name);
+        let boot = Boot::start(&layout, network, identity, 0)?;
+        let unreachable = |error| LaunchError::Untraceable(format!("it cannot reach a disk: {error}"));
+        let disk = Disk::new(boot.file_systems(), places).map_err(unreachable)?.into();
+        let boot = Mutex::new(Arc::new(boot));
+        let (provided, stalls) = Default::default();
+        let machine =
+            Self(Arc::new(Machine { layout, network, identity, provided, boot, times, disk, stalls }));
+        machine.describe_hardware().map_err(unreachable)?;
         Ok(machine)
     }
 
-    /// Gives the files of the disk a state that a power loss may leave, as `seed` decides. No program may run on the machine.
+    fn describe_hardware(&self) -> io::Result<()> {
+        self.provide("/sys/devices/system/cpu/cpu0/online", "1\n")?;
+        for list in ["online", "possible", "present"] {
+            self.provide(format!("/sys/devices/system/cpu/{list}"), "0\n")?;
+        }
+        self.describe_interface("lo", &interfaces::loopback())
+    }
+
+    /// Shows the [network card](crate::NetworkCard) with this address in `/sys/class/net`.
     ///
-    /// Returns a file outside of the disk that a program has synced, and that therefore should have suffered, too.
+    /// # Errors
+    ///
+    /// If the files cannot be written.
+    pub fn describe_card(&self, address: Ipv4Addr) -> io::Result<()> {
+        self.describe_interface("eth0", &interfaces::card(address))
+    }
+
+    fn describe_interface(&self, name: &str, properties: &interfaces::Properties) -> io::Result<()> {
+        let provide = |(property, value): &(_, _)| {
+            self.provide(format!("/sys/class/net/{name}/{property}"), format!("{value}\n"))
+        };
+        properties.iter().try_for_each(provide)
+    }
+
+    /// Writes a file outside of the disk, now and at each later boot.
+    fn provide(&self, path: impl Into<PathBuf>, content: impl Into<String>) -> io::Result<()> {
+        let (path, content) = (path.into(), content.into());
+        write_file(&self.path(&path), &content)?;
+        lock(&self.0.provided).insert(path, content);
+        Ok(())
+    }
+
+    /// Ends the boot, and starts the next one with the durable files.
+    fn reboot(&self, disk: &mut Disk) -> io::Result<()> {
+        let Machine { layout, network, identity, provided, boot, times, .. } = &*self.0;
+        let next =
+            Boot::start(layout, *network, *identity, self.boot().number() + 1).map_err(io::Error::other)?;
+        let (file_systems, old_device) = (next.file_systems(), disk.device);
+        *lock(boot) = Arc::new(next);
+        disk.restore(file_systems)?;
+        lock(times).reboot(old_device, disk.device);
+        lock(provided).iter().try_for_each(|(path, content)| write_file(&self.path(path), content))
+    }
+
+    /// Boots the machine again, with a state of the disk that a power loss may leave, as `seed` decides. No program may run on
+    /// the machine.
     ///
     /// # Errors
     ///
     /// If the files cannot be read or written.
-    pub fn lose_power(&self, seed: u64, tearing: Tearing) -> io::Result<Option<PathBuf>> {
+    pub fn lose_power(&self, seed: u64, tearing: Tearing) -> io::Result<()> {
         let mut disk = self.disk();
-        let inodes = disk.lose_power(&mut Random::new(seed), tearing)?;
-        self.0.times.lock().expect("no panic while the times are in use").renumber(disk.device, &inodes);
-        Ok(disk.synced_elsewhere.clone())
+        disk.lose_power(&mut Random::new(seed), tearing)?;
+        self.reboot(&mut disk)
     }
 
     /// Removes and returns the changes that the last power loss has taken.
@@ -168,7 +168,15 @@ impl SealedMachine {
     ///
     /// If the files cannot be read or written.
     pub fn damage_disk(&self, seed: u64, damage: FileDamage) -> io::Result<Option<String>> {
-        self.disk().damage(&mut Random::new(seed), damage)
+        let mut disk = self.disk();
+        match damage {
+            FileDamage::BitFlip => disk.flip_bit(&mut Random::new(seed)),
+            FileDamage::LostWrites(count) => disk.take_back(count as usize),
+            FileDamage::Wipe => {
+                disk.wipe();
+                self.reboot(&mut disk).map(|()| Some("all files are gone".into()))
+            }
+        }
     }
 
     /// Sets the faults of the disk that are active.
@@ -176,13 +184,18 @@ impl SealedMachine {
         self.disk().conditions = conditions;
     }
 
+    /// Returns true if the [one sync](crate::FailingSyncs::One) of this fault has failed.
+    pub fn has_failed_sync(&self, fault: u64) -> bool {
+        self.disk().spent_failure == Some(fault)
+    }
+
     /// Sets the fault that stalls the threads of the programs that [allow](crate::Program::allow_stalls) it.
     pub fn set_stalls(&self, stalls: Option<Stalls>) {
-        *self.0.stalls.lock().expect("no panic while they are in use") = stalls;
+        *lock(&self.0.stalls) = stalls;
     }
 
     pub(crate) fn stalls(&self) -> Option<Stalls> {
-        *self.0.stalls.lock().expect("no panic while they are in use")
+        *lock(&self.0.stalls)
     }
 
     /// Removes and returns the stalls that a fault has caused. Programs that [describe](crate::Program::describe_spans) their
@@ -210,49 +223,31 @@ impl SealedMachine {
     ///
     /// If the file cannot be written.
     pub fn name_hosts(&self, hosts: &str) -> io::Result<()> {
-        std::fs::write(self.path(Path::new("/squall/hosts")), hosts)
+        self.provide("/squall/etc/hosts", hosts)
     }
 
     /// Closes the descriptors that the disk keeps. They belong to the thread of the programs, and the machine may outlive that.
     pub(crate) fn close_files(&self) {
-        if let Some(Ok(mut disk)) = self.0.disk.get().map(Mutex::lock) {
+        if let Ok(mut disk) = self.0.disk.lock() {
             disk.close_files();
         }
     }
 
     pub(crate) fn disk(&self) -> MutexGuard<'_, Disk> {
-        self.0.disk.get().expect("the machine is built").lock().expect("no panic while the disk is in use")
+        lock(&self.0.disk)
     }
 
-    /// Returns the path by which this process reaches a file of the machine.
+    /// Returns the path by which this process reaches a file of the machine, until the next power loss.
     pub fn path(&self, inside: &Path) -> PathBuf {
-        Path::new(&format!("/proc/{}/root", self.0.process)).join(inside.strip_prefix("/").unwrap_or(inside))
+        self.boot().path(inside)
     }
 
     pub(crate) fn times(&self) -> Arc<Mutex<FileTimes>> {
         Arc::clone(&self.0.times)
     }
 
-    pub(crate) fn entry(&self) -> Entry {
-        let all = [
-            (libc::CLONE_NEWUSER, "user"),
-            (libc::CLONE_NEWNET, "net"),
-            (libc::CLONE_NEWUTS, "uts"),
-            (libc::CLONE_NEWNS, "mnt"),
-        ];
-        let own = all.into_iter().filter(|(namespace, _)| self.0.namespaces & namespace != 0);
-        let joins = own.map(|(_, name)| Step::Join(text(format!("/proc/{}/ns/{name}", self.0.process))));
-        // SAFETY: the calls have no arguments.
-        let is_root = unsafe { libc::geteuid() == 0 && libc::getegid() == 0 };
-        let user = Step::Try(vec![Step::ExpectUser(USER)], map_user(USER, USER).into());
-        Entry {
-            is_root,
-            outside: joins
-                .chain([Step::Unshare(libc::CLONE_NEWNS | libc::CLONE_NEWPID | libc::CLONE_NEWIPC)])
-                .collect(),
-            init: vec![Step::Mount(c"proc", text("/proc"), text(""))],
-            program: [user].into_iter().chain(is_root.then_some(Step::KeepFileAccess)).collect(),
-        }
+    pub(crate) fn boot(&self) -> Arc<Boot> {
+        Arc::clone(&lock(&self.0.boot))
     }
 }
 
@@ -265,32 +260,7 @@ fn span_of(wait: &Wait) -> Span {
     Span { kind, words: wait.to_string() }
 }
 
-/// Builds a machine and waits for its end. The pipe reports the step that failed, or else only ends.
-fn hold(steps: &[Step], report: c_int) -> ! {
-    // SAFETY: these are system calls whose only pointer is to the set of signals. Nothing allocates memory or takes a lock.
-    unsafe {
-        let signals = u64::MAX;
-        libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &raw const signals, 0, size_of::<u64>());
-        libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
-        libc::umask(0o022);
-        libc::dup2(report, 0);
-        libc::syscall(libc::SYS_close_range, 1, c_int::MAX, 0);
-        if let Some(step) = take_all(steps) {
-            Failure::report(0, step);
-        }
-        // The parent may have ended before this process asked for the signal.
-        if libc::write(0, [0_u8].as_ptr().cast(), 1) != 1 {
-            libc::_exit(1);
-        }
-        libc::close(0);
-        loop {
-            libc::pause();
-        }
-    }
-}
-
-impl Drop for Holder {
-    fn drop(&mut self) {
-        launch::end(self.process);
-    }
+fn write_file(path: &Path, content: &str) -> io::Result<()> {
+    fs::create_dir_all(path.parent().expect("a file is in a directory"))?;
+    fs::write(path, content)
 }

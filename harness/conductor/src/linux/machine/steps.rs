@@ -6,7 +6,7 @@ use std::fmt;
 use std::os::unix::ffi::OsStrExt;
 use std::ptr::null;
 
-use libc::{c_int, c_ulong};
+use libc::{c_int, c_ulong, pid_t};
 
 use crate::linux::network::isolation::raise_loopback;
 
@@ -35,10 +35,11 @@ pub(crate) enum Step {
     HostName(CString),
     Loopback,
     Unshare(c_int),
-    /// Enters the namespace at a path.
-    Join(CString),
-    /// Fails unless the process has this user.
-    ExpectUser(u32),
+    /// Enters these namespaces of a process.
+    Join(pid_t, c_int),
+    /// Opens a directory under this descriptor, by which it can still be reached when its mount is gone.
+    Keep(CString, c_int),
+
     /// Lets the process and its programs pass the permissions of files, as root does.
     KeepFileAccess,
     /// Takes the first steps as far as they succeed, and the others if one fails.
@@ -108,11 +109,14 @@ impl Step {
                 Self::HostName(name) => libc::sethostname(name.as_ptr(), name.count_bytes()) == 0,
                 Self::Loopback => raise_loopback(),
                 Self::Unshare(namespaces) => libc::unshare(*namespaces) == 0,
-                Self::Join(path) => {
-                    let namespace = libc::open(path.as_ptr(), libc::O_RDONLY);
-                    namespace >= 0 && libc::setns(namespace, 0) == 0 && libc::close(namespace) == 0
+                Self::Join(process, namespaces) => {
+                    let handle = libc::syscall(libc::SYS_pidfd_open, *process, 0) as c_int;
+                    handle >= 0 && libc::setns(handle, *namespaces) == 0 && libc::close(handle) == 0
                 }
-                Self::ExpectUser(user) => libc::geteuid() == *user,
+                Self::Keep(path, number) => {
+                    let directory = libc::open(path.as_ptr(), libc::O_PATH);
+                    directory >= 0 && libc::dup2(directory, *number) >= 0 && libc::close(directory) == 0
+                }
                 Self::KeepFileAccess => {
                     // The version and the process; then the effective, permitted and inheritable capabilities, in two halves.
                     let (header, sets) =
@@ -139,11 +143,11 @@ impl fmt::Display for Step {
             Self::Mount(kind, ..) => write!(f, "mount a file system of the type {kind:?}"),
             Self::Bind(path, _) => write!(f, "bind-mount {path:?}"),
             Self::ReadOnly(_) => f.write_str("make a mount read-only, which needs Linux 5.12"),
-            Self::Detach | Self::Enter(_) => f.write_str("change its mounts"),
-            Self::ExpectUser(_) | Self::KeepFileAccess => f.write_str("map users in a namespace"),
+            Self::Detach | Self::Enter(_) | Self::Keep(..) => f.write_str("change its mounts"),
+            Self::KeepFileAccess => f.write_str("map users in a namespace"),
             Self::Try(_, otherwise) => otherwise.first().map_or(Ok(()), |step| step.fmt(f)),
             Self::HostName(_) | Self::Loopback => f.write_str("configure its network"),
-            Self::Unshare(_) | Self::Join(_) => f.write_str("create namespaces"),
+            Self::Unshare(_) | Self::Join(..) => f.write_str("create namespaces"),
         }
     }
 }

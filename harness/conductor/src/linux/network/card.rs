@@ -15,6 +15,7 @@ use crate::linux::tracing::copies::open_socket;
 use crate::linux::tracing::processor;
 
 use super::addresses;
+use super::interfaces::hardware_address;
 use super::isolation::{isolate_network, note_packet, raise_loopback, settle_once};
 use super::netlink::{self, PACKET_BYTES_MAX};
 
@@ -83,7 +84,7 @@ impl NetworkCard {
         let network = create_network();
         join(&home);
         let network = network.map_err(refused("create a network namespace and write its /proc/sys/net"))?;
-        let hardware = [2, 0, a, b, c, d];
+        let hardware = hardware_address(address);
         netlink::create_pair(index, &network, hardware).map_err(refused("create a network device (veth)"))?;
         let link = libc::sockaddr_ll {
             sll_family: libc::AF_PACKET as u16,

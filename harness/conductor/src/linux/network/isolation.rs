@@ -123,7 +123,7 @@ pub(crate) fn settle_once() {
 ///
 /// The kernel may leave packets to a thread of its own if there are many. It delivers those of a processor in order, so the others
 /// have arrived when one that is sent now has.
-pub(crate) fn settle() {
+pub fn settle() {
     thread_local!(static PROBE: io::Result<UdpSocket> = probe());
     SETTLED.set(Some(REQUESTS.get()));
     PROBE.with(|probe| {

@@ -83,6 +83,7 @@ impl Membership {
         socket: &File,
         operation: SocketOperation,
         machine: Option<&SealedMachine>,
+        now_ns: u64,
     ) -> Handling<Option<Handled>> {
         let address = match operation {
             SocketOperation::Bind(name) | SocketOperation::Connect(name) => {
@@ -97,6 +98,11 @@ impl Membership {
                 Some(thread.fail(addresses::listen(socket)))
             }
             (SocketOperation::Listen, None) => None,
+            (SocketOperation::Bind(_), Some(Protocol::Tcp))
+                if self.meets_time_wait(socket, &address, now_ns) =>
+            {
+                Some(thread.fail(libc::EADDRINUSE))
+            }
             (SocketOperation::Bind(_), Some(protocol)) => {
                 Some(thread.fail(self.bind(socket, protocol, &address)))
             }
@@ -250,6 +256,14 @@ impl Membership {
         if let Uplink::Card(card) = &self.uplink {
             card.collect();
         }
+    }
+
+    /// Returns true if a socket may not bind an address, because an old connection there is in `TIME_WAIT`.
+    fn meets_time_wait(&self, socket: &File, address: &[u8], now_ns: u64) -> bool {
+        let may_reuse =
+            [libc::SO_REUSEADDR, libc::SO_REUSEPORT].into_iter().any(|name| option(socket, name)[0] != 0);
+        let address = addresses::internet(address).filter(|address| !address.ip().is_loopback());
+        !may_reuse && address.is_some_and(|address| self.routes.is_in_time_wait(address.port(), now_ns))
     }
 
     /// Binds a socket. Returns the error; 0 for none.

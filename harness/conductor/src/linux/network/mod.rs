@@ -13,6 +13,7 @@
 mod addresses;
 pub(crate) mod card;
 mod datagrams;
+pub(crate) mod interfaces;
 pub(crate) mod isolation;
 pub(crate) mod membership;
 mod netlink;

@@ -13,7 +13,7 @@ use crate::linux::tracing::copies::open_socket;
 pub(super) const PACKET_BYTES_MAX: u32 = 65_535;
 /// The name and the index of a machine's device.
 const NAME: &[u8] = b"eth0\0";
-const INDEX: u32 = 2;
+pub(super) const INDEX: u32 = 2;
 
 const HEADER_BYTES: usize = 16;
 const CREATE: u16 = (libc::NLM_F_CREATE | libc::NLM_F_EXCL) as u16;

@@ -38,6 +38,8 @@ struct Table {
     names: BTreeMap<Vec<u8>, BTreeMap<u32, PathBuf>>,
     /// The number of ports that were chosen.
     chosen: usize,
+    /// The ports of TCP that have connections in `TIME_WAIT`, each with the time of the run at which the last of them ends.
+    lingering: BTreeMap<u16, u64>,
 }
 
 impl Routes {
@@ -48,6 +50,21 @@ impl Routes {
     /// Gives a port to a node, also while it does not listen there.
     pub fn reserve(&self, node: u32, port: u16) {
         self.table().reserved.insert(port, node);
+    }
+
+    /// Notes that a connection at a port of TCP stays in `TIME_WAIT` until a time of the run. The kernel would count that in real
+    /// time.
+    pub fn note_time_wait(&self, port: u16, until_ns: u64) {
+        self.table().lingering.insert(port, until_ns);
+    }
+
+    /// Ends every `TIME_WAIT`, as a new boot does.
+    pub fn end_time_waits(&self) {
+        self.table().lingering.clear();
+    }
+
+    pub(super) fn is_in_time_wait(&self, port: u16, now_ns: u64) -> bool {
+        self.table().lingering.get(&port).is_some_and(|until_ns| now_ns < *until_ns)
     }
 
     /// Returns true if a node has ever listened at this port or, without one, at any port.

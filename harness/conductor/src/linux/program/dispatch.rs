@@ -1,16 +1,19 @@
 //! Hands each system call to the parts that it concerns. For a read or a write, the kind of the descriptor decides.
 
+use std::fs::Metadata;
 use std::os::unix::fs::FileTypeExt;
 
 use crate::End;
-use crate::linux::calls::requests::{Request, SocketOperation, SocketRequest, Splice, Transfer};
+use crate::linux::calls::requests::{MapCode, Request, SocketOperation, SocketRequest, Splice, Transfer};
 use crate::linux::descriptors::{closing, readiness};
 use crate::linux::files::{self, writes};
+use crate::linux::machine::random_instructions::RandomInstructions;
 use crate::linux::machine::resources;
 use crate::linux::network::membership::forbid_delays;
 use crate::linux::threads::futex;
 use crate::linux::threads::thread::{Handled, Handling, State, Thread};
 use crate::linux::time::sleep;
+use crate::linux::tracing::memory::Address;
 
 use super::Program;
 
@@ -48,6 +51,11 @@ impl Program {
             Request::Socket(request) => self.use_socket(thread, request),
             Request::CloseRange(range) => closing::close_range(thread, range, runner!(self)),
             Request::File(request) => files::handle(thread, request, &self.follower, runner!(self)),
+            Request::MapCode(code) => self.map_code(thread, code),
+            Request::Absent => {
+                self.absent_call = Some(thread.call.name());
+                Ok(thread.fail(libc::ENOSYS))
+            }
             Request::Resources(resource) => resources::show(thread, resource, runner!(self)),
         }
     }
@@ -60,6 +68,7 @@ impl Program {
             return Ok(answered);
         }
         if metadata.is_file() {
+            self.reads.note(&file, &metadata);
             return Ok(Handled::Continues);
         }
         Ok(self.readiness.read(thread, transfer, file, attempts!(self)))
@@ -92,8 +101,28 @@ impl Program {
             Ok(metadata) if metadata.is_file() => {
                 writes::copy_into(thread, &file, &metadata, &self.follower, runner!(self))
             }
-            _ => Ok(Handled::Continues),
+            // A look at a thread that seems to compute would cut this call short.
+            _ => runner!(self).execute(thread).map(|_| Handled::Continues),
         }
+    }
+
+    fn map_code(&mut self, thread: &mut Thread, MapCode { descriptor, offset, length }: MapCode) -> Handling {
+        let Some(file) = thread.copy_descriptor(descriptor) else { return Ok(Handled::Continues) };
+        let Some(metadata) = file.metadata().ok().filter(Metadata::is_file) else {
+            return Ok(Handled::Continues);
+        };
+        self.reads.note(&file, &metadata);
+        let instructions = RandomInstructions::of(&file, &metadata);
+        if !instructions.is_empty()
+            && let Ok(start) = u64::try_from(runner!(self).execute(thread)?)
+        {
+            let trapped =
+                instructions.trap(thread.memory(), Address(start), &(offset..offset.saturating_add(length)));
+            trapped.map_err(|error| {
+                Handled::Unsupported(format!("RDRAND in code that cannot be changed ({error})"))
+            })?;
+        }
+        Ok(Handled::Continues)
     }
 
     fn use_socket(
@@ -104,7 +133,8 @@ impl Program {
         let Some(socket) = thread.copy_descriptor(descriptor) else { return Ok(Handled::Continues) };
         forbid_delays(&socket);
         if let Some(membership) = &mut self.membership
-            && let Some(handled) = membership.handle(thread, &socket, operation, self.machine.as_ref())?
+            && let Some(handled) =
+                membership.handle(thread, &socket, operation, self.machine.as_ref(), self.clock.now_ns())?
         {
             return Ok(handled);
         }

@@ -4,12 +4,13 @@
 
 use libc::pid_t;
 
-use crate::End;
 use crate::linux::calls::requests::Signal;
-use crate::linux::machine::loaded;
+use crate::linux::machine::{loaded, random_instructions};
+use crate::linux::threads::spins::Spin;
 use crate::linux::threads::thread::{Handled, Handling, State, Thread};
 use crate::linux::threads::{futex, signals};
 use crate::linux::tracing::ptrace::{self, Stop};
+use crate::{Cutoff, End, THREADS_MAX};
 
 use super::{Ending, Program};
 
@@ -19,7 +20,11 @@ impl Program {
         match stop {
             Stop::NewThread(id) | Stop::NewProcess(id) => {
                 self.begin_thread(id);
-                Handled::Continues
+                if self.scheduler.threads().len() < THREADS_MAX {
+                    Handled::Continues
+                } else {
+                    Handled::CutOff(Cutoff::Threads)
+                }
             }
             Stop::NewProcessAwaited(id) => {
                 self.begin_thread(id);
@@ -32,6 +37,9 @@ impl Program {
             Stop::Boundary | Stop::Interrupted | Stop::Passing => Handled::Continues,
             Stop::Suspended => Handled::Unsupported("job control (a signal has stopped a process)".into()),
             Stop::Signal(libc::SIGSEGV) if self.clock.read_counter(thread) => Handled::Continues,
+            Stop::Signal(libc::SIGILL) if random_instructions::answer(thread, self.sources.random()) => {
+                Handled::Continues
+            }
             Stop::Signal(signal) => Handled::Becomes(State::Ready(signal)),
             Stop::Dying(signal) => self.end_with_process(thread, End::Killed(signal)),
             Stop::Exited(code) => {
@@ -53,13 +61,15 @@ impl Program {
     }
 
     /// Prepares a program that a process has just loaded. If that fails, the whole program ends.
-    fn begin_program(&mut self, thread: &Thread) -> Handled {
+    fn begin_program(&mut self, thread: &mut Thread) -> Handled {
+        // The kernel has removed the breakpoints.
+        thread.spin = Spin::default();
         // The other threads of the process are gone.
         self.scheduler.retain(|other| other.process != thread.process);
         self.timers.forget_posix(thread.process);
         self.waits.forget(thread.process);
         self.scheduler.release_parent(thread.process);
-        match loaded::prepare(thread.process, self.clock.page(), self.sources.random()) {
+        match loaded::prepare(thread.process, self.clock.page(), self.sources.random(), &mut self.reads) {
             Ok(()) => Handled::Continues,
             Err(error) => Handled::Unsupported(format!("a program that cannot be prepared ({error})")),
         }
@@ -88,7 +98,11 @@ impl Program {
 
     /// Handles a call that sends a signal, which may end processes.
     pub(super) fn send_signal(&mut self, sender: &mut Thread, signal: Signal) -> Handling {
-        signals::mark_receivers(&mut self.scheduler, &self.processes, signal);
+        if signals::mark_receivers(&mut self.scheduler, &self.processes, sender, signal)
+            && let Some(boot) = &self.boot
+        {
+            boot.note_signal();
+        }
         if signal.number != libc::SIGKILL {
             return Ok(Handled::Continues);
         }
@@ -102,6 +116,15 @@ impl Program {
         }
         self.scheduler.retain(|thread| thread.id != sender.id);
         Ok(Handled::Continues)
+    }
+
+    /// Looks for the signals that other programs of the machine may have sent since the last look.
+    pub(super) fn receive_signals(&mut self) {
+        let sent = self.boot.as_ref().map_or(0, |boot| boot.signals());
+        if std::mem::replace(&mut self.signals_seen, sent) != sent && self.ending.is_none() {
+            signals::mark_all(&mut self.scheduler);
+            self.end_killed(0);
+        }
     }
 
     /// Notes the end of the processes that `SIGKILL` has reached, except for one.
@@ -136,8 +159,11 @@ impl Program {
 
     /// Notes the end of a process, whose threads are all gone or going.
     fn end_process(&mut self, process: pid_t, end: End) {
-        if process == self.processes.first() {
-            return self.finish(Ending { end, unsupported: None });
+        let may_pass_on = self.may_go_to_background && end == End::Exited(0);
+        if process == self.processes.first() && !(may_pass_on && self.processes.pass_on()) {
+            // Writes through mappings reach the limit without a call.
+            let cutoff = (end != End::Exited(0) && self.follower.is_at_limit()).then_some(Cutoff::Disk);
+            return self.finish(Ending { cutoff, ..end.into() });
         }
         self.scheduler.reap(|thread| thread.process == process);
         self.processes.remove(process);
@@ -151,10 +177,10 @@ impl Program {
     }
 
     /// Ends the program while a thread has its turn.
-    pub(super) fn give_up(&mut self, thread: &Thread, end: End, unsupported: Option<String>) {
+    pub(super) fn give_up(&mut self, thread: &Thread, ending: Ending) {
         // Like all others, it must be waited for.
         self.scheduler.add(thread.with(State::Ended));
-        self.finish(Ending { end, unsupported });
+        self.finish(ending);
     }
 
     /// Ends the whole program.

@@ -36,14 +36,18 @@ mod turns;
 
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::sync::Arc;
 
-use crate::{Command, End, LaunchError, Traffic};
+use crate::{Command, Cutoff, End, LaunchError, Preemption, Traffic, WaitingLoop};
 
 use super::calls::record::CallRecord;
 use super::descriptors::readiness::Readiness;
 use super::descriptors::streams::Streams;
 use super::files::follower::DiskFollower;
 use super::files::synced_files::SyncedFiles;
+use super::machine::boot::Boot;
+use super::machine::host_reads::HostReads;
 use super::machine::launch::{self, Launched};
 use super::machine::loaded;
 use super::machine::resources::Sources;
@@ -58,6 +62,7 @@ use super::threads::signals;
 use super::threads::stalls::Staller;
 use super::threads::waits::WaitReporter;
 use super::time::clock::Clock;
+use super::time::page::MONOTONIC_START_NS;
 use super::time::timers::Timers;
 use super::tracing::status::Status;
 use super::tracing::{processor, ptrace};
@@ -66,6 +71,12 @@ use super::tracing::{processor, ptrace};
 #[derive(Debug)]
 pub struct Program {
     machine: Option<SealedMachine>,
+    /// The boot of that machine, and the number of its signals that the program has looked for.
+    boot: Option<Arc<Boot>>,
+    signals_seen: u64,
+    /// True if the program outlives its first process when that succeeds.
+    may_go_to_background: bool,
+    output_bytes_max: u64,
     processes: Processes,
     scheduler: Scheduler,
     progress: Progress,
@@ -81,6 +92,13 @@ pub struct Program {
     staller: Option<Staller>,
     waits: WaitReporter,
     record: CallRecord,
+    reads: HostReads,
+    /// The loops in which threads wait, in the order of their times. `None` if the run cannot begin again for a new one.
+    expected_loops: Option<Vec<WaitingLoop>>,
+    /// The first one, if there was any.
+    preemption: Option<Preemption>,
+    /// The last call that has failed because Squall does not offer it.
+    absent_call: Option<&'static str>,
     /// `None` while the program runs.
     ending: Option<Ending>,
     /// Only the thread that has started a program can conduct it.
@@ -93,6 +111,19 @@ struct Ending {
     end: End,
     /// The thing that the program has used and the conductor cannot simulate.
     unsupported: Option<String>,
+    cutoff: Option<Cutoff>,
+}
+
+impl From<End> for Ending {
+    fn from(end: End) -> Self {
+        Self { end, unsupported: None, cutoff: None }
+    }
+}
+
+impl From<Cutoff> for Ending {
+    fn from(cutoff: Cutoff) -> Self {
+        Self { cutoff: Some(cutoff), ..End::Stuck("Squall has ended it".into()).into() }
+    }
 }
 
 // A release offered these, so they do not depend on the fields.
@@ -137,9 +168,13 @@ impl Program {
     ) -> Result<Self, LaunchError> {
         processor::bind_thread();
         let untraceable = |error: std::io::Error| LaunchError::Untraceable(error.to_string());
-        let clock = Clock::new(now_ns).map_err(untraceable)?;
-        let entry = machine.map(SealedMachine::entry);
-        let Launched { ancestors, process, streams } = launch::launch(command, entry.as_ref(), clock.page())?;
+        let boot = machine.map(SealedMachine::boot);
+        let monotonic_start_ns =
+            boot.as_ref().map_or(MONOTONIC_START_NS, |boot| boot.monotonic_start_ns(now_ns));
+        let clock = Clock::new(now_ns, monotonic_start_ns).map_err(untraceable)?;
+        let entry = boot.as_deref().map(Boot::entry);
+        let Launched { ancestors, process, streams } =
+            launch::launch(command, entry.as_deref(), clock.page())?;
         let mut program = Self {
             machine: machine.cloned(),
             processes: Processes::new(process, ancestors, command.memory_bytes_max),
@@ -147,7 +182,11 @@ impl Program {
             progress: Progress::default(),
             clock,
             timers: Timers::default(),
-            sources: Sources::new(seed),
+            sources: Sources::new(seed, boot.as_deref().map_or(seed, Boot::id)),
+            signals_seen: boot.as_deref().map_or(0, Boot::signals),
+            boot,
+            may_go_to_background: false,
+            output_bytes_max: u64::MAX,
             streams,
             readiness: Readiness::default(),
             follower: DiskFollower::new(machine),
@@ -155,6 +194,10 @@ impl Program {
             staller: None,
             waits: WaitReporter::new(machine.cloned()),
             record: CallRecord::default(),
+            reads: HostReads::default(),
+            expected_loops: None,
+            preemption: None,
+            absent_call: None,
             ending: None,
             thread: PhantomData,
         };
@@ -165,7 +208,8 @@ impl Program {
         if let Some(error) = refusal {
             return Err(LaunchError::Untraceable(format!("it does not allow pidfd_getfd: {error}")));
         }
-        loaded::prepare(process, program.clock.page(), program.sources.random()).map_err(untraceable)?;
+        loaded::prepare(process, program.clock.page(), program.sources.random(), &mut program.reads)
+            .map_err(untraceable)?;
         Ok(program)
     }
 
@@ -195,7 +239,49 @@ impl Program {
 
     /// Returns true if the program was interrupted because it computed for too long. Its run may then not repeat.
     pub fn was_interrupted(&self) -> bool {
-        self.scheduler.has_preempted()
+        self.preemption.is_some()
+    }
+
+    /// Returns the first computation that was interrupted.
+    #[doc(hidden)]
+    pub fn preemption(&self) -> Option<&Preemption> {
+        self.preemption.as_ref()
+    }
+
+    /// Returns the reason why the program was ended although it has done nothing wrong.
+    #[doc(hidden)]
+    pub fn cutoff(&self) -> Option<&Cutoff> {
+        self.ending.as_ref()?.cutoff.as_ref()
+    }
+
+    /// Returns the name of a system call that the program has missed, such as `io_uring_setup`.
+    #[doc(hidden)]
+    pub fn absent_call(&self) -> Option<&'static str> {
+        self.absent_call
+    }
+
+    /// Returns the files that the program has read or executed, by the paths that it sees.
+    #[doc(hidden)]
+    pub fn files_read(&self) -> &[PathBuf] {
+        self.reads.paths()
+    }
+
+    /// Lets threads pause in these loops. A thread that waits in another one ends the program with [`Cutoff::Loop`].
+    #[doc(hidden)]
+    pub fn expect_loops(&mut self, loops: &[WaitingLoop]) {
+        self.expected_loops.insert(loops.to_vec()).sort_by_key(|one| one.from_ns);
+    }
+
+    /// Sets the bytes that the program may write to its standard streams.
+    #[doc(hidden)]
+    pub fn limit_output(&mut self, bytes: u64) {
+        self.output_bytes_max = bytes;
+    }
+
+    /// Sets whether the program goes on in the oldest of its other processes when the first one exits with 0, as a daemon does.
+    #[doc(hidden)]
+    pub fn allow_background(&mut self, is_allowed: bool) {
+        self.may_go_to_background = is_allowed;
     }
 
     /// Adds bytes to the program's standard input. It reads them when it runs.
@@ -319,14 +405,11 @@ impl Program {
     }
 
     /// Ends the simulation of the program, and leaves its processes stopped as they are, so that a debugger can attach to them.
-    /// Returns their numbers, that of the first process first. They end when the program is dropped.
+    /// Returns their numbers, that of the first process first. They end when the program and its machine are dropped.
     #[doc(hidden)]
     pub fn give_to_debugger(&mut self) -> Vec<u32> {
         self.scheduler.detach_all();
-        self.ending.get_or_insert(Ending {
-            end: End::Stuck("a debugger has taken it over".into()),
-            unsupported: None,
-        });
+        self.ending.get_or_insert(End::Stuck("a debugger has taken it over".into()).into());
         self.processes.ids().into_iter().map(i32::cast_unsigned).collect()
     }
 }

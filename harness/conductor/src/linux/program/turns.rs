@@ -1,6 +1,5 @@
 //! The loop of a program: it chooses a thread, lets it run from stop to stop until its turn is over, and ends when all threads wait.
 
-use crate::End;
 use crate::linux::calls::Call;
 use crate::linux::files::disk::PendingSync;
 use crate::linux::files::follower::describe_sync;
@@ -11,8 +10,9 @@ use crate::linux::threads::signals;
 use crate::linux::threads::thread::{Event, Handled, State, Thread};
 use crate::linux::tracing::ptrace::Stop;
 use crate::linux::tracing::ticker::Ticking;
+use crate::{Cutoff, End, Preemption, are_programs_interrupted};
 
-use super::Program;
+use super::{Ending, Program};
 
 /// The number of turns between two looks at the memory of the program. A look reads a file of `/proc` for each process.
 const TURNS_PER_LOOK: u64 = 1_000;
@@ -23,6 +23,7 @@ impl Program {
     /// `now_ns` is the simulated time since the start of the run. Time never goes back: an earlier one counts as the latest.
     pub fn run(&mut self, now_ns: u64) {
         self.clock.begin_run(now_ns);
+        self.receive_signals();
         if let Some(staller) = &mut self.staller {
             staller.plan(&self.clock);
         }
@@ -81,19 +82,35 @@ impl Program {
     }
 
     fn give_turn(&mut self, index: usize) {
-        let thread = self.scheduler.begin_turn(index, &self.clock);
+        let mut thread = self.scheduler.begin_turn(index, &self.clock);
         assert!(self.processes.own_id(thread.process).is_some(), "no thread outlives its process");
         self.progress.note_turn();
-        let is_look_due = self.progress.turns().is_multiple_of(TURNS_PER_LOOK);
-        let thread = if is_look_due && let Some(reason) = self.processes.excess() {
-            self.give_up(&thread, End::Stuck(reason), None);
-            None
-        } else {
-            self.take_turn(thread)
+        if let Some(loops) = &self.expected_loops {
+            let begun = loops.partition_point(|one| one.from_ns <= self.clock.conductor_ns());
+            thread.spin.expect(thread.id, &loops[..begun]);
+        }
+        let thread = match self.reached_limit() {
+            Some(ending) => {
+                self.give_up(&thread, ending);
+                None
+            }
+            None => self.take_turn(thread),
         };
         assert!(self.ending.is_none() || thread.is_none(), "no thread outlives its program");
         self.scheduler.end_turn(thread, &self.clock);
         self.progress.note_event();
+    }
+
+    /// Returns the end of a program that may have no further turn.
+    fn reached_limit(&self) -> Option<Ending> {
+        if are_programs_interrupted() {
+            return Some(Cutoff::Interrupt.into());
+        }
+        if self.streams.written_bytes() > self.output_bytes_max {
+            return Some(Cutoff::Output.into());
+        }
+        let is_look_due = self.progress.turns().is_multiple_of(TURNS_PER_LOOK);
+        is_look_due.then(|| self.processes.excess())?.map(|reason| End::Stuck(reason).into())
     }
 
     /// Lets a thread run until its turn is over. Returns the thread, unless it has ended.
@@ -119,12 +136,22 @@ impl Program {
                 Handled::Ends => return None,
                 Handled::Unsupported(what) => {
                     let end = End::Stuck(format!("it uses {what}, which Squall does not simulate"));
-                    self.give_up(&thread, end, Some(what));
+                    self.give_up(&thread, Ending { unsupported: Some(what), ..end.into() });
                     return None;
                 }
                 Handled::Stuck(reason) => {
-                    self.give_up(&thread, End::Stuck(reason), None);
+                    self.give_up(&thread, End::Stuck(reason).into());
                     return None;
+                }
+                Handled::CutOff(cutoff) => {
+                    self.give_up(&thread, cutoff.into());
+                    return None;
+                }
+                Handled::Preempted(length_ns) => {
+                    thread.call = Call::read(thread.id);
+                    let stack = self.waits.stack_of(&thread);
+                    self.preemption.get_or_insert(Preemption { thread: thread.own_id as u32, stack });
+                    Event::Pause.until(self.clock.after_ns(length_ns))
                 }
             };
         }
@@ -134,6 +161,9 @@ impl Program {
     fn arrive_at_call(&mut self, thread: &mut Thread) -> Handled {
         self.record.count_stop();
         thread.interruptions = 0;
+        if let Some(found) = thread.spin.note_call(thread.id).filter(|_| self.expected_loops.is_some()) {
+            return Handled::CutOff(Cutoff::Loop(found));
+        }
         thread.call = Call::read(thread.id);
         if !self.scheduler.count_stop(&self.clock) {
             return Handled::Stops(State::AtCall);

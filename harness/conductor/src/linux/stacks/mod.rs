@@ -10,7 +10,7 @@ mod object_files;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs::{self, File};
+
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -21,6 +21,7 @@ use libc::pid_t;
 use crate::linux::random::mix;
 use crate::linux::threads::thread::Thread;
 use crate::linux::time::page::TimePage;
+use crate::linux::tracing::mappings::{self, Mappings};
 use crate::linux::tracing::memory::Address;
 
 use object_files::ObjectFile;
@@ -76,7 +77,7 @@ impl Stacks {
         self.processes.remove(&process);
     }
 
-    /// Returns the stack of a thread that is stopped at a call.
+    /// Returns the stack of a stopped thread, by the registers of its `call`.
     pub(crate) fn of(&mut self, thread: &Thread) -> Stack {
         let code = self.processes.entry(thread.process).or_insert_with(|| Code::read(thread.id));
         code.stacks += 1;
@@ -116,18 +117,14 @@ impl Stacks {
 
 impl Code {
     fn read(thread: pid_t) -> Self {
-        let maps = fs::read(format!("/proc/{thread}/maps")).unwrap_or_default();
-        let mapping = |line: &str| {
-            let hexadecimal = |field: &str| u64::from_str_radix(field, 16).ok();
-            let (mut fields, path) = (line.split(' '), &line[line.find('/')?..]);
-            let (start, end) = fields.next()?.split_once('-')?;
-            let addresses = hexadecimal(start)?..hexadecimal(end)?;
-            fields.next().filter(|permissions| permissions.contains('x'))?;
-            let file = ObjectFile::of(File::open(format!("/proc/{thread}/root{path}")).ok()?)?;
-            let shift = file.shift(&addresses, hexadecimal(fields.next()?)?)?;
-            Some(Arc::new(Mapping { addresses, shift, name: path.rsplit('/').next()?.into(), file }))
+        let mapping = |mapped: mappings::Mapping<'_>| {
+            let file = ObjectFile::of(mapped.open(thread)?)?;
+            let shift = file.shift(&mapped.addresses, mapped.start.offset)?;
+            let name = mapped.path.rsplit('/').next()?.into();
+            Some(Arc::new(Mapping { addresses: mapped.addresses, shift, name, file }))
         };
-        let mappings: Vec<_> = String::from_utf8_lossy(&maps).lines().filter_map(mapping).collect();
+        let mappings: Vec<_> =
+            Mappings::read(thread).iter().filter(|mapped| mapped.is_code).filter_map(mapping).collect();
         let mut unwinder = UnwinderX86_64::new();
         for mapping in &mappings {
             unwinder.add_module(mapping.file.module(mapping.addresses.clone(), mapping.shift));

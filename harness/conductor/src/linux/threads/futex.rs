@@ -5,7 +5,7 @@
 use libc::pid_t;
 
 use crate::linux::calls::requests::{Awaited, Futex, FutexOperation};
-use crate::linux::tracing::mappings::{SharedPlace, shared_place};
+use crate::linux::tracing::mappings::{FilePlace, shared_place};
 use crate::linux::tracing::memory::Address;
 
 use super::blocking::Attempts;
@@ -21,7 +21,7 @@ pub(crate) enum FutexKey {
     /// An address in the memory of one process.
     Private(pid_t, Address),
     /// A place in memory that processes share, each at an address of its own.
-    Shared(SharedPlace),
+    Shared(FilePlace),
 }
 
 /// Handles a call of `futex`.

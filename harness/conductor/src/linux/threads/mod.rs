@@ -9,7 +9,8 @@
 //! - Only the kernel knows when the call can finish. It is parked, and attempted again after some [`progress`]: see [`blocking`].
 //!
 //! [`signals`] end both kinds of waits. [`stalls`] add waits that the program has not asked for, in order to open races, and
-//! [`waits`] reports them. [`processes`] knows to which process a thread belongs.
+//! [`waits`] reports them. [`processes`] knows to which process a thread belongs. A thread that waits in a loop is found by
+//! [`spins`].
 
 pub(crate) mod blocking;
 mod checkpoints;
@@ -19,6 +20,7 @@ pub(crate) mod progress;
 pub(crate) mod runner;
 pub(crate) mod scheduler;
 pub(crate) mod signals;
+pub(crate) mod spins;
 pub(crate) mod stalls;
 pub(crate) mod thread;
 pub(crate) mod waits;

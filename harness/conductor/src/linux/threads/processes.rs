@@ -37,7 +37,15 @@ impl Processes {
         Self { ancestors, first, all: BTreeMap::new(), memory_bytes_max }
     }
 
-    /// Returns the process with which the program began. The program ends with it.
+    /// Lets the oldest of the other processes take the place of the first one. Returns false if there is none.
+    pub(crate) fn pass_on(&mut self) -> bool {
+        let others = self.all.iter().filter(|(id, _)| **id != self.first);
+        let heir = others.min_by_key(|(_, process)| process.own_id).map(|(id, _)| *id);
+        self.first = heir.unwrap_or(self.first);
+        heir.is_some()
+    }
+
+    /// Returns the process with which the program began, or that has taken its place. The program ends with it.
     pub(crate) fn first(&self) -> pid_t {
         self.first
     }
@@ -89,13 +97,30 @@ impl Processes {
 
     /// Returns a sentence if the program uses more memory than it may.
     pub(crate) fn excess(&self) -> Option<String> {
-        let used: u64 = self.all.keys().map(|id| resident_bytes(*id)).sum();
-        let is_too_large = used > self.memory_bytes_max;
+        let exceeds = |bytes: fn(pid_t) -> u64| {
+            self.all.keys().copied().map(bytes).sum::<u64>() > self.memory_bytes_max
+        };
+        // The first sum is cheap, and never smaller than the second.
+        let is_too_large = exceeds(resident_bytes) && exceeds(charged_bytes);
         is_too_large.then(|| format!("it uses more than {} MB of memory", self.memory_bytes_max >> 20))
     }
 }
 
-/// Returns the memory that a process uses.
+/// Returns the share of a process in the memory that Linux cannot free: anonymous and shared pages, each divided by the number of
+/// processes that have it.
+fn charged_bytes(process: pid_t) -> u64 {
+    let sums = std::fs::read_to_string(format!("/proc/{process}/smaps_rollup")).unwrap_or_default();
+    let kib = |line: &str| {
+        let rest = line.strip_prefix("Pss_Anon:").or_else(|| line.strip_prefix("Pss_Shmem:"))?;
+        rest.split_whitespace().next()?.parse::<u64>().ok()
+    };
+    sums.lines()
+        .filter_map(kib)
+        .reduce(|sum, one| sum + one)
+        .map_or_else(|| resident_bytes(process), |kib| kib << 10)
+}
+
+/// Returns the memory that a process has, with all that it shares.
 fn resident_bytes(process: pid_t) -> u64 {
     let statistics = std::fs::read_to_string(format!("/proc/{process}/statm")).unwrap_or_default();
     let pages: Option<u64> = statistics.split(' ').nth(1).and_then(|pages| pages.parse().ok());

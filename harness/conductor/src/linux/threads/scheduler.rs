@@ -49,7 +49,6 @@ pub(crate) struct Scheduler {
     busy_turns: u32,
     /// The number of turns since all threads have waited.
     restless_turns: u64,
-    has_preempted: bool,
 }
 
 /// The turn that a thread has now.
@@ -195,15 +194,6 @@ impl Scheduler {
                 *deadline_ns = (*deadline_ns).min(clock.after_ns(SLEEP_NS_MIN));
             }
         }
-    }
-
-    /// Notes that a thread was interrupted while it computed, at a place that differs from run to run.
-    pub(super) fn note_preemption(&mut self) {
-        self.has_preempted = true;
-    }
-
-    pub(crate) fn has_preempted(&self) -> bool {
-        self.has_preempted
     }
 
     /// Returns the first time at which a thread continues; `u64::MAX` for never. One that can run does so at `ready_ns`.

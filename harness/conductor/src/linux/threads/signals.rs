@@ -13,20 +13,28 @@ use super::processes::Processes;
 use super::scheduler::Scheduler;
 use super::thread::{Event, State, Thread};
 
-/// Marks the threads that may get a signal which is about to be sent. If the receiver is unknown, these are all.
-pub(crate) fn mark_receivers(scheduler: &mut Scheduler, processes: &Processes, signal: Signal) {
+/// Marks the threads that may get a signal which is about to be sent. If the receiver is unknown, these are all. Returns true if
+/// the signal may reach another program.
+pub(crate) fn mark_receivers(
+    scheduler: &mut Scheduler,
+    processes: &Processes,
+    sender: &Thread,
+    signal: Signal,
+) -> bool {
     // The signal 0 only asks whether the receiver exists.
     if signal.number == 0 {
-        return;
+        return false;
     }
-    match signal.receiver {
-        Receiver::Thread(own_id) => mark(scheduler, |thread| thread.own_id == own_id),
-        Receiver::Process(own_id) => match processes.find(own_id) {
-            Some(process) => mark_process(scheduler, process),
-            None => mark_all(scheduler),
-        },
-        Receiver::Unknown => mark_all(scheduler),
-    }
+    let known = match signal.receiver {
+        Receiver::Thread(own_id) => {
+            mark(scheduler, |thread| thread.own_id == own_id);
+            return scheduler.threads().chain([sender]).all(|thread| thread.own_id != own_id);
+        }
+        Receiver::Process(own_id) => processes.find(own_id),
+        Receiver::Unknown => None,
+    };
+    mark(scheduler, |thread| known.is_none_or(|process| thread.process == process));
+    known.is_none()
 }
 
 /// Marks the threads of a process, to which a signal was sent.

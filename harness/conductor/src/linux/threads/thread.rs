@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use libc::{c_int, pid_t};
 
+use crate::Cutoff;
 use crate::linux::calls::Call;
 use crate::linux::files::disk::PendingSync;
 use crate::linux::tracing::copies::DescriptorTable;
@@ -13,6 +14,7 @@ use crate::linux::tracing::ptrace::{self, Stop};
 
 use super::blocking::Blocked;
 use super::futex::FutexKey;
+use super::spins::Spin;
 
 /// A thread of a program. It is stopped unless it has its turn.
 #[derive(Debug)]
@@ -31,6 +33,7 @@ pub(crate) struct Thread {
     pub(crate) may_have_signal: bool,
     /// The number of times that the thread was interrupted in its computation since its last simulated call.
     pub(crate) interruptions: u64,
+    pub(crate) spin: Spin,
 }
 
 /// The way in which a stopped thread continues.
@@ -110,6 +113,10 @@ pub(crate) enum Handled {
     Unsupported(String),
     /// It has passed a limit, for this reason. The program ends.
     Stuck(String),
+    /// It was interrupted while it computed, at a place that differs from run to run. It pauses for so many nanoseconds.
+    Preempted(u64),
+    /// The program ends without a verdict, although it has done nothing wrong.
+    CutOff(Cutoff),
 }
 
 /// The result of a step in the handling of a call. An error ends the handling early, and says how the thread continues.
@@ -142,6 +149,7 @@ impl Thread {
             state: State::Ready(0),
             may_have_signal: false,
             interruptions: 0,
+            spin: Spin::default(),
         }
     }
 

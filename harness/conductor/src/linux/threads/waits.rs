@@ -35,6 +35,11 @@ impl WaitReporter {
         self.stacks.of(thread).place()
     }
 
+    /// Returns the names of the functions in which a thread is, the innermost first.
+    pub(crate) fn stack_of(&mut self, thread: &Thread) -> Vec<String> {
+        self.stacks.of(thread).names()
+    }
+
     /// Forgets the code of a process, which has ended or has executed another program.
     pub(crate) fn forget(&mut self, process: pid_t) {
         self.stacks.forget(process);
@@ -42,7 +47,7 @@ impl WaitReporter {
 
     /// Reports that a thread begins to wait.
     pub(crate) fn report(&mut self, thread: &Thread, reason: WaitReason, length_ns: u64) {
-        let stack = if self.describes_all { self.stacks.of(thread).names() } else { Vec::new() };
+        let stack = if self.describes_all { self.stack_of(thread) } else { Vec::new() };
         let machine = self.machine.as_ref().expect("only a sealed machine has stalls and syncs");
         machine.disk().waits.push(Wait { thread: thread.own_id as u32, length_ns, reason, stack });
     }

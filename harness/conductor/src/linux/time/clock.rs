@@ -28,8 +28,8 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    pub(crate) fn new(now_ns: u64) -> io::Result<Self> {
-        let page = TimePage::new()?;
+    pub(crate) fn new(now_ns: u64, monotonic_start_ns: i64) -> io::Result<Self> {
+        let page = TimePage::new(monotonic_start_ns)?;
         page.set_ns(now_ns);
         Ok(Self { page, conductor_ns: now_ns, stopped_ns: now_ns })
     }

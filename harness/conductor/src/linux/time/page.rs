@@ -24,7 +24,7 @@ pub(crate) const DESCRIPTOR: c_int = 900;
 
 const NS_PER_S: u64 = 1_000_000_000;
 /// The monotonic clock at the start of a run: a machine that has been up for a while.
-const MONOTONIC_START_NS: u64 = 1_000 * NS_PER_S;
+pub(crate) const MONOTONIC_START_NS: i64 = 1_000 * NS_PER_S as i64;
 /// The time that a program may be ahead of its conductor before its readings of clocks let other threads run.
 pub(super) const LIMIT_NS: u64 = 1_100_000;
 /// The time that passes with each reading of a clock. The code below has the same number.
@@ -124,10 +124,12 @@ pub(crate) struct TimePage {
     descriptor: OwnedFd,
     words: &'static [AtomicU64; 4],
     wall_offset_ns: i64,
+    /// The monotonic clock at the start of the run. It is negative if the machine has booted long after that.
+    monotonic_start_ns: i64,
 }
 
 impl TimePage {
-    pub(crate) fn new() -> io::Result<Self> {
+    pub(crate) fn new(monotonic_start_ns: i64) -> io::Result<Self> {
         // SAFETY: the name ends with a zero.
         let descriptor = unsafe { libc::memfd_create(c"time".as_ptr(), libc::MFD_CLOEXEC) };
         if descriptor < 0 {
@@ -149,7 +151,7 @@ impl TimePage {
         }
         // SAFETY: the memory is aligned, has zeros, and stays mapped until this value is dropped. Both sides use atomics.
         let words = unsafe { &*memory.cast::<[AtomicU64; 4]>() };
-        Ok(Self { descriptor, words, wall_offset_ns: 0 })
+        Ok(Self { descriptor, words, wall_offset_ns: 0, monotonic_start_ns })
     }
 
     pub(crate) fn descriptor(&self) -> c_int {
@@ -168,7 +170,9 @@ impl TimePage {
 
     /// Sets the program's time.
     pub(crate) fn set_ns(&self, now_ns: u64) {
-        let clocks = [now_ns, self.wall_start_ns(), MONOTONIC_START_NS, now_ns.saturating_add(LIMIT_NS)];
+        // The code adds these modulo 2^64.
+        let monotonic_start_ns = self.monotonic_start_ns.cast_unsigned();
+        let clocks = [now_ns, self.wall_start_ns(), monotonic_start_ns, now_ns.saturating_add(LIMIT_NS)];
         for (word, clock) in self.words.iter().zip(clocks) {
             word.store(clock, Ordering::Relaxed);
         }
@@ -208,18 +212,24 @@ impl TimePage {
 
     /// Returns what a clock shows at a time since the start of the run.
     pub(crate) fn show_ns(&self, clock: c_int, now_ns: u64) -> u64 {
-        let start_ns = match clock {
-            libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => self.wall_start_ns(),
+        now_ns.saturating_add_signed(self.start_ns(clock))
+    }
+
+    /// Returns what a clock shows at the start of the run.
+    fn start_ns(&self, clock: c_int) -> i64 {
+        match clock {
+            libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => {
+                self.wall_start_ns().try_into().unwrap_or(i64::MAX)
+            }
             libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID => 0,
             _ if clock < 0 => 0,
-            _ => MONOTONIC_START_NS,
-        };
-        start_ns.saturating_add(now_ns)
+            _ => self.monotonic_start_ns,
+        }
     }
 
     /// Returns the time since the start of the run at which a clock shows `time_ns`; 0 if that was before.
     pub(crate) fn since_start_ns(&self, clock: c_int, time_ns: u64) -> u64 {
-        time_ns.saturating_sub(self.show_ns(clock, 0))
+        time_ns.saturating_add_signed(-self.start_ns(clock))
     }
 
     /// Gives a program that has just been loaded its page, and replaces the functions that read clocks.

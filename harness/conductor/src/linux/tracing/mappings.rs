@@ -1,30 +1,84 @@
-//! The shared mappings of a process: which file lies behind an address.
+//! The mappings of a process: which file lies behind an address.
+
+use std::fs::File;
+use std::ops::Range;
 
 use libc::pid_t;
 
 use super::memory::Address;
 
-/// A place in a file that a process has mapped, and shares with others.
+/// The mappings of a process at one moment; none if the process is gone.
+#[derive(Debug)]
+pub(crate) struct Mappings(String);
+
+/// A range of addresses, and the file behind it.
+#[derive(Debug)]
+pub(crate) struct Mapping<'a> {
+    pub(crate) addresses: Range<u64>,
+    pub(crate) is_shared: bool,
+    pub(crate) is_code: bool,
+    /// The place of the first address.
+    pub(crate) start: FilePlace,
+    /// The path of the file, as the process sees it.
+    pub(crate) path: &'a str,
+}
+
+/// A place in a file. Anonymous shared memory is a file, too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SharedPlace {
+pub(crate) struct FilePlace {
     pub(crate) device: u64,
     pub(crate) inode: u64,
     pub(crate) offset: u64,
 }
 
-/// Returns the place behind an address; `None` if its memory is private. Anonymous shared memory is a file, too.
-pub(crate) fn shared_place(thread: pid_t, Address(address): Address) -> Option<SharedPlace> {
-    let maps = std::fs::read(format!("/proc/{thread}/maps")).ok()?;
-    let hexadecimal = |field: &str| u64::from_str_radix(field, 16).ok();
-    String::from_utf8_lossy(&maps).lines().find_map(|line| {
-        let mut fields = line.split(' ');
-        let (range, permissions) = (fields.next()?, fields.next()?);
-        let (start, end) = range.split_once('-').filter(|_| permissions.ends_with('s'))?;
-        let (start, end) = (hexadecimal(start)?, hexadecimal(end)?);
-        let offset =
-            hexadecimal(fields.next().filter(|_| (start..end).contains(&address))?)? + (address - start);
+impl Mappings {
+    pub(crate) fn read(thread: pid_t) -> Self {
+        Self(
+            String::from_utf8_lossy(&std::fs::read(format!("/proc/{thread}/maps")).unwrap_or_default())
+                .into(),
+        )
+    }
+
+    /// Returns the mappings of files.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Mapping<'_>> {
+        self.0.lines().filter_map(Mapping::parse)
+    }
+}
+
+impl<'a> Mapping<'a> {
+    fn parse(line: &'a str) -> Option<Self> {
+        let hexadecimal = |field: &str| u64::from_str_radix(field, 16).ok();
+        let (path, mut fields) = (&line[line.find('/')?..], line.split(' '));
+        let ((start, end), permissions, offset) =
+            (fields.next()?.split_once('-')?, fields.next()?, fields.next()?);
         let (major, minor) = fields.next()?.split_once(':')?;
         let device = libc::makedev(hexadecimal(major)? as u32, hexadecimal(minor)? as u32);
-        Some(SharedPlace { device, inode: fields.next()?.parse().ok()?, offset })
-    })
+        Some(Self {
+            addresses: hexadecimal(start)?..hexadecimal(end)?,
+            is_shared: permissions.ends_with('s'),
+            is_code: permissions.contains('x'),
+            start: FilePlace { device, inode: fields.next()?.parse().ok()?, offset: hexadecimal(offset)? },
+            path,
+        })
+    }
+
+    /// Opens the file, by the path that it has for a thread.
+    pub(crate) fn open(&self, thread: pid_t) -> Option<File> {
+        File::open(format!("/proc/{thread}/root{}", self.path)).ok()
+    }
+
+    /// Returns the bytes of the file that lie behind some of these addresses.
+    pub(crate) fn bytes_behind(&self, addresses: &Range<u64>) -> Range<u64> {
+        let Range { start, end } = self.addresses;
+        let offset = |address: u64| self.start.offset + (address.clamp(start, end) - start);
+        offset(addresses.start)..offset(addresses.end)
+    }
+}
+
+/// Returns the place behind an address; `None` if its memory is private.
+pub(crate) fn shared_place(thread: pid_t, Address(address): Address) -> Option<FilePlace> {
+    let mappings = Mappings::read(thread);
+    let mapping =
+        mappings.iter().find(|mapping| mapping.is_shared && mapping.addresses.contains(&address))?;
+    Some(FilePlace { offset: mapping.bytes_behind(&(address..address)).start, ..mapping.start })
 }

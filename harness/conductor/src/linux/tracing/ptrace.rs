@@ -138,6 +138,67 @@ pub(crate) fn step(thread: pid_t) {
     while control(thread, Control::Step).is_ok() && wait(thread) == Stop::Call {}
 }
 
+/// Lets a thread execute one instruction, which is no system call. The error is the stop that has come in its place.
+pub(crate) fn try_step(thread: pid_t) -> Result<(), Stop> {
+    let _ = control(thread, Control::Step);
+    match wait(thread) {
+        Stop::Signal(libc::SIGTRAP) => Ok(()),
+        stop => Err(stop),
+    }
+}
+
+/// Returns the signals that a stopped thread blocks.
+pub(crate) fn blocked_signals(thread: pid_t) -> u64 {
+    let mut signals = 0_u64;
+    // SAFETY: the kernel writes as many bytes as the address says.
+    let _ = unsafe { request(libc::PTRACE_GETSIGMASK, thread, size_of::<u64>(), &raw mut signals as usize) };
+    signals
+}
+
+pub(crate) fn block_signals(thread: pid_t, signals: u64) {
+    // SAFETY: the kernel reads as many bytes as the address says.
+    let _ =
+        unsafe { request(libc::PTRACE_SETSIGMASK, thread, size_of::<u64>(), &raw const signals as usize) };
+}
+
+/// The number of breakpoints that the processor has.
+pub(crate) const BREAKPOINTS_MAX: usize = 4;
+
+/// Lets a stopped thread get `SIGTRAP` before the instructions at these addresses, and nowhere else.
+pub(crate) fn set_breakpoints(thread: pid_t, addresses: &[u64]) -> io::Result<()> {
+    /// The register that switches each of the first four on, by one of two bits.
+    const SWITCHES: usize = 7;
+    assert!(addresses.len() <= BREAKPOINTS_MAX, "the processor has no more registers");
+    let set = |register: usize, value: u64| {
+        let place = std::mem::offset_of!(libc::user, u_debugreg) + 8 * register;
+        // SAFETY: the address and the data are numbers.
+        unsafe { request(libc::PTRACE_POKEUSER, thread, place, value as usize) }
+    };
+    addresses.iter().enumerate().try_for_each(|(register, address)| set(register, *address))?;
+    set(SWITCHES, (0..addresses.len()).map(|register| 1 << (2 * register)).sum())
+}
+
+/// Returns the vector registers of a stopped thread; zeros if it no longer exists.
+pub(crate) fn vector_registers(thread: pid_t) -> [u32; 64] {
+    // SAFETY: the registers are numbers, for which zeros are valid.
+    let mut registers: libc::user_fpregs_struct = unsafe { std::mem::zeroed() };
+    // SAFETY: the kernel writes one `user_fpregs_struct`.
+    let _ = unsafe { request(libc::PTRACE_GETFPREGS, thread, 0, &raw mut registers as usize) };
+    registers.xmm_space
+}
+
+/// The number of general registers.
+pub(crate) const REGISTERS: u8 = 16;
+
+/// Returns the general register that instructions name by this number.
+pub(crate) fn register(registers: &mut user_regs_struct, number: u8) -> &mut u64 {
+    let user_regs_struct {
+        rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15, ..
+    } = registers;
+    let all = [rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15];
+    all.into_iter().nth(number.into()).expect("the number of a register")
+}
+
 /// Sends a signal to a process. The caller must not have waited for its end, because its number may then be another's.
 pub(crate) fn send_signal(process: pid_t, signal: c_int) {
     assert!(process > 0, "the number {process} would reach a whole group of processes");

@@ -7,7 +7,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use squall_model::node::Output;
+use squall_model::node::{NodeId, Output};
 
 use crate::facts::{Happening, TraceEvent, TraceStep};
 use crate::nemesis::{
@@ -16,6 +16,7 @@ use crate::nemesis::{
 };
 
 use super::World;
+use super::frame::Frame;
 use super::server::{ReportedEvent, Server};
 
 /// The kind of the failure of a program that has ended.
@@ -30,7 +31,7 @@ pub trait ServerMachines: Debug + Send + Sync {
     fn can_stall(&self) -> bool;
 
     /// Sets the lasting effects on a disk.
-    fn set_disk_effects(&self, server: usize, effects: &[DiskEffect]);
+    fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffect)]);
 
     /// Sets the fault that stalls the threads of a node, with the longest stall in microseconds.
     fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>);
@@ -65,6 +66,8 @@ pub struct MachineNews {
     pub is_disk_disturbed: bool,
     /// The first error that such an effect has caused.
     pub disk_error: Option<Happening>,
+    /// True if the server has started again on files that a power loss will damage, because a sync of them has failed.
+    pub has_unwritten_pages: bool,
     /// The other events, such as the waits of threads that have begun.
     pub events: Vec<Happening>,
     /// True if a fault has caused one of the stalls.
@@ -96,13 +99,14 @@ struct FaultsOfMachine {
     failed_by: Option<FaultId>,
     /// True if the disk may have lost synced data.
     is_damaged: bool,
+    /// True if the last crash has ended only the processes.
+    has_kernel: bool,
 }
 
 impl MachineFaults {
     fn apply(&self, server: usize) {
         let FaultsOfMachine { disk, stalls, .. } = &self.servers[server];
-        let effects: Vec<DiskEffect> = disk.iter().map(|(_, effect)| *effect).collect();
-        self.machines.set_disk_effects(server, &effects);
+        self.machines.set_disk_effects(server, disk);
         self.machines.set_stalls(server, stalls.iter().copied().max_by_key(|(_, longest_us)| *longest_us));
     }
 
@@ -116,6 +120,7 @@ impl MachineFaults {
     /// Passes on the crash of a server, whose programs have ended. Returns the losses of its disk.
     pub(super) fn crash(&mut self, server: usize, starts: u64, loss: DiskLoss) -> Vec<Happening> {
         self.servers[server].failed_by = None;
+        self.servers[server].has_kernel = loss == DiskLoss::Nothing;
         self.machines.crash(server, starts, loss)
     }
 }
@@ -135,6 +140,30 @@ impl<N: Server> World<N> {
     pub(crate) fn attach(&mut self, machines: Arc<dyn ServerMachines>) {
         let servers = vec![FaultsOfMachine::default(); self.servers.len()];
         self.machines = Some(MachineFaults { machines, servers });
+    }
+
+    /// Ends the processes of a running server, and sends what its kernel then sends.
+    pub(super) fn kill_processes(&mut self, server: usize) {
+        let last = self.servers[server].node.as_mut().map(N::kill).unwrap_or_default();
+        self.send_for_kernel(server, last);
+    }
+
+    /// Lets the kernel of a server that is down answer a message, unless the machine has no power.
+    pub(super) fn refuse(&mut self, server: usize, from: NodeId, message: &N::Message) {
+        if self.machines.as_ref().is_some_and(|all| all.servers[server].has_kernel) {
+            self.send_for_kernel(
+                server,
+                N::refusals(message).into_iter().map(|answer| (from, answer)).collect(),
+            );
+        }
+    }
+
+    fn send_for_kernel(&mut self, server: usize, messages: Vec<(NodeId, N::Message)>) {
+        let (from, incarnation) = (self.servers[server].id, self.servers[server].incarnation);
+        for (to, message) in messages {
+            self.schedule.select_host(server);
+            self.send(Frame { from, to, incarnation, message });
+        }
     }
 
     /// Applies an effect to the disk of a machine.
@@ -177,6 +206,7 @@ impl<N: Server> World<N> {
             let fails = |effect: &DiskEffect| matches!(effect, DiskEffect::FailedSync | DiskEffect::Full);
             own.failed_by = own.disk.iter().find(|(_, effect)| fails(effect)).map(|(fault, _)| *fault);
         }
+        own.is_damaged |= report.has_unwritten_pages;
         let (failed_by, may_exit) = (own.failed_by, own.failed_by.is_some() || own.is_damaged);
         for what in error.into_iter().chain(report.events) {
             self.add_node_event(server, what);

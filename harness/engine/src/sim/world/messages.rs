@@ -58,6 +58,7 @@ impl<N: Server> World<N> {
             Endpoint::Server(index) => {
                 if self.servers[index].node.is_none() {
                     self.count_dropped(&message);
+                    self.refuse(index, from, &message);
                 }
                 let input = Input::Message { from, message };
                 let outputs = self.servers[index].handle(input, &mut step_context!(self));

@@ -69,6 +69,8 @@ pub(crate) struct WorldConfig {
     pub(crate) has_connected_clients: bool,
     /// True if servers have connections to each other.
     pub(crate) has_ordered_links: bool,
+    /// True if the clocks of the servers differ from the start. Otherwise only a fault lets them differ.
+    pub(crate) has_skewed_clocks: bool,
 }
 
 /// A server before its first start: its address, its configuration, and the records on its disk.
@@ -158,7 +160,9 @@ impl<N: Server> World<N> {
             .collect();
         let server = |(index, (id, node_config, records)): (usize, NewServer<N>)| {
             let mut server = HostedNode::new(id, Endpoint::Server(index), node_config, Disk::new(DISK_BYTES));
-            server.clock = Clock::new(id, &config.decide);
+            if config.has_skewed_clocks {
+                server.clock = Clock::new(id, &config.decide);
+            }
             server.keeps_order = config.has_ordered_links;
             server.provision(&records);
             server

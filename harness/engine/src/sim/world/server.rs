@@ -132,4 +132,14 @@ pub(crate) trait Server: HostableNode<Message: Payload> + ServerView {
     fn contents(&self) -> Option<String> {
         None
     }
+
+    /// Ends the processes of the server. Returns the messages that its kernel still sends, each with its receiver.
+    fn kill(&mut self) -> Vec<(NodeId, Self::Message)> {
+        Vec::new()
+    }
+
+    /// Returns the answers that the kernel of a server without processes gives to a message.
+    fn refusals(_message: &Self::Message) -> Vec<Self::Message> {
+        Vec::new()
+    }
 }

@@ -101,10 +101,13 @@ impl<N: Server> Surface for World<N> {
     }
 
     fn crash(&mut self, fault: FaultId, index: usize, loss: DiskLoss) {
-        let server = &mut self.servers[index];
-        if server.node.is_none() {
+        if self.servers[index].node.is_none() {
             return;
         }
+        if loss == DiskLoss::Nothing {
+            self.kill_processes(index);
+        }
+        let server = &mut self.servers[index];
         server.crash(loss, &self.config.decide);
         server.crashed_by = Some(fault);
         let losses = self.machines.as_mut().map(|machines| machines.crash(index, server.incarnation, loss));

@@ -6,6 +6,7 @@ use crate::invocation::Invocation;
 use crate::soak::SoakSummary;
 use squall_engine::trial::run_summary::pluralize;
 
+use super::unknown_seeds;
 use super::{command, confidence_words, fault_words, seed_list};
 
 /// The largest number of annotations. GitHub shows no more per step.
@@ -31,8 +32,7 @@ pub fn annotations_for(invocation: &Invocation, summary: &SoakSummary) -> String
         );
     }
     if summary.verdicts.unknown > 0 {
-        let message =
-            format!("{}: the checker reached a limit", pluralize(summary.verdicts.unknown, "unknown seed"));
+        let message = unknown_seeds(summary.verdicts.unknown, summary);
         let _ = writeln!(text, "::warning title=squall soak::{}", escape_message(&message));
     }
     if !summary.not_deterministic.is_empty() {

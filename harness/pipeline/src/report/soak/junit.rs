@@ -11,6 +11,7 @@ use crate::invocation::Invocation;
 use crate::soak::{ConfigurationLine, FailureGroup, SoakSummary};
 use squall_engine::trial::run_summary::pluralize;
 
+use super::unknown_seeds;
 use super::{command, seed_list};
 
 const END: &str = "</testsuites>\n";
@@ -45,7 +46,11 @@ pub fn junit_for(invocation: &Invocation, summary: &SoakSummary) -> String {
     let _ = writeln!(xml, "<testsuites name=\"squall soak\" time=\"{}\">", seconds(summary.elapsed_ms));
     let results = format!("results: {}", summary.results);
     for mode in modes {
-        let workloads = summary.configurations.iter().filter(|line| line.mode == mode).map(workload_case);
+        let workloads = summary
+            .configurations
+            .iter()
+            .filter(|line| line.mode == mode)
+            .map(|line| workload_case(line, summary));
         let causes = summary
             .groups
             .iter()
@@ -62,10 +67,10 @@ pub fn junit_with_error(xml: &str, message: &str) -> String {
     xml.trim_end_matches(END).to_owned() + &suite("command", &[case], message) + END
 }
 
-fn workload_case(line: &ConfigurationLine) -> Case {
+fn workload_case(line: &ConfigurationLine, summary: &SoakSummary) -> Case {
     let verdicts = line.verdicts;
     let result = if verdicts.unknown > 0 {
-        CaseResult::Error(format!("{}: a limit was reached", pluralize(verdicts.unknown, "unknown seed")))
+        CaseResult::Error(unknown_seeds(verdicts.unknown, summary))
     } else if verdicts.invalid > 0 {
         CaseResult::Skipped(format!("{verdicts}; each cause has a case of its own"))
     } else if verdicts.valid == 0 {

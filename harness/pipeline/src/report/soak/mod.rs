@@ -17,6 +17,8 @@ pub use page::{duration, index_for};
 
 use crate::invocation::Invocation;
 use crate::soak::FailureGroup;
+use crate::soak::SoakSummary;
+use squall_engine::trial::run_summary::pluralize;
 
 /// Returns the kinds of fault that remain in the smallest plan of a group, joined by "and".
 fn fault_words(group: &FailureGroup) -> String {
@@ -61,3 +63,10 @@ fn command(invocation: &Invocation, group: &FailureGroup) -> String {
 
 #[cfg(test)]
 mod tests;
+
+/// Says that so many seeds of a soak have no verdict, and why.
+fn unknown_seeds(count: u64, summary: &SoakSummary) -> String {
+    let common = summary.common_remarks.first().filter(|_| summary.verdicts.unknown == summary.seeds);
+    let reason = common.map_or("the remarks of each in seeds.jsonl name the cause", String::as_str);
+    format!("{}: {reason}", pluralize(count, "unknown seed"))
+}

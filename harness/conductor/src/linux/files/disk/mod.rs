@@ -1,22 +1,30 @@
 //! A disk that follows the writes of programs. The crate `squall-durability` decides what a power loss leaves of them.
 //!
 //! Programs work on real files in memory, and an [image](super::image) holds what is durable. After a power loss, the files are
-//! written anew from the image.
+//! written anew from the image, into the file system of the next boot.
 
-use std::collections::{BTreeMap, VecDeque};
+mod damage;
+mod room;
+
+use std::collections::VecDeque;
+use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use squall_durability::{Journal, PAGE_BYTES, Rules, SyncTicket, Tearing};
+use squall_durability::{Journal, Rules, SyncTicket, Tearing};
 
+use crate::linux::machine::layout::{FOLLOWED, NURSERY, VOLATILE};
 use crate::linux::random::Random;
-use crate::{DiskConditions, DiskError, FileDamage, Loss, MachineActivity, Wait};
+use crate::{DiskConditions, DiskError, FailingSyncs, Loss, MachineActivity, Wait};
 
-use super::disk_files::{DiskFiles, Unnoted, data_pages};
+use super::disk_files::{DiskFiles, Unnoted};
 use super::image::{Image, Name};
+use super::losses;
+use super::paths::path_of;
+use super::places::{self, Places};
 
 /// The number of last writes that damage can take back.
 const RECENT_WRITES_MAX: usize = 1_000;
@@ -37,10 +45,26 @@ pub(crate) struct Disk {
     recent_writes: VecDeque<(u64, Range<u64>)>,
     /// The regular file that was synced last.
     last_synced: u64,
-    /// The first file on another file system that a program has synced.
-    pub(crate) synced_elsewhere: Option<PathBuf>,
+    /// The fault whose one sync has failed last.
+    pub(crate) spent_failure: Option<u64>,
+    /// True if a program has a shared mapping of a file that it could make writable.
+    pub(super) has_protected_mapping: bool,
+    /// The path by which the conductor reaches the files that no power loss spares.
+    stage: PathBuf,
+    /// The bytes that programs have written since the free room was looked at.
+    unmeasured_bytes: u64,
     /// The changes that the last power loss has taken.
     pub(crate) losses: Vec<Loss>,
+}
+
+/// A file of the disk behind one that a program has open.
+#[derive(Debug)]
+pub(super) struct Located {
+    pub(super) metadata: Metadata,
+    /// The path by which the conductor reaches the file while it has the program's open.
+    pub(super) path: PathBuf,
+    /// True if the program sees it through an overlay.
+    pub(super) is_covered: bool,
 }
 
 /// A sync that has begun.
@@ -59,13 +83,14 @@ impl PendingSync {
 }
 
 impl Disk {
-    /// Follows the files in an empty directory.
-    pub(crate) fn new(path: PathBuf) -> io::Result<Self> {
-        let root = fs::metadata(&path)?;
+    /// Follows the files of a first boot, by the paths of its disk and its stage.
+    pub(crate) fn new((disk, stage): (PathBuf, PathBuf), places: Places) -> io::Result<Self> {
+        let path = disk.join(FOLLOWED);
+        let (root, image) = (fs::metadata(&path)?, Image::read(&path)?);
         Ok(Self {
             device: root.dev(),
             root: root.ino(),
-            files: DiskFiles::new(path),
+            files: DiskFiles::new(path, places, image),
             journal: Journal::default(),
             conditions: DiskConditions::default(),
             activity: MachineActivity::default(),
@@ -73,9 +98,44 @@ impl Disk {
             error: None,
             recent_writes: VecDeque::new(),
             last_synced: 0,
-            synced_elsewhere: None,
+            spent_failure: None,
+            has_protected_mapping: false,
+            stage,
+            unmeasured_bytes: 0,
             losses: Vec::new(),
         })
+    }
+
+    /// Returns the file of the disk behind one of a program. `None` for a file of the stage, and for one of the host that the
+    /// program has not changed.
+    pub(super) fn locate(&mut self, file: &File, metadata: &Metadata) -> io::Result<Option<Located>> {
+        if metadata.dev() == self.device {
+            return Ok(Some(Located { metadata: metadata.clone(), path: path_of(file), is_covered: false }));
+        }
+        let Some(changed) = self.files.places.changed(&fs::read_link(path_of(file))?) else {
+            return Ok(None);
+        };
+        let path = self.files.path.join(&changed);
+        let Ok(metadata) = fs::symlink_metadata(&path) else { return Ok(None) };
+        if self.files.image.find(metadata.ino()).is_none() {
+            self.adopt(&changed)?;
+        }
+        Ok(Some(Located { metadata, path, is_covered: true }))
+    }
+
+    /// Makes a file and its directories durable, as far as the overlay has just copied them from the host.
+    fn adopt(&mut self, changed: &Path) -> io::Result<()> {
+        let (mut directory, mut path) = (self.root, self.files.path.clone());
+        for name in changed {
+            path.push(name);
+            let file = fs::symlink_metadata(&path)?;
+            if self.files.image.find(file.ino()).is_none() {
+                self.files.image.adopt(&path, &file)?;
+                self.files.image.rename(vec![Name { directory, name: name.into(), file: Some(file.ino()) }]);
+            }
+            directory = file.ino();
+        }
+        Ok(())
     }
 
     /// Makes the files durable as they are now, and follows these rules from now on.
@@ -111,34 +171,36 @@ impl Disk {
         self.journal.note_length(&mut self.files, file.ino(), file.len());
     }
 
-    /// Notes that names have changed in one step, each in a directory and at a path. `is_replacement` says that the first one led
-    /// to another file before.
-    pub(super) fn note_names(&mut self, names: &[(u64, &Path)], is_replacement: bool) -> io::Result<()> {
+    /// Notes that names have changed in one step, each in a directory. `is_replacement` says that the first one led to another file
+    /// before.
+    pub(super) fn note_names(&mut self, names: &[(Located, &OsStr)], is_replacement: bool) -> io::Result<()> {
         assert!(matches!(names.len(), 1 | 2), "a call changes one name, or two if it renames");
         self.activity.has_renamed |= names.len() == 2;
         let mut step = Vec::new();
-        for (directory, path) in names {
+        for (directory, name) in names {
+            let path = &directory.path.join(name);
             let file = fs::symlink_metadata(path).ok();
             if let Some(file) = &file {
+                // An overlay copies a file of the host that gets a new name.
+                if directory.is_covered && self.files.image.find(file.ino()).is_none() {
+                    self.files.image.adopt(path, file)?;
+                }
                 self.files.image.describe(path, file);
                 if is_replacement && file.is_file() {
                     self.files.begin(Some((file.ino(), File::open(path)?)));
                     self.journal.note_replacement(&mut self.files, file.ino())?;
                 }
             }
-            let name = path.file_name().unwrap_or_default().to_owned();
-            step.push(Name { directory: *directory, name, file: file.map(|file| file.ino()) });
+            step.push(Name {
+                directory: directory.metadata.ino(),
+                name: name.into(),
+                file: file.map(|file| file.ino()),
+            });
         }
         let directories: Vec<u64> = step.iter().map(|name| name.directory).collect();
         let files: Vec<u64> = step.iter().filter_map(|name| name.file).collect();
         self.journal.note_names(&mut self.files, step, &directories, &files);
         Ok(())
-    }
-
-    /// Notes that a call which needs room has failed.
-    pub(super) fn note_refusal(&mut self, call: &str) {
-        assert!(self.conditions.is_full, "only a full disk refuses room");
-        self.note_error(DiskError::Full { call: call.to_owned() });
     }
 
     fn note_error(&mut self, error: DiskError) {
@@ -170,10 +232,9 @@ impl Disk {
 
     /// Ends a sync. Returns false if it has failed.
     pub(super) fn finish_sync(&mut self, PendingSync { ticket, file }: PendingSync) -> bool {
-        if let Some(file) = file.filter(|_| self.conditions.syncs_fail) {
+        if let Some(file) = file.filter(|_| self.take_failure()) {
             self.journal.fail_sync(ticket);
-            let name = self.files.name_of(file);
-            self.note_error(DiskError::FailedSync { file: name.display().to_string() });
+            self.note_error(DiskError::FailedSync { file: self.files.name_of(file) });
             return false;
         }
         if self.conditions.syncs_lie {
@@ -192,92 +253,51 @@ impl Disk {
         is_durable
     }
 
-    /// Gives the files the state that a power loss leaves. Returns the new inode of each file that is left, by its old one.
-    pub(crate) fn lose_power(
-        &mut self,
-        random: &mut Random,
-        tearing: Tearing,
-    ) -> io::Result<BTreeMap<u64, u64>> {
+    /// Returns true if the sync that ends now is to fail.
+    fn take_failure(&mut self) -> bool {
+        match self.conditions.failing_syncs {
+            None => false,
+            Some(FailingSyncs::All) => true,
+            Some(FailingSyncs::One(fault)) => self.spent_failure.replace(fault) != Some(fault),
+        }
+    }
+
+    /// Decides what a power loss leaves, and notes what it takes. The next boot gets that by [`restore`](Self::restore).
+    pub(crate) fn lose_power(&mut self, random: &mut Random, tearing: Tearing) -> io::Result<()> {
         self.files.begin(None);
         self.journal.lose_power(&mut self.files, tearing, &mut |bound| random.below(bound))?;
         for path in self.files.all()?.into_values() {
             self.files.image.describe(&path, &fs::symlink_metadata(&path)?);
         }
-        self.losses = super::losses::find(&mut self.files.image, self.root, &self.files.path)?;
-        self.remove_all()?;
-        let DiskFiles { image, path, .. } = std::mem::take(&mut self.files);
-        let (image, numbers) = image.write_out(self.root, &path)?;
-        self.files = DiskFiles::new(path);
-        self.files.image = image;
-        self.recent_writes.clear();
-        Ok(numbers)
-    }
-
-    fn remove_all(&self) -> io::Result<()> {
-        for entry in fs::read_dir(&self.files.path)?.collect::<io::Result<Vec<_>>>()? {
-            if entry.file_type()?.is_dir() {
-                fs::remove_dir_all(entry.path())
-            } else {
-                fs::remove_file(entry.path())
-            }?;
+        let files = &self.files;
+        let name_of = |path: &Path| places::name_of(&files.shown(path));
+        let mut losses = losses::find(&files.image, Some(self.root), &files.path, &name_of)?;
+        for (directory, shown) in VOLATILE {
+            let directory = self.stage.join(directory);
+            let name_of = |path: &Path| {
+                places::name_of(&Path::new(shown).join(path.strip_prefix(&directory).unwrap_or(path)))
+            };
+            losses.extend(losses::find(&files.image, None, &directory, &name_of)?);
         }
+        self.losses = losses::most_telling(losses);
+        self.close_files();
         Ok(())
     }
 
-    /// Damages the files, which are durable afterwards. Returns the damage in words; `None` if there was nothing to damage.
-    pub(crate) fn damage(&mut self, random: &mut Random, damage: FileDamage) -> io::Result<Option<String>> {
-        self.files.begin(None);
-        let words = match damage {
-            FileDamage::BitFlip => self.flip_bit(random)?,
-            FileDamage::LostWrites(count) => self.take_back(count as usize)?,
-            FileDamage::Wipe => self.remove_all().map(|()| Some("all files are gone".into()))?,
-        };
-        self.settle(self.journal.rules())?;
-        Ok(words)
-    }
-
-    /// Flips a bit in a page that has more than zeros, and before the zeros at its end.
-    fn flip_bit(&mut self, random: &mut Random) -> io::Result<Option<String>> {
-        let mut files: Vec<(u64, PathBuf)> = self.files.all()?.into_iter().collect();
-        while !files.is_empty() {
-            let (number, path) = files.swap_remove(random.below(files.len() as u64) as usize);
-            if !fs::symlink_metadata(&path)?.is_file() {
-                continue;
-            }
-            let Ok(file) = File::options().read(true).write(true).open(&path) else { continue };
-            let mut pages = data_pages(&file, &(0..u64::MAX));
-            while !pages.is_empty() {
-                let start = pages.swap_remove(random.below(pages.len() as u64) as usize) * PAGE_BYTES;
-                let mut page = [0; PAGE_BYTES as usize];
-                let count = file.read_at(&mut page, start)?;
-                let Some(last) = page[..count].iter().rposition(|byte| *byte != 0) else { continue };
-                let at = random.below(last as u64 + 1);
-                file.write_all_at(&[page[at as usize] ^ 1 << random.below(8)], start + at)?;
-                let name = self.files.name_of(number);
-                return Ok(Some(format!("a bit flips in byte {} of {}", start + at, name.display())));
-            }
+    /// Writes the durable files into a new boot, by the paths of its disk and its stage.
+    pub(crate) fn restore(&mut self, (disk, stage): (PathBuf, PathBuf)) -> io::Result<()> {
+        let DiskFiles { mut image, places, .. } = std::mem::take(&mut self.files);
+        let path = disk.join(FOLLOWED);
+        let written = image.write_out(self.root, &path, &disk.join(NURSERY));
+        (self.device, self.stage) = (fs::metadata(&path)?.dev(), stage);
+        // A wiped disk has only the layout.
+        if image.find(self.root).is_none() {
+            image = Image::read(&path)?;
         }
-        Ok(None)
-    }
-
-    /// Takes back the last writes to the file that was synced last.
-    fn take_back(&mut self, count: usize) -> io::Result<Option<String>> {
-        let Some(path) = self.files.all()?.remove(&self.last_synced) else { return Ok(None) };
-        let (file, mut lost_bytes) = (File::options().write(true).open(path)?, 0);
-        let own = self.recent_writes.iter().rev().filter(|(file, _)| *file == self.last_synced);
-        for (_, bytes) in own.take(count) {
-            let length = file.metadata()?.len();
-            let (start, end) = (bytes.start.min(length), bytes.end.min(length));
-            if end == length {
-                file.set_len(start)?;
-            } else {
-                file.write_all_at(&vec![0; (end - start) as usize], start)?;
-            }
-            lost_bytes += end - start;
-        }
+        self.files = DiskFiles::new(path, places, image);
+        self.journal = Journal::new(self.journal.rules());
         self.recent_writes.clear();
-        let name = self.files.name_of(self.last_synced);
-        Ok((lost_bytes > 0)
-            .then(|| format!("{} loses the last {lost_bytes} bytes written to it", name.display())))
+        self.has_protected_mapping = false;
+        written
     }
 }

@@ -1,0 +1,47 @@
+//! The directories at the top of a disk, and the paths at which programs see them.
+//!
+//! Programs see most of them as they are. The others hold the changes to a directory of the host, which an overlay shows.
+
+use std::path::{Path, PathBuf};
+
+use crate::linux::machine::layout::DATA_DIRECTORY;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Places(Vec<Place>);
+
+#[derive(Clone, Debug)]
+struct Place {
+    /// The name of the directory on the disk.
+    directory: PathBuf,
+    /// Its path on the machine.
+    path: PathBuf,
+    is_overlay: bool,
+}
+
+impl Places {
+    pub(crate) fn add(&mut self, directory: &str, path: &Path) {
+        self.0.push(Place { directory: directory.into(), path: path.into(), is_overlay: false });
+    }
+
+    pub(crate) fn add_overlay(&mut self, directory: &str, path: &Path) {
+        self.0.push(Place { directory: directory.into(), path: path.into(), is_overlay: true });
+    }
+
+    /// Returns the path on the machine for one on the disk.
+    pub(super) fn shown(&self, on_disk: &Path) -> PathBuf {
+        let shown = |place: &Place| Some(place.path.join(on_disk.strip_prefix(&place.directory).ok()?));
+        self.0.iter().find_map(shown).unwrap_or_else(|| "/".into()).components().collect()
+    }
+
+    /// Returns the path at which the disk keeps the changes to a file of the host; `None` if no overlay shows that file.
+    pub(super) fn changed(&self, shown: &Path) -> Option<PathBuf> {
+        // Later mounts cover earlier ones.
+        let changed = |place: &Place| Some(place.directory.join(shown.strip_prefix(&place.path).ok()?));
+        self.0.iter().rev().filter(|place| place.is_overlay).find_map(changed)
+    }
+}
+
+/// Returns the name by which messages call the file at a path of a machine: the path below the data directory, or else all of it.
+pub(super) fn name_of(shown: &Path) -> String {
+    shown.strip_prefix(DATA_DIRECTORY).unwrap_or(shown).display().to_string()
+}

@@ -1,0 +1,156 @@
+//! The instructions RDRAND and RDSEED, by which a program gets random numbers from the processor.
+//!
+//! No setting of the kernel traps them, and only some processors let CPUID hide them. So the conductor finds them in the files that
+//! a program maps, and makes them invalid in its memory. It then answers the `SIGILL` with a number that follows from the seed.
+//!
+//! The bytes of these instructions also occur within others. So a place counts only if decoding its function leads to it.
+
+use std::collections::BTreeMap;
+use std::fs::{File, Metadata};
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use gimli::{BaseAddresses, EhFrame, EhFrameHdr, LittleEndian, UnwindSection};
+use iced_x86::{Decoder, DecoderOptions, Mnemonic};
+use object::{Object, ObjectSection, ReadCache};
+
+use crate::linux::files::paths::path_of;
+use crate::linux::random::Random;
+use crate::linux::threads::thread::Thread;
+use crate::linux::tracing::memory::{Address, Memory};
+use crate::linux::tracing::ptrace;
+
+use super::host_files::position;
+
+/// The code of both instructions. The byte behind it names the instruction and the register.
+const CODE: [u8; 2] = [0x0f, 0xc7];
+
+/// The least value of that byte.
+const OPERAND_MIN: u8 = 0xf0;
+
+/// The second byte of a code that is invalid on every processor, and that no compiler writes.
+const INVALID: u8 = 0x0a;
+
+/// The flag of success, and the other flags that the instructions clear.
+const CARRY: u64 = 1;
+const CLEARED_FLAGS: u64 = 0x8d4;
+
+/// A text of libraries that compare their own code with a checksum. A variable keeps them from using the instructions.
+const INTEGRITY_TEST: &[u8] = b"FIPS integrity test";
+
+/// The instructions in a file, each by the offset of the byte that makes it invalid.
+#[derive(Debug, Default)]
+pub(crate) struct RandomInstructions(Vec<u64>);
+
+impl RandomInstructions {
+    /// Returns those of a file, which is searched once per process.
+    pub(crate) fn of(file: &File, metadata: &Metadata) -> Arc<Self> {
+        type Identity = (u64, u64, i64);
+        static KNOWN: Mutex<BTreeMap<Identity, Arc<RandomInstructions>>> = Mutex::new(BTreeMap::new());
+        // Each machine shows the files of the host on a device of its own.
+        let identity = (metadata.ino(), metadata.len(), metadata.mtime());
+        let search = || Self(File::open(path_of(file)).ok().and_then(find).unwrap_or_default()).into();
+        Arc::clone(
+            KNOWN.lock().unwrap_or_else(PoisonError::into_inner).entry(identity).or_insert_with(search),
+        )
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Makes the instructions invalid in a private mapping of these bytes of the file.
+    pub(crate) fn trap(&self, memory: Memory, start: Address, bytes: &Range<u64>) -> io::Result<()> {
+        let mut mapped = self.0.iter().filter(|offset| bytes.contains(offset));
+        mapped.try_for_each(|offset| memory.write_code(start.plus(offset - bytes.start), &[INVALID]))
+    }
+}
+
+fn find(file: File) -> Option<Vec<u64>> {
+    let cache = ReadCache::new(file);
+    let object = object::File::parse(&cache).ok()?;
+    let section = object.section_by_name(".text")?;
+    let (text, start, (offset, _)) = (section.data().ok()?, section.address(), section.file_range()?);
+    let mut found = Vec::new();
+    for candidate in candidates(text) {
+        let Some(function) = function_start(&object, start + candidate as u64) else { continue };
+        let before = function.checked_sub(start).map(|function| function as usize..candidate);
+        if before.is_some_and(|before| is_instruction(&text[before.start..], before.len())) {
+            found.push(offset + candidate as u64 + 1);
+        }
+    }
+    let constants = || object.section_by_name(".rodata")?.data().ok();
+    let checks_itself = || constants().is_some_and(|constants| position(constants, INTEGRITY_TEST).is_some());
+    (!found.is_empty() && !checks_itself()).then_some(found)
+}
+
+/// Returns the places at which code has the bytes of one of the instructions.
+fn candidates(code: &[u8]) -> impl Iterator<Item = usize> {
+    let next = |from: usize| Some(from + position(&code[from..], &CODE)?);
+    let all = std::iter::successors(next(0), move |last| next(last + CODE.len()));
+    all.filter(|at| code.get(at + CODE.len()).is_some_and(|operand| *operand >= OPERAND_MIN))
+}
+
+/// Returns the start of the function at an address, by the tables for unwinding.
+fn function_start<'a>(object: &impl Object<'a>, address: u64) -> Option<u64> {
+    let section = object.section_by_name(".eh_frame")?;
+    let frames = EhFrame::new(section.data().ok()?, LittleEndian);
+    let bases = BaseAddresses::default().set_eh_frame(section.address());
+    let entry = match object.section_by_name(".eh_frame_hdr") {
+        Some(index) => {
+            let bases = bases.set_eh_frame_hdr(index.address());
+            let index = EhFrameHdr::new(index.data().ok()?, LittleEndian).parse(&bases, 8).ok()?;
+            index.table()?.fde_for_address(&frames, &bases, address, EhFrame::cie_from_offset)
+        }
+        None => frames.fde_for_address(&bases, address, EhFrame::cie_from_offset),
+    };
+    entry.ok().map(|entry| entry.initial_address())
+}
+
+/// Returns true if decoding a function leads to one of the instructions, whose code stands at this place.
+fn is_instruction(function: &[u8], place: usize) -> bool {
+    let mut instructions =
+        Decoder::new(64, function, DecoderOptions::NONE).into_iter().take_while(|one| !one.is_invalid());
+    instructions.find(|one| one.next_ip() > place as u64).is_some_and(|one| {
+        matches!(one.mnemonic(), Mnemonic::Rdrand | Mnemonic::Rdseed) && one.next_ip() == place as u64 + 3
+    })
+}
+
+/// Answers a thread that has got `SIGILL` for one of the instructions. Returns false if the signal had another reason.
+pub(crate) fn answer(thread: &Thread, random: &mut Random) -> bool {
+    let mut registers = ptrace::registers(thread.id);
+    let bytes = thread.memory().read_available(Address(registers.rip), 5);
+    // One prefix selects 16 bits. The other one, REX, selects 64 bits and the upper eight registers.
+    let is_short = bytes.first() == Some(&0x66);
+    let rex = bytes.get(usize::from(is_short)).copied().filter(|byte| byte & 0xf0 == 0x40);
+    let prefixes = usize::from(is_short) + usize::from(rex.is_some());
+    let Some([0x0f, INVALID, operand @ OPERAND_MIN..=u8::MAX, ..]) = bytes.get(prefixes..) else {
+        return false;
+    };
+    let rex = rex.unwrap_or(0);
+    let register = ptrace::register(&mut registers, (rex & 1) << 3 | operand & 7);
+    *register = match (rex & 8 != 0, is_short) {
+        (true, _) => random.next(),
+        (false, true) => *register & !0xffff | random.next() & 0xffff,
+        (false, false) => random.next() & 0xffff_ffff,
+    };
+    registers.eflags = registers.eflags & !CLEARED_FLAGS | CARRY;
+    registers.rip += prefixes as u64 + 3;
+    ptrace::set_registers(thread.id, &registers);
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{candidates, is_instruction};
+
+    #[test]
+    fn the_same_bytes_within_another_instruction_are_left_alone() {
+        // mov eax, 0xf0c70f; rdrand rax; rdpid rax
+        let code = [0xb8, 0x0f, 0xc7, 0xf0, 0, 0x48, 0x0f, 0xc7, 0xf0, 0xf3, 0x0f, 0xc7, 0xf8];
+        let found: Vec<_> = candidates(&code).map(|place| (place, is_instruction(&code, place))).collect();
+        assert_eq!(found, [(1, false), (6, true), (10, false)]);
+    }
+}

@@ -1,0 +1,90 @@
+//! The facts about the host that a run of programs depends on. A replay that differs names those that have changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::build::checksum;
+
+/// The name of the file in the folder of a run.
+pub(crate) const HOST: &str = "host.json";
+
+/// The most changed files that a message names.
+const NAMED_FILES_MAX: usize = 5;
+
+/// The width of the column of names in `/proc/self/limits`.
+const LIMIT_NAME_BYTES: usize = 26;
+
+/// The content of [`HOST`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct HostFacts {
+    schema: u32,
+    /// The kernel, the processor and each limit of resources, by the words that name them in a message.
+    properties: BTreeMap<String, String>,
+    /// The length and the checksum of each file that a program has read, by its path.
+    files: BTreeMap<String, String>,
+}
+
+impl HostFacts {
+    /// Describes this host for a run whose programs have read these files.
+    pub(crate) fn new(files_read: &BTreeSet<PathBuf>) -> Self {
+        let read = |path| fs::read_to_string(path).unwrap_or_default();
+        let processors = read("/proc/cpuinfo");
+        let of_processor = |name| {
+            let line = processors.lines().find(|line| line.starts_with(name));
+            line.and_then(|line| line.split_once(':')).map_or("", |(_, value)| value.trim())
+        };
+        let features = crc32fast::hash(of_processor("flags").as_bytes());
+        let mut properties = BTreeMap::from([
+            ("the kernel".to_owned(), read("/proc/sys/kernel/osrelease").trim().to_owned()),
+            (
+                "the processor".into(),
+                format!("{} with the features {features:08x}", of_processor("model name")),
+            ),
+            ("the variable PATH".into(), std::env::var("PATH").unwrap_or_default()),
+        ]);
+        for (name, values) in read("/proc/self/limits")
+            .lines()
+            .skip(1)
+            .filter_map(|line| line.split_at_checked(LIMIT_NAME_BYTES))
+        {
+            let values: Vec<_> = values.split_whitespace().take(2).collect();
+            properties.insert(format!("the limit {:?}", name.trim()), values.join(" up to "));
+        }
+        let described = |path: &PathBuf| (path.display().to_string(), checksum(path));
+        Self {
+            schema: 1,
+            properties,
+            files: files_read.iter().filter(|path| path.is_file()).map(described).collect(),
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        serde_json::to_string_pretty(self).expect("facts are plain data") + "\n"
+    }
+
+    /// Returns a phrase for each thing that differs from the host of a stored run.
+    pub(crate) fn changes_since(&self, stored: &Self) -> Vec<String> {
+        // The folder of a project may have moved, and a library may have a new version in its name.
+        let known: BTreeSet<_> = stored.files.values().collect();
+        let name = |path: &str| Path::new(path).file_name().map(ToOwned::to_owned);
+        let was_read = |path: &str| stored.files.keys().any(|other| name(other) == name(path));
+        let mut files: Vec<_> = self.files.iter().filter(|(_, content)| !known.contains(content)).collect();
+        files.sort_by_cached_key(|(path, _)| !was_read(path));
+        let of_file = |(path, _): &(&String, _)| match was_read(path) {
+            true => format!("the file {path} has changed"),
+            false => format!("the stored run did not read {path}"),
+        };
+        let mut changes: Vec<_> = files.iter().take(NAMED_FILES_MAX).map(of_file).collect();
+        if files.len() > NAMED_FILES_MAX {
+            changes.push(format!("{} more files differ", files.len() - NAMED_FILES_MAX));
+        }
+        for (name, now) in &self.properties {
+            let before = stored.properties.get(name).filter(|before| *before != now);
+            changes.extend(before.map(|before| format!("{name} was {before}, and is {now}")));
+        }
+        changes
+    }
+}

@@ -1,0 +1,61 @@
+//! The headers of the requests that a cluster file describes.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::Deserialize;
+
+/// The names and values of headers. No two names differ only in their case.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(try_from = "BTreeMap<String, String>")]
+pub(crate) struct Headers(Vec<(String, String)>);
+
+impl Headers {
+    /// Returns the headers of a request whose body has this type, if the file names none.
+    pub(crate) fn usual(content_type: Option<&str>) -> Self {
+        let all =
+            [("Host", Some("squall")), ("Connection", Some("keep-alive")), ("Content-Type", content_type)];
+        Self(all.into_iter().filter_map(|(name, value)| Some((name.into(), value?.into()))).collect())
+    }
+
+    /// Adds other headers, which replace those of the same names.
+    pub(crate) fn with(mut self, others: &Self) -> Self {
+        self.0.retain(|(name, _)| !others.0.iter().any(|(other, _)| other.eq_ignore_ascii_case(name)));
+        self.0.extend_from_slice(&others.0);
+        self
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(_, value)| value.as_str())
+    }
+}
+
+impl TryFrom<BTreeMap<String, String>> for Headers {
+    type Error = String;
+
+    fn try_from(headers: BTreeMap<String, String>) -> Result<Self, String> {
+        for (name, value) in &headers {
+            if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b':') {
+                return Err(format!(
+                    "{name:?} is not the name of a header; write it without spaces and colons"
+                ));
+            }
+            if value.contains(char::is_control) {
+                return Err(format!(
+                    "the header {name} has a control character; write its value in one line"
+                ));
+            }
+            if name.eq_ignore_ascii_case("content-length") {
+                return Err(format!("Squall writes the header {name} itself; remove it"));
+            }
+        }
+        Ok(Self(headers.into_iter().collect()))
+    }
+}
+
+/// Writes a line for each header, as a request has it.
+impl fmt::Display for Headers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|(name, value)| write!(f, "{name}: {value}\r\n"))
+    }
+}

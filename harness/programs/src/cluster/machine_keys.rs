@@ -1,0 +1,92 @@
+//! The keys of a cluster file that describe its machines: the date, and the table `[limits]`.
+
+use std::num::NonZeroU32;
+use std::time::{Duration, UNIX_EPOCH};
+
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
+use squall_conductor::{DISK_BYTES, EPOCH_S};
+use squall_engine::sim::CLOCK_START;
+
+/// The memory of a program with its children, and the bytes of its output, unless the file has other limits.
+const MEMORY_BYTES: u64 = 4 << 30;
+const OUTPUT_BYTES: u64 = 64 << 20;
+
+/// The start of the year 2200. Later times do not fit 64 bits of nanoseconds for long.
+const DATE_MAX: Duration = Duration::from_secs(7_258_118_400);
+
+/// The texts by which libraries for TLS say that a certificate is from the future.
+const TOO_EARLY: [&str; 4] = ["not yet valid", "NotYetValid", "NotValidYet", "not valid yet"];
+
+/// The limits that protect the host from the programs of a machine.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[expect(clippy::struct_field_names, reason = "the keys of the file")]
+pub(crate) struct Limits {
+    memory_mib: Option<NonZeroU32>,
+    disk_mib: Option<NonZeroU32>,
+    output_mib: Option<NonZeroU32>,
+}
+
+impl Limits {
+    pub(crate) fn memory_bytes(self) -> u64 {
+        self.memory_mib.map_or(MEMORY_BYTES, bytes)
+    }
+
+    pub(crate) fn disk_bytes(self) -> u64 {
+        self.disk_mib.map_or(DISK_BYTES, bytes)
+    }
+
+    pub(crate) fn output_bytes(self) -> u64 {
+        self.output_mib.map_or(OUTPUT_BYTES, bytes)
+    }
+}
+
+fn bytes(mib: NonZeroU32) -> u64 {
+    u64::from(mib.get()) << 20
+}
+
+/// The time that the wall clocks show at the start of a run, since 1970.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Date(Duration);
+
+impl Default for Date {
+    fn default() -> Self {
+        Self(Duration::from_secs(EPOCH_S) + CLOCK_START)
+    }
+}
+
+impl Date {
+    /// Returns the time by which this date is after the usual one, in nanoseconds.
+    pub(crate) fn ahead_ns(self) -> i64 {
+        let nanoseconds = |Self(time)| i64::try_from(time.as_nanos()).expect("a date before 2200");
+        nanoseconds(self) - nanoseconds(Self::default())
+    }
+
+    /// Returns the remedy for a line of output that complains about the date of a certificate; `None` for other lines.
+    pub(crate) fn remedy(self, line: &str) -> Option<String> {
+        let start = humantime::format_rfc3339_seconds(UNIX_EPOCH + self.0);
+        let remedy = || {
+            format!(
+                "has a certificate that is not yet valid at {start}; set a later `date` in the cluster file"
+            )
+        };
+        TOO_EARLY.iter().any(|text| line.contains(text)).then(remedy)
+    }
+}
+
+/// Reads a date or a time in UTC, with or without quotes.
+impl<'de> Deserialize<'de> for Date {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = match toml::Value::deserialize(deserializer)? {
+            toml::Value::String(text) => text,
+            toml::Value::Datetime(time) => time.to_string(),
+            _ => String::new(),
+        };
+        let parse = |text: &str| humantime::parse_rfc3339_weak(text).ok()?.duration_since(UNIX_EPOCH).ok();
+        let time =
+            parse(&text).or_else(|| parse(&format!("{text}T00:00:00"))).filter(|time| *time < DATE_MAX);
+        let expected = "expected a date from 1970 to 2199, such as 2030-01-31, or a time in UTC, such as 2030-01-31T12:00:00Z";
+        time.map(Self).ok_or_else(|| D::Error::custom(expected))
+    }
+}
