@@ -20,7 +20,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "cycle spec",
             "numbered operation_list",
             "check format phrases recheck search verify",
-            "isolation render rounds shrink",
+            "isolation longest_order render rounds shrink",
             "explain judged_history",
             "linearizable",
             "sequential",
@@ -29,6 +29,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "models",
             "judge registry",
             "model_program",
+            "binding",
         ],
     ),
     (

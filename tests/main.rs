@@ -2,6 +2,7 @@
 //!
 //! `cargo test --test all soak::` runs the tests of one module. Modules behind a feature need additional software.
 
+mod bindings;
 mod bounds;
 #[cfg(feature = "browser-tests")]
 mod browser;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::ending::Ending;
 use crate::history::{History, OpId, op_id};
 use crate::isolation::ConsistencyLevel;
+use crate::longest_order::{LongestOrder, longest_orders};
 use crate::render::{Lane, render};
 use crate::spec::Spec;
 use crate::verdict::{Bounds, CheckOutcome, Verdict, Violation};
@@ -38,6 +39,12 @@ pub trait JudgedHistory: Debug + Send + Sync {
     #[doc(hidden)]
     fn set_level(&mut self, _level: ConsistencyLevel, _has_times: bool) -> bool {
         false
+    }
+
+    /// Returns the longest legal order of each partition that is invalid or unknown, if the model has a specification.
+    #[doc(hidden)]
+    fn longest_orders(&self, _outcome: &CheckOutcome, _bounds: &Bounds<'_>) -> Vec<LongestOrder> {
+        Vec::new()
     }
 
     /// Renders a violation as text, see [`crate::render`].
@@ -98,6 +105,10 @@ impl<S: Spec + Debug + Send + Sync> JudgedHistory for TypedHistory<S> {
 
     fn lane(&self, id: OpId) -> Lane {
         Lane::new(&self.spec, id, self.history.get(id))
+    }
+
+    fn longest_orders(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Vec<LongestOrder> {
+        longest_orders(&self.spec, &self.history, outcome, bounds)
     }
 
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {

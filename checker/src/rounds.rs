@@ -123,6 +123,9 @@ fn search_round(
                 if !matches!(decision, Decision::Undecided(_)) {
                     progress.decide();
                 }
+                if matches!(decision, Decision::Illegal { .. }) {
+                    progress.violate();
+                }
             }
             searched.push((number, decision, steps));
         }

@@ -19,7 +19,7 @@ const LAYERS: [&[&str]; 11] = [
         "assembly/pairing",
     ],
     &[
-        "fields/record",
+        "exact fields/record",
         "fields/names",
         "fields/columns fields/outcome",
         "fields/profile fields/view",

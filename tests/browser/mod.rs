@@ -8,6 +8,7 @@ mod picture;
 
 use std::path::{Path, PathBuf};
 
+use crate::bindings;
 use crate::report_sample::{HOSTILE, hostile, recorded, stale_read};
 use client::{Browser, Page};
 use squall::report::ReportData;
@@ -199,6 +200,30 @@ fn markup_in_values_stays_text() {
     expected.push(String::new());
     expected.sort();
     assert_eq!(page.evaluate(keys), serde_json::json!(expected));
+    assert_harmless(&page);
+}
+
+#[test]
+fn annotations_are_drawn_and_stay_text() {
+    let (browser, markup) = (Browser::start(), HOSTILE.concat());
+    let annotation = serde_json::json!(
+        {"tag": markup, "start": 5, "end": 45, "text": markup, "details": markup, "background_color": markup}
+    );
+    let task = serde_json::json!({"draw": {
+        "model": "register", "check": "linearizable", "verdict": "valid", "violations": [],
+        "annotations": [annotation], "has_nanoseconds": false,
+    }});
+    let mut operations = bindings::stale_read();
+    operations[0]["description"] = markup.as_str().into();
+    let answer = bindings::exchange(1, &task, &operations, &mut |_| None);
+    let file = folder().join("annotated.html");
+    std::fs::write(&file, answer["answer"]["page"].as_str().expect("a page")).expect("the page is written");
+    let page = browser.open(&file, 1400, 900, false);
+    assert_eq!(page.evaluate("document.querySelectorAll('img, main script, svg[onload]').length"), 0);
+    let cells = "[...document.querySelectorAll('#annotation-table td')].map((cell) => cell.textContent)";
+    assert_eq!(page.evaluate(cells), serde_json::json!([markup, markup, markup, "event 1", "event 6"]));
+    assert_eq!(page.text("document.querySelector('#row-0 .when').textContent"), "event 0");
+    assert_eq!(page.evaluate("document.getElementById('latency').hidden"), true);
     assert_harmless(&page);
 }
 

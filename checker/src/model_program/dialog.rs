@@ -142,6 +142,16 @@ impl Dialog {
         Some(successors)
     }
 
+    /// Asks for the words for a call or a state that is only a number. Unlike other questions, these may be repeated.
+    pub(super) fn describe(&mut self, object: &str) -> String {
+        let text = self.exchange(&format!(r#"{{"describe":{object}}}"#), &["text"], |_, answer| {
+            field(answer, "text")
+                .and_then(|text| serde_json::from_str(text).ok())
+                .ok_or(r#"expected {"text": "..."}"#)
+        });
+        text.unwrap_or_default()
+    }
+
     /// Numbers the states of an answer.
     fn states_of(&mut self, answer: &[(&str, &str)]) -> Result<Arc<[u32]>, &'static str> {
         let texts = field(answer, "states").and_then(items).ok_or(r#"expected {"states": [...]}"#)?;

@@ -25,7 +25,7 @@ use crate::kv::{KvOp, KvRet};
 use crate::model::{JudgeOptions, Model, ModelDefinition};
 use crate::verdict::{Bounds, CheckOutcome};
 use call::RecordedCall;
-use spec::ProgramHistory;
+pub(crate) use spec::{HandledCall, ProgramHistory};
 
 /// The name under which verdicts of model programs appear. It reads no recording by itself.
 const PROGRAM: ModelDefinition = ModelDefinition {

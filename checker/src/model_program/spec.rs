@@ -13,8 +13,9 @@ use super::call::RecordedCall;
 use super::dialog::{CallKind, Dialog, Greeting, number};
 use super::{Ask, ModelProgramError};
 use crate::format::Ending;
-use crate::history::{Completion, History, OpId, Operation};
+use crate::history::{Completion, History, OpId, Operation, ProcessId};
 use crate::judged_history::JudgedHistory;
+use crate::longest_order::{LongestOrder, longest_orders};
 use crate::models::last_steps;
 use crate::render::Lane;
 use crate::sort::sorted;
@@ -31,9 +32,23 @@ struct ProgramCall {
     is_read_only: bool,
 }
 
+/// An operation that the program knows by a number, as the modules for Python and Go do.
+#[derive(Clone, Debug)]
+pub(crate) struct HandledCall {
+    pub(crate) number: u32,
+    pub(crate) key: String,
+    pub(crate) is_read_only: bool,
+    pub(crate) process: ProcessId,
+    pub(crate) invoked: u64,
+    pub(crate) returned: Option<u64>,
+    pub(crate) ending: Ending,
+}
+
 /// A history with the program that judges it.
 #[derive(Debug)]
-pub(super) struct ProgramHistory {
+pub(crate) struct ProgramHistory {
+    /// True if states and calls are numbers, which only the program can describe.
+    has_handles: bool,
     dialog: Mutex<Dialog>,
     greeting: Greeting,
     history: History<ProgramCall, ()>,
@@ -83,7 +98,36 @@ impl ProgramHistory {
                 completion,
             });
         }
+        Self::from_operations(dialog, greeting, operations, false)
+    }
+
+    /// Asks the program for its initial states only. It has the operations already.
+    pub(crate) fn from_handles(calls: Vec<HandledCall>, ask: Ask) -> Self {
+        let mut dialog = Dialog::new(ask);
+        let greeting = dialog.greet().unwrap_or_default();
+        let operation = |call: HandledCall| {
+            let (index, _) = dialog.calls.insert_full(format!(r#""input":{}"#, call.number));
+            let op =
+                ProgramCall { number: number(index), key: call.key.into(), is_read_only: call.is_read_only };
+            let (returned, completion) = match call.ending {
+                Ending::Ok => (call.returned, Completion::Ok(())),
+                Ending::Fail => (call.returned, Completion::Fail),
+                Ending::Info => (None, Completion::Info),
+            };
+            Operation { process: call.process, op, invoked: call.invoked, returned, completion }
+        };
+        let operations = calls.into_iter().map(operation).collect();
+        Self::from_operations(dialog, greeting, operations, true)
+    }
+
+    fn from_operations(
+        dialog: Dialog,
+        greeting: Greeting,
+        operations: Vec<Operation<ProgramCall, ()>>,
+        has_handles: bool,
+    ) -> Self {
         Self {
+            has_handles,
             dialog: Mutex::new(dialog),
             has_branched: AtomicBool::new(greeting.states.len() > 1),
             greeting,
@@ -105,18 +149,22 @@ impl ProgramHistory {
     }
 
     /// Checks that the history is linearizable. If the program fails after the check was to stop, the verdict is unknown.
-    pub(super) fn try_check(&self, bounds: &Bounds<'_>) -> Result<CheckOutcome, ModelProgramError> {
+    pub(crate) fn try_check(&self, bounds: &Bounds<'_>) -> Result<CheckOutcome, ModelProgramError> {
         let is_full = || self.dialog().bytes > bounds.memory_bytes_max;
         let check = |reads| {
             let spec = self.spec(reads);
             let should_stop = || spec.is_abandoned() || is_full() || (bounds.should_stop)();
             // One program answers one question at a time.
             let bounds = Bounds { should_stop: &should_stop, threads: 1, ..bounds.clone() };
-            last_steps::check(&spec, &self.history, &bounds, &|states, call| {
+            let outcome = last_steps::check(&spec, &self.history, &bounds, &|states, call| {
                 let mut dialog = self.dialog();
                 let why = dialog.step(*states.first()?, call.number, call.is_read_only)?.why?;
                 Some(why.to_string())
-            })
+            });
+            if let Some(progress) = bounds.progress.filter(|_| spec.is_abandoned()) {
+                progress.retract_violation();
+            }
+            outcome
         };
         let mut outcome = check(ReadUse::Eager);
         if self.has_branched.load(Ordering::Relaxed) {
@@ -165,6 +213,12 @@ impl JudgedHistory for ProgramHistory {
 
     fn lane(&self, id: OpId) -> Lane {
         Lane::new(&self.spec(ReadUse::Ordinary), id, self.history.get(id))
+    }
+
+    fn longest_orders(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Vec<LongestOrder> {
+        let orders = longest_orders(&self.spec(ReadUse::Ordinary), &self.history, outcome, bounds);
+        // After a failure, every operation counts as legal.
+        if self.dialog().failure.is_some() { Vec::new() } else { orders }
     }
 
     fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {
@@ -216,6 +270,9 @@ impl Spec for ProgramSpec<'_> {
 
     fn describe(&self, call: &ProgramCall, _: Option<&()>) -> String {
         let object = format!("{{{}}}", self.program.dialog().calls[call.number as usize]);
+        if self.program.has_handles {
+            return self.program.dialog().describe(&object);
+        }
         let parts = crate::json_text::fields(&object).expect("a call has the fields of an object");
         let texts =
             parts.iter().filter(|(name, _)| ["input", "output"].contains(name)).map(|(_, text)| *text);
@@ -223,8 +280,12 @@ impl Spec for ProgramSpec<'_> {
     }
 
     fn describe_state(&self, states: &Arc<[u32]>) -> String {
-        let dialog = self.program.dialog();
-        sorted(states.iter().map(|state| dialog.states[*state as usize].as_str())).join(" or ")
+        let mut dialog = self.program.dialog();
+        let text = |state: &u32| {
+            let json = dialog.states[*state as usize].clone();
+            if self.program.has_handles { dialog.describe(&format!(r#"{{"state":{json}}}"#)) } else { json }
+        };
+        sorted(states.iter().map(text)).join(" or ")
     }
 
     fn pruning(&self) -> &impl Pruning<Self> {

@@ -10,6 +10,7 @@ use crate::format::{Ending, FormatError, InvalidOperation, RawOperation, Recordi
 use crate::history::{Completion, History, OpId, Operation, op_id};
 use crate::isolation::IsolationLevel;
 use crate::judged_history::{JudgedHistory, OperationCounts, TypedHistory};
+use crate::longest_order::LongestOrder;
 use crate::model::ModelHistory;
 use crate::render::Lane;
 use crate::search::{Decision, Search};
@@ -132,6 +133,10 @@ impl JudgedHistory for AssumingHistory<'_> {
 
     fn lane(&self, id: OpId) -> Lane {
         self.history.lane(id)
+    }
+
+    fn longest_orders(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Vec<LongestOrder> {
+        self.history.longest_orders(outcome, bounds)
     }
 
     fn count(&self) -> OperationCounts {

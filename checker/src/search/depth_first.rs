@@ -131,6 +131,7 @@ impl<'r, const N: usize> DepthFirstSearch<'r, N> {
             if self.search.steps >= next_check || self.search.work >= WORK_PER_CHECK {
                 (next_check, self.search.work) = (self.search.steps + STEPS_PER_CHECK, 0);
                 if let Some(limit) = self.reached_limit() {
+                    self.search.longest_so_far = self.longest.max(self.search.placed.len());
                     return Decision::Undecided(limit);
                 }
             }

@@ -90,6 +90,8 @@ pub(crate) struct NumberedSearch {
     /// it.
     work: usize,
     impossible_since: u64,
+    /// The length of the longest legal order, after a search has reached a bound.
+    longest_so_far: usize,
 }
 
 /// An operation that the search has placed in the order.
@@ -137,6 +139,15 @@ impl<'s, S: Spec> Search<'s, S> {
     ) -> Option<Vec<(u32, String)>> {
         self.numbered.longest_legal_order(&mut self.states.number(operations), bounds, self.techniques)
     }
+
+    /// Returns the longest legal order that is found within the bounds, and true if there is no longer one.
+    pub(crate) fn furthest_order(
+        &mut self,
+        operations: &[&Operation<S::Op, S::Ret>],
+        bounds: &Bounds<'_>,
+    ) -> (Vec<u32>, bool) {
+        self.numbered.furthest_order(&mut self.states.number(operations), bounds)
+    }
 }
 
 impl NumberedSearch {
@@ -181,6 +192,30 @@ impl NumberedSearch {
         Some(described)
     }
 
+    /// See [`Search::furthest_order`].
+    fn furthest_order(
+        &mut self,
+        operations: &mut dyn NumberedOperations,
+        bounds: &Bounds<'_>,
+    ) -> (Vec<u32>, bool) {
+        // The other techniques give up an order as soon as it cannot be completed, although it could get longer.
+        let exhaustive = Techniques { symmetry: true, ..Techniques::NONE };
+        let mut furthest = Vec::new();
+        for techniques in [exhaustive, Techniques::ALL] {
+            let (length, is_exhausted) = match self.run(operations, bounds, techniques, usize::MAX) {
+                Decision::Legal(order) => return (order, true),
+                Decision::Illegal { longest } => (longest, techniques == exhaustive),
+                Decision::Undecided(_) => (self.longest_so_far, false),
+            };
+            let Decision::Legal(order) = self.run(operations, bounds, techniques, length) else { continue };
+            if is_exhausted {
+                return (order, true);
+            }
+            furthest = std::cmp::max_by_key(furthest, order, Vec::len);
+        }
+        (furthest, false)
+    }
+
     fn longest_order(
         &mut self,
         operations: &mut dyn NumberedOperations,
@@ -223,7 +258,7 @@ impl NumberedSearch {
         }
         self.transitions.clear();
         self.placed.clear();
-        self.steps = 0;
+        (self.steps, self.longest_so_far) = (0, 0);
     }
 }
 

@@ -9,6 +9,7 @@
 
 mod bench;
 mod bench_check;
+mod binding;
 mod check;
 mod completions;
 mod console;
@@ -104,6 +105,8 @@ enum Command {
     Bench(bench::BenchCommand),
     #[command(hide = true)]
     BenchCheck(bench_check::BenchCheckCommand),
+    #[command(hide = true)]
+    Binding(binding::BindingCommand),
     Doctor(doctor::DoctorCommand),
     List(list::ListCommand),
     Completions(completions::CompletionsCommand),
@@ -147,6 +150,7 @@ pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsStr
         Some(Command::Mutants(command)) => command.execute(system),
         Some(Command::Bench(command)) => command.execute(system),
         Some(Command::BenchCheck(command)) => command.execute(),
+        Some(Command::Binding(command)) => command.execute(),
         Some(Command::Doctor(command)) => command.execute(),
         Some(Command::List(command)) => command.execute(),
         Some(Command::Completions(command)) => command.execute(),

@@ -88,10 +88,7 @@ fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHi
     if !recording.operations().any(|raw| is_sum(&raw)) {
         return Ok(judged_at(options.level, Counter, without_sums(recording)?));
     }
-    let history = convert(recording, |_, raw| match returned_number(raw) {
-        Some(sum) => Ok((Counter::read(raw)?.0, Completion::Ok(CounterRet::Sum(sum)))),
-        None => without_sum(raw),
-    })?;
+    let history = with_sums(recording)?;
     let sums = || {
         let additions = history.iter().filter(|(_, it)| it.op.action != CounterAction::Read);
         additions.filter_map(
@@ -117,6 +114,24 @@ fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHi
         false => "an addition returns the sum after it",
     };
     Ok(assuming(assumption, judged_at(options.level, spec, history)))
+}
+
+/// Reads a recording in which each number that an addition returns is known to be the sum after it.
+pub(crate) fn read_with_new_sums<'a>(
+    recording: &Recording<'a>,
+    options: &JudgeOptions,
+) -> Result<ModelHistory<'a>, FormatError> {
+    if recording.operations().all(|raw| returned_number(&raw).is_none()) {
+        return read(recording, options);
+    }
+    Ok(judged_at(options.level, ReturningCounter { returns_old_sum: false }, with_sums(recording)?))
+}
+
+fn with_sums(recording: &Recording<'_>) -> Result<CounterHistory, FormatError> {
+    convert(recording, |_, raw| match returned_number(raw) {
+        Some(sum) => Ok((Counter::read(raw)?.0, Completion::Ok(CounterRet::Sum(sum)))),
+        None => without_sum(raw),
+    })
 }
 
 /// Reads a recording whose additions return no sums.

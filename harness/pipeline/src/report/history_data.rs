@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use squall_checker::format::{Ending, FaultEvent, RawOperation, Recording, Time};
-use squall_checker::judge::RecordingVerdict;
-use squall_checker::{OpId, Value};
+use squall_checker::judge::{self, RecordingVerdict};
+use squall_checker::{CheckOutcome, OpId, Value};
 
 use squall_engine::trial::OperationCounts;
 
@@ -19,7 +19,7 @@ const NODES_MAX: usize = 32;
 
 /// Returns the HTML report of a recorded history.
 pub fn history_page(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> String {
-    render(&history_data(recorded, judged))
+    render(&history_data(recorded, judged.model.name(), &judged.outcome, judged.operations))
 }
 
 /// The names of functions that return a value even if it is null.
@@ -69,7 +69,12 @@ fn recorded_operation(id: OpId, raw: &RawOperation, node: Option<&str>, timed: b
 }
 
 /// Returns the data for the report of a recorded history. If some events have no time, only their order is shown.
-fn history_data(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> ReportData {
+pub(super) fn history_data(
+    recorded: &Recording<'_>,
+    model: &str,
+    outcome: &CheckOutcome,
+    counts: judge::OperationCounts,
+) -> ReportData {
     let (timed, surroundings) = (recorded.is_timed(), recorded.surroundings());
     let operations: Vec<ReportOperation> = (0u32..)
         .zip(recorded.operations())
@@ -87,23 +92,22 @@ fn history_data(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> Repo
         fault.time.filter(|_| timed).map_or(by_line, |time| time.ns() / 1_000)
     };
     let faults = recorded_faults::spans(&surroundings.faults, &nodes, &time_us);
-    let first = judged.outcome.violations.first().filter(|_| timed);
+    let first = outcome.violations.first().filter(|_| timed);
     let story = first.and_then(|violation| recorded_faults::story(violation, &operations, &faults));
-    let counts = judged.operations;
     ReportData {
         meta: Meta {
             schema: SCHEMA,
             version: env!("CARGO_PKG_VERSION").into(),
-            verdict: judged.outcome.verdict,
+            verdict: outcome.verdict,
             seed: None,
             plan_digest: None,
             trace_digest: None,
             replay: None,
             mode: None,
-            workload: judged.model.name().into(),
+            workload: model.into(),
             nemesis: None,
             bugs: Vec::new(),
-            checks: vec![CheckSummary::from(&judged.outcome)],
+            checks: vec![CheckSummary::from(outcome)],
             simulated_us: last.unwrap_or(0),
             counts: OperationCounts {
                 ok: counts.ok as u64,
@@ -119,7 +123,7 @@ fn history_data(recorded: &Recording<'_>, judged: &RecordingVerdict<'_>) -> Repo
         faults,
         node_events: Vec::new(),
         nodes,
-        violations: judged.outcome.violations.clone(),
+        violations: outcome.violations.clone(),
         story,
         picture: None,
         statistics: Statistics::default(),

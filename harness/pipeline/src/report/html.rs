@@ -92,10 +92,13 @@ struct LargeParts<'a> {
     faults: &'a [FaultSpan],
     violations: &'a [Violation],
     picture: Option<&'a Picture>,
+    /// What a test in Python or Go has added.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    notes: Option<&'a serde_json::Value>,
 }
 
 /// Compresses the large parts of a report. The browser unpacks them.
-fn packed(data: &ReportData) -> String {
+fn packed(data: &ReportData, notes: Option<&serde_json::Value>) -> String {
     /// Below this size, a report is small in any case, and time counts more.
     const SMALL_BYTES_MAX: usize = 1 << 20;
     let parts = LargeParts {
@@ -104,6 +107,7 @@ fn packed(data: &ReportData) -> String {
         faults: &data.faults,
         violations: &data.violations,
         picture: data.picture.as_ref(),
+        notes,
     };
     let json = serde_json::to_vec(&parts).expect("plain data");
     let level = if json.len() < SMALL_BYTES_MAX { Compression::fast() } else { Compression::default() };
@@ -143,6 +147,16 @@ pub fn render(data: &ReportData) -> String {
 
 /// Does the same as [`render`], with the markup of the section of graded figures.
 pub(super) fn render_with_figures(data: &ReportData, figures: Option<String>) -> String {
+    page(data, figures, None)
+}
+
+/// Does the same as [`render`], with the notes of a test in Python or Go.
+#[cfg(feature = "formats")]
+pub(super) fn render_with_notes(data: &ReportData, notes: &serde_json::Value) -> String {
+    page(data, None, Some(notes))
+}
+
+fn page(data: &ReportData, figures: Option<String>, notes: Option<&serde_json::Value>) -> String {
     assert_eq!(data.meta.schema, SCHEMA, "this build renders schema {SCHEMA}");
     for violation in &data.violations {
         let ends = violation.edges.iter().flat_map(|edge| [edge.from, edge.to]);
@@ -153,7 +167,7 @@ pub(super) fn render_with_figures(data: &ReportData, figures: Option<String>) ->
     let embedded = EmbeddedData {
         meta: &data.meta,
         heading: heading(data),
-        packed: packed(data),
+        packed: packed(data, notes),
         nodes: &data.nodes,
         story: data.story.as_ref(),
         statistics: &data.statistics,

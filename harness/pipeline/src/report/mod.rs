@@ -3,6 +3,8 @@
 //! [`render`] is a pure function of [`ReportData`]: the same data gives the same bytes. Values of a run reach the page only
 //! as JSON data, and from there as text, never as markup. The caller writes the files.
 
+#[cfg(feature = "formats")]
+mod annotated_history;
 #[cfg(feature = "soaks")]
 mod bugs;
 mod columns;
@@ -24,6 +26,9 @@ mod run_data;
 pub mod soak;
 
 pub use crate::compat::runs::{report_data, report_page};
+#[cfg(feature = "formats")]
+#[doc(hidden)]
+pub use annotated_history::annotated_page;
 #[cfg(feature = "soaks")]
 pub use bugs::bugs_page;
 pub use data::ReportData;

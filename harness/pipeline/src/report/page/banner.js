@@ -47,7 +47,7 @@ function showGap() {
 function gapOf(edge) {
   const completed = operations[edge.from].completed;
   const gap = completed === null ? -1 : operations[edge.to].invoked - completed;
-  return edge.kind === "real-time" && gap >= 0 ? gap : null;
+  return edge.kind === "real-time" && gap >= 0 && !notes.is_ordinal ? gap : null;
 }
 
 /** The folder of a shrunk run lies in the folder of the run in which the failure was found. */
@@ -87,7 +87,7 @@ function facts() {
     ["operations", `${grouped(ok + fail + info)} (${grouped(ok)} ok, ${grouped(fail)} fail, ${grouped(info)} info)`],
     ["faults", firedFaults.length > 0 ? grouped(firedFaults.length) : null],
     ["messages", meta.messages === null ? null : grouped(meta.messages)],
-    [isRecorded ? "length" : "simulated", meta.simulated_us > 0 ? `${(meta.simulated_us / 1e6).toFixed(1)} s` : null],
+    [isRecorded ? "length" : "simulated", meta.simulated_us > 0 && !notes.is_ordinal ? `${(meta.simulated_us / 1e6).toFixed(1)} s` : null],
     ["shrunk from", shrunk ? `${plural(shrunk.nodes, "node")}, ${plural(shrunk.clients, "client")}, ${plural(shrunk.operations, "operation")}, ${plural(shrunk.faults, "fault")}` : null],
     ["counterexample", counterexample.length > 0 ? `${counterexample.length} of ${plural(now, "operation")}` : null],
     ["violations", report.violations.length > 1 ? grouped(report.violations.length) : null],

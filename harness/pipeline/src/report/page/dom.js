@@ -102,6 +102,7 @@ function tickStep(length, count) {
 
 /** A time on an axis whose ticks are `step` apart, with no more digits than these need. */
 function tickText(microseconds, step) {
+  if (notes.is_ordinal) return microseconds % EVENT === 0 ? instant(microseconds) : "";
   if (step >= 100_000) return `${(microseconds / 1e6).toFixed(1)} s`;
   if (step >= 1000) return `${Math.round(microseconds / 1000)} ms`;
   if (step >= 100) return `${(microseconds / 1000).toFixed(1)} ms`;

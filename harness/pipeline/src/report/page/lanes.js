@@ -4,6 +4,7 @@
 const LANES = { axis: 26, fault: 17, node: 20, client: 22, clientSmall: 11, gap: 8 };
 const CLIENT_LANES_MAX = 64;
 const FAULT_ROWS_MAX = 4;
+const TAGS_MAX = 32;
 
 const layout = makeLayout();
 
@@ -13,6 +14,11 @@ function makeLayout() {
   for (const family of families) {
     const rows = faultRows(report.faults.filter((fault) => fault.family === family));
     made.faults.push({ family, y, rows, height: rows.length * LANES.fault });
+    y += rows.length * LANES.fault;
+  }
+  for (const [tag, bars] of annotationBars()) {
+    const rows = faultRows(bars);
+    made.faults.push({ family: tag, y, rows, height: rows.length * LANES.fault });
     y += rows.length * LANES.fault;
   }
   if (made.faults.length > 0) y += LANES.gap;
@@ -29,6 +35,17 @@ function makeLayout() {
   }
   made.height = y + 8;
   return made;
+}
+
+/** Annotations by their tags, in the shape of faults. Tags beyond the bound share a lane. */
+function annotationBars() {
+  const lanes = new Map();
+  for (const annotation of notes.annotations) {
+    const tag = lanes.has(annotation.tag) || lanes.size < TAGS_MAX ? annotation.tag : "other tags";
+    if (!lanes.has(tag)) lanes.set(tag, []);
+    lanes.get(tag).push({ annotation, description: annotation.text, start_us: annotation.start, end_us: annotation.end, withheld: null });
+  }
+  return lanes;
 }
 
 /** Faults of one family that overlap go into rows of their own, up to a bound. */

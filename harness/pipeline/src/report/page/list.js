@@ -160,6 +160,7 @@ function operationFields(operation) {
     ["result", element("span", `pill ${wrong ? "guilty" : operation.outcome}`, wrong ? `${operation.outcome}, but it cannot be` : outcomeWords(operation.outcome))],
     ["returned", operation.output],
     ["error", operation.error],
+    ["details", operation.details],
     [CLIENT, operation.client],
     ["asked", operation.attempts],
     [operation.attempts !== null && operation.outcome === "ok" ? "answered by" : "node", operation.node],
@@ -186,6 +187,10 @@ function reasonsOf(operation) {
 }
 
 function faultFields(fault) {
+  if (fault.annotation) {
+    const { tag, text, details, start, end } = fault.annotation;
+    return [["annotation", text], ["tag", tag], ["began", instant(start)], ["ended", instant(end)], ["details", details]];
+  }
   return [
     ["fault", fault.description], ["family", `${fault.family}, ${fault.kind}`],
     ["began", fault.withheld === null ? instant(fault.start_us) : `due at ${instant(fault.start_us)}`],

@@ -15,6 +15,10 @@ function unpack(text) {
 /** True for a history that was recorded elsewhere. Its operations have processes instead of clients. */
 const isRecorded = report.meta.mode === null;
 const CLIENT = isRecorded ? "process" : "client";
+/** What a test in Python or Go has added; see `annotated_history.rs`. */
+const notes = report.notes ?? { is_ordinal: false, descriptions: [], details: [], annotations: [] };
+/** The length of the axis between two events, if it shows only their order. */
+const EVENT = 1000;
 const OUTCOMES = ["ok", "fail", "info"];
 
 /** Undoes `columns.rs`: one object per operation, its position being its id. */
@@ -38,6 +42,8 @@ function decodeOperations(columns) {
     const after = columns.complete_us[id];
     return {
       id, client, key,
+      description: notes.descriptions[id] ?? null,
+      details: notes.details[id] ?? null,
       process: processes.get(client),
       function: word(columns.function[id]),
       input,
@@ -73,10 +79,17 @@ const endOfRun = operations.reduce(
 /** Operations that the headline's violation names, its edges' ends and evidence included, in order. */
 const counterexample = violation ? counterexampleOf(violation) : [];
 const inCounterexample = new Set(counterexample.map((operation) => operation.id));
-/** The operation at fault, as far as one is: the one that the picture names, or else the last to begin. */
+/** The operation at fault, as far as one is: the one that the picture names, that ends the longest legal order, or else the last to begin. */
 const guilty = counterexample.length > 0
-  ? operations[report.picture?.operations.at(-1)] ?? counterexample.reduce((last, operation) => (operation.sequence > last.sequence ? operation : last))
+  ? operations[report.picture?.operations.at(-1)] ?? firstMisfit() ?? counterexample.reduce((last, operation) => (operation.sequence > last.sequence ? operation : last))
   : null;
+
+/** The first operation to return that the longest legal order lacks, if the violation has such an order. */
+function firstMisfit() {
+  const placed = new Set(violation.longest_order?.map((step) => step.operation));
+  const left = counterexample.filter((operation) => placed.size > 0 && operation.outcome === "ok" && !placed.has(operation.id));
+  return left.sort((one, other) => one.completedSequence - other.completedSequence)[0];
+}
 
 function counterexampleOf(found) {
   const ids = new Set(found.operations);
@@ -110,6 +123,7 @@ function latencyOf(operation) {
 
 /** A duration or a time in the unit that reads best: `3.2 ms`, `1.250 s`. */
 function span(microseconds) {
+  if (notes.is_ordinal) return plural(microseconds / EVENT, "event");
   if (microseconds < 1000) return `${microseconds} µs`;
   if (microseconds < 1_000_000) return `${(microseconds / 1000).toFixed(1)} ms`;
   return `${(microseconds / 1_000_000).toFixed(microseconds < 10_000_000 ? 3 : 1)} s`;
@@ -117,6 +131,7 @@ function span(microseconds) {
 
 /** A point of the run, in milliseconds so that neighbours compare. */
 function instant(microseconds) {
+  if (notes.is_ordinal) return `event ${microseconds / EVENT}`;
   return `${(microseconds / 1000).toFixed(microseconds % 1000 === 0 ? 0 : 1)} ms`;
 }
 
@@ -157,6 +172,7 @@ function keysOf(operation) {
 
 /** What an operation did, in few characters: `u += 23`, `u → [… 18 19]`. */
 function shortText(operation, length = 18) {
+  if (operation.description !== null) return tail(operation.description, 3 * length);
   const parts = partsOf(operation);
   if (parts !== null) return tail(parts.map(partText).join(", "), 3 * length);
   const key = operation.key === null ? "" : `${tail(operation.key, 12)} `;
@@ -169,6 +185,7 @@ function shortText(operation, length = 18) {
 
 /** What an operation asked for, in words: `append u 23`. */
 function request(operation) {
+  if (operation.description !== null) return operation.description;
   const parts = partsOf(operation);
   if (parts !== null) return `(${parts.map((part) => (["r", "read"].includes(part[0]) ? `read ${part[1]}` : partText(part))).join(", ")})`;
   return [operation.function, operation.key, operation.input].filter((part) => part !== null && part !== "").join(" ");
@@ -178,7 +195,7 @@ function request(operation) {
 function searchText(operation) {
   operation.searchable ??= [
     `#${operation.id}`, `c${operation.client}`, `client ${operation.client}`, `process ${operation.process}`, request(operation),
-    shortText(operation), operation.output ?? "", operation.node ?? "", operation.outcome, operation.error ?? "",
+    shortText(operation), operation.output ?? "", operation.node ?? "", operation.outcome, operation.error ?? "", operation.details ?? "",
   ].join(" ").toLowerCase();
   return operation.searchable;
 }

@@ -36,7 +36,7 @@ function showViolation() {
 
 /** Only what this run's timeline has. */
 function showTimelineWords() {
-  const named = [families.length > 0 && "faults", report.nodes.length > 0 && "nodes", "every operation"].filter(Boolean);
+  const named = [families.length > 0 && "faults", notes.annotations.length > 0 && "annotations", report.nodes.length > 0 && "nodes", "every operation"].filter(Boolean);
   const words = named.length > 1 ? `${named.slice(0, -1).join(", ")} and ${named.at(-1)} on one axis` : "Every operation";
   const key = (name) => element("kbd", "", name);
   const wrong = guilty ? [", ", key("v"), " violation"] : [];
@@ -111,6 +111,7 @@ function hitNode(time, y, slack) {
 
 function hitWords(found) {
   if (found.operation) return describe(found.operation);
+  if (found.fault?.annotation) return [found.fault.description, found.fault.annotation.details].filter(Boolean).join("\n");
   if (found.fault) return `${found.fault.description}\n${found.fault.withheld === null ? `${instant(found.fault.start_us)} to ${instant(faultEnd(found.fault))}` : `withheld: ${found.fault.withheld}`}`;
   const event = found.event;
   return [`${event.node}: ${event.kind}${event.ballot === null ? "" : ` ${event.ballot}`}, ${instant(event.at.time_us)}`, event.detail].filter(Boolean).join("\n");
@@ -288,6 +289,7 @@ function setUpSize() {
 function setUpOperations() {
   showTimelineWords();
   showLatencyWords();
+  for (const part of [byId("latency"), document.querySelector('a[href="#latency"]')]) part.hidden = notes.is_ordinal;
   setUpFilter();
   setUpButtons();
   setUpPointer();

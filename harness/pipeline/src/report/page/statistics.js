@@ -3,10 +3,11 @@
 
 function showStatistics() {
   const columns = [
-    [operationTable(), latencyTable()],
+    [operationTable(), notes.is_ordinal ? null : latencyTable()],
     [messageTable()],
     [checkTable(), phaseTable()],
     [faultTable()],
+    [annotationTable()],
   ];
   const shown = columns.map((tables) => tables.filter(Boolean)).filter((tables) => tables.length > 0);
   byId("tables").replaceChildren(...shown.map((tables) => element("div", "", tables)));
@@ -109,4 +110,13 @@ function phaseTable() {
   if (phases.length === 0) return null;
   const body = phases.map((phase) => ({ cells: [phase.name, span(phase.start_us), span(phase.end_us - phase.start_us)] }));
   return table("phase-table", "Phases", ["phase", "start", "length"], body);
+}
+
+function annotationTable() {
+  const ROWS_MAX = 2000;
+  const count = notes.annotations.length;
+  if (count === 0) return null;
+  const body = notes.annotations.slice(0, ROWS_MAX).map(({ tag, text, details, start, end }) => ({ cells: [tag, text, details, instant(start), instant(end)] }));
+  const title = count > ROWS_MAX ? `The first ${grouped(ROWS_MAX)} of ${grouped(count)} annotations` : "Annotations";
+  return table("annotation-table", title, ["tag", "text", "details", "from", "to"], body, 3);
 }

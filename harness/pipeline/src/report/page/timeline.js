@@ -137,14 +137,18 @@ function drawFaultLane(scale, lane) {
 }
 
 function drawFaultBar(context, fault, bar, ink) {
+  // A canvas ignores a colour that is empty or invalid.
   context.fillStyle = ink;
+  context.fillStyle = fault.annotation?.background_color ?? "";
   context.globalAlpha = fault.effective > 0 || isRecorded ? 0.9 : 0.45;
   context.fillRect(bar.x, bar.y, bar.width, bar.height);
   context.globalAlpha = 1;
+  context.fillStyle = ink;
   // A mark has no length, so its words stand beside it.
   if (isRecorded && fault.end_us === fault.start_us) context.fillText(clipped(context, fault.description, 120), bar.x + 6, bar.y + bar.height / 2);
   if (bar.width < 30) return;
-  context.fillStyle = colour("ground");
+  context.fillStyle = fault.annotation?.background_color ? "#000000" : colour("ground");
+  context.fillStyle = fault.annotation?.text_color ?? "";
   context.fillText(clipped(context, fault.description, bar.width - 10), bar.x + 5, bar.y + bar.height / 2 + 0.5);
 }
 
@@ -287,7 +291,7 @@ function fittingText(context, operation, width) {
     const text = shortText(operation, length);
     if (clipped(context, text, width) === text) return text;
   }
-  return clipped(context, operation.key ?? operation.function, width);
+  return clipped(context, operation.description ?? operation.key ?? operation.function, width);
 }
 
 function outline(scale, lane, operation) {

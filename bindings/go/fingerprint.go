@@ -1,0 +1,85 @@
+package porcupine
+
+import (
+	"hash/maphash"
+	"math"
+	"reflect"
+)
+
+// partsMax bounds the number of values in a fingerprint. All larger states have the same one.
+const partsMax = 100_000
+
+var textSeed = maphash.MakeSeed()
+
+// fingerprint hashes the content of a value, through its pointers and its unexported fields.
+func fingerprint(value any) uint64 {
+	var walk contentWalk
+	if hash := walk.hash(reflect.ValueOf(value)); walk.parts <= partsMax {
+		return hash
+	}
+	return 0
+}
+
+// mix adds a number to a hash. The constants are those of SplitMix64.
+func mix(hash, number uint64) uint64 {
+	hash = (hash*31 + number + 0x9e3779b97f4a7c15) * 0xbf58476d1ce4e5b9
+	hash = (hash ^ hash>>27) * 0x94d049bb133111eb
+	return hash ^ hash>>31
+}
+
+type contentWalk struct {
+	parts int
+	// The pointers that lead to the current value. One that occurs again closes a cycle.
+	path map[uintptr]bool
+}
+
+func (walk *contentWalk) hash(value reflect.Value) (hash uint64) {
+	if walk.parts++; walk.parts > partsMax {
+		return 0
+	}
+	switch kind := value.Kind(); {
+	case kind == reflect.Bool && value.Bool():
+		return 1
+	case value.CanInt():
+		return uint64(value.Int())
+	case value.CanUint():
+		return value.Uint()
+	case value.CanFloat():
+		return math.Float64bits(value.Float())
+	case kind == reflect.String:
+		var text maphash.Hash
+		text.SetSeed(textSeed)
+		text.WriteString(value.String())
+		return text.Sum64()
+	case kind == reflect.Interface:
+		return walk.hash(value.Elem())
+	case kind == reflect.Pointer:
+		return walk.follow(value)
+	case kind == reflect.Slice || kind == reflect.Array:
+		for index := 0; index < value.Len(); index++ {
+			hash = mix(hash, walk.hash(value.Index(index)))
+		}
+	case kind == reflect.Struct:
+		for index := 0; index < value.NumField(); index++ {
+			hash = mix(hash, walk.hash(value.Field(index)))
+		}
+	case kind == reflect.Map:
+		for entry := value.MapRange(); entry.Next(); {
+			hash += mix(mix(0, walk.hash(entry.Key())), walk.hash(entry.Value()))
+		}
+	}
+	return hash
+}
+
+func (walk *contentWalk) follow(pointer reflect.Value) uint64 {
+	address := pointer.Pointer()
+	if address == 0 || walk.path[address] {
+		return 0
+	}
+	if walk.path == nil {
+		walk.path = map[uintptr]bool{}
+	}
+	walk.path[address] = true
+	defer delete(walk.path, address)
+	return mix(1, walk.hash(pointer.Elem()))
+}

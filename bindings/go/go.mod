@@ -1,0 +1,3 @@
+module squall/porcupine
+
+go 1.18

@@ -1,0 +1,168 @@
+package porcupine
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+)
+
+// A history is the list of operations that the command gets.
+type history struct {
+	entries    []entry
+	partitions int
+}
+
+// An entry is an operation with its place among the partitions.
+type entry struct {
+	Operation
+	partition int
+	// id counts the operations of the partition from 0.
+	id int
+	// action is the operation for a built-in model.
+	action *Action
+}
+
+func fromOperations(model *Model, operations []Operation) (history, error) {
+	if model.BuiltIn != nil {
+		return fromActions(model.BuiltIn, operations)
+	}
+	if model.Partition == nil {
+		return fromPartitions([][]Operation{operations}), nil
+	}
+	return fromPartitions(model.Partition(operations)), nil
+}
+
+func fromEvents(model *Model, events []Event) (history, error) {
+	parts := [][]Event{events}
+	if model.BuiltIn == nil && model.PartitionEvent != nil {
+		parts = model.PartitionEvent(events)
+	}
+	positions := make(map[eventName]int64, len(events))
+	for position := len(events) - 1; position >= 0; position-- {
+		positions[eventName{events[position].Id, events[position].Kind}] = int64(position)
+	}
+	partitions := make([][]Operation, len(parts))
+	for index, part := range parts {
+		var err error
+		if partitions[index], err = pair(part, positions); err != nil {
+			return history{}, err
+		}
+	}
+	if model.BuiltIn != nil {
+		return fromActions(model.BuiltIn, partitions[0])
+	}
+	return fromPartitions(partitions), nil
+}
+
+type eventName struct {
+	id   int
+	kind EventKind
+}
+
+// pair joins calls and returns. The time of an event is its position in the whole history, as far as that keeps their order.
+func pair(events []Event, positions map[eventName]int64) ([]Operation, error) {
+	operations, open, time := make([]Operation, 0, len(events)/2), map[int]int{}, int64(-1)
+	for _, event := range events {
+		if time++; positions[eventName{event.Id, event.Kind}] > time {
+			time = positions[eventName{event.Id, event.Kind}]
+		}
+		index, isOpen := open[event.Id]
+		switch {
+		case event.Kind == CallEvent && isOpen:
+			return nil, fmt.Errorf("the operation %d is called again before it returns; give each one an Id of its own", event.Id)
+		case event.Kind == CallEvent:
+			open[event.Id] = len(operations)
+			operations = append(operations, Operation{ClientId: event.ClientId, Input: event.Value, Call: time, Metadata: event.Metadata})
+		case !isOpen:
+			return nil, fmt.Errorf("the operation %d returns without a call; record its CallEvent first, in the same partition", event.Id)
+		default:
+			delete(open, event.Id)
+			operations[index].Output, operations[index].Return = event.Value, time
+			if event.Metadata != nil {
+				operations[index].Metadata = event.Metadata
+			}
+		}
+	}
+	for _, event := range events {
+		if _, isOpen := open[event.Id]; isOpen {
+			return nil, fmt.Errorf("the operation %d never returns; add its ReturnEvent at the end, with an output for unknown results", event.Id)
+		}
+	}
+	return operations, nil
+}
+
+func fromPartitions(partitions [][]Operation) history {
+	joined := history{partitions: len(partitions)}
+	for partition, operations := range partitions {
+		for id, operation := range operations {
+			joined.entries = append(joined.entries, entry{Operation: operation, partition: partition, id: id})
+		}
+	}
+	return joined
+}
+
+// fromActions translates operations for a built-in model. Each key is a partition.
+func fromActions(builtIn *BuiltIn, operations []Operation) (history, error) {
+	entries, actions := make([]entry, len(operations)), make([]Action, len(operations))
+	partitions, sizes := map[string]int{}, []int{}
+	for index, operation := range operations {
+		var err error
+		if actions[index], err = builtIn.translate(operation); err != nil {
+			return history{}, fmt.Errorf("operation %d: %w", index, err)
+		}
+		partition, isKnown := partitions[actions[index].Key]
+		if !isKnown {
+			partition = len(sizes)
+			partitions[actions[index].Key], sizes = partition, append(sizes, 0)
+		}
+		entries[index] = entry{operation, partition, sizes[partition], &actions[index]}
+		sizes[partition]++
+	}
+	return history{entries, len(sizes)}, nil
+}
+
+// origin returns the earliest time.
+func (h history) origin() int64 {
+	origin := int64(math.MaxInt64)
+	for index := range h.entries {
+		if h.entries[index].Call < origin {
+			origin = h.entries[index].Call
+		}
+	}
+	return origin
+}
+
+// stamp converts a time to one of the command, which has no negative times and takes the largest one for "never".
+func stamp(time, origin int64) uint64 {
+	if since := uint64(time) - uint64(origin); since < math.MaxUint64 {
+		return since
+	}
+	return math.MaxUint64 - 1
+}
+
+// lines returns the operations of a request. more adds fields to the line of an entry, and may be nil.
+func (h history) lines(origin int64, more func(line []byte, index int) []byte) (lines []byte, err error) {
+	lines = make([]byte, 0, 128*len(h.entries))
+	for index := range h.entries {
+		entry := &h.entries[index]
+		lines = strconv.AppendUint(append(lines, `{"process":`...), uint64(uint32(entry.ClientId)), 10)
+		lines = strconv.AppendUint(append(lines, `,"start":`...), stamp(entry.Call, origin), 10)
+		if entry.action == nil || entry.action.Outcome != Indeterminate {
+			if entry.Return < entry.Call {
+				return nil, fmt.Errorf("the operation %v returns at %d, before its call at %d; if it never returned, give it a "+
+					"Return after all others", entry.Input, entry.Return, entry.Call)
+			}
+			lines = strconv.AppendUint(append(lines, `,"end":`...), stamp(entry.Return, origin), 10)
+		}
+		if entry.action == nil {
+			lines = append(lines, `,"outcome":"ok","f":"call"`...)
+		} else if lines, err = entry.action.appendFields(lines); err != nil {
+			return nil, fmt.Errorf("operation %d: %w", index, err)
+		}
+		if more != nil {
+			lines = more(lines, index)
+		}
+		lines = append(lines, "}\n"...)
+	}
+	return lines, nil
+}

@@ -1,0 +1,111 @@
+package porcupine
+
+import (
+	"context"
+	"strings"
+)
+
+// A NondeterministicModel is a [Model] in which an operation may lead to several states.
+type NondeterministicModel struct {
+	Partition      func(history []Operation) [][]Operation
+	PartitionEvent func(history []Event) [][]Event
+	// Init returns the states that are possible before the first operation.
+	Init func() []any
+	// Step returns the states that may follow. It returns none if the operation is illegal.
+	Step func(state, input, output any) []any
+	// StepContext replaces Step.
+	StepContext               func(ctx context.Context, state, input, output any) []any
+	Equal                     func(state1, state2 any) bool
+	Hash                      func(state any) uint64
+	DescribeOperation         func(input, output any) string
+	DescribeState             func(state any) string
+	DescribeOperationMetadata func(info any) string
+}
+
+// ToModel returns a model whose state is the set of all states that are possible, as a []any.
+func (nm *NondeterministicModel) ToModel() Model {
+	single := *nm
+	model := Model{
+		Partition:                 single.Partition,
+		PartitionEvent:            single.PartitionEvent,
+		Init:                      func() any { return single.union(nil, single.Init()) },
+		StepContext:               single.stepAll,
+		Equal:                     single.areEqualSets,
+		DescribeOperation:         single.DescribeOperation,
+		DescribeState:             single.describeAll,
+		DescribeOperationMetadata: single.DescribeOperationMetadata,
+	}
+	model.Step = func(states, input, output any) (bool, any) {
+		return single.stepAll(context.Background(), states, input, output)
+	}
+	if single.Hash != nil {
+		model.Hash = single.hashAll
+	}
+	return model
+}
+
+func (nm *NondeterministicModel) stepAll(ctx context.Context, states, input, output any) (bool, any) {
+	var next []any
+	for _, state := range states.([]any) {
+		if ctx.Err() != nil {
+			break
+		}
+		if nm.StepContext != nil {
+			next = nm.union(next, nm.StepContext(ctx, state, input, output))
+		} else {
+			next = nm.union(next, nm.Step(state, input, output))
+		}
+	}
+	if ctx.Err() != nil {
+		return false, nil
+	}
+	return len(next) > 0, next
+}
+
+// union adds the states that a set lacks.
+func (nm *NondeterministicModel) union(set, states []any) []any {
+	for _, state := range states {
+		if !nm.contains(set, state) {
+			set = append(set, state)
+		}
+	}
+	return set
+}
+
+func (nm *NondeterministicModel) contains(set []any, state any) bool {
+	for _, member := range set {
+		if areEqual(nm.Equal, member, state) {
+			return true
+		}
+	}
+	return false
+}
+
+func (nm *NondeterministicModel) areEqualSets(one, other any) bool {
+	if len(one.([]any)) != len(other.([]any)) {
+		return false
+	}
+	for _, state := range one.([]any) {
+		if !nm.contains(other.([]any), state) {
+			return false
+		}
+	}
+	return true
+}
+
+// hashAll adds the hashes, so that the order of a set does not count.
+func (nm *NondeterministicModel) hashAll(states any) uint64 {
+	var sum uint64
+	for _, state := range states.([]any) {
+		sum += mix(0, nm.Hash(state))
+	}
+	return sum
+}
+
+func (nm *NondeterministicModel) describeAll(states any) string {
+	var texts []string
+	for _, state := range states.([]any) {
+		texts = append(texts, describeValue(nm.DescribeState, state))
+	}
+	return strings.Join(texts, " or ")
+}

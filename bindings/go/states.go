@@ -1,0 +1,123 @@
+package porcupine
+
+import (
+	"context"
+	"errors"
+	"reflect"
+)
+
+// A stateTable numbers the states of a model, so that the command can name them.
+//
+// Many models change a state that they have returned before, without meaning to:
+//
+//	a := append(queue, 1)
+//	b := append(queue, 2) // If queue has spare capacity, a ends with 2 now.
+//
+// The command returns to old states, so the table notices such a change by the fingerprint, and computes the state again.
+type stateTable struct {
+	ctx    context.Context
+	model  *Model
+	calls  []Operation
+	states []numberedState
+	// The numbers of the states that have the same hash.
+	similar map[uint64][]int
+}
+
+type numberedState struct {
+	value       any
+	fingerprint uint64
+	// The state and the call that have led to this state. The initial state has the number 0, and no parent.
+	parent, call int
+}
+
+var errUnrepeatable = errors.New("the model has allowed a step, and refuses it now; its result must depend only on its arguments")
+
+func newStateTable(ctx context.Context, model *Model, calls []Operation) *stateTable {
+	table := &stateTable{ctx: ctx, model: model, calls: calls, similar: map[uint64][]int{}}
+	table.number(model.Init(), 0, 0)
+	return table
+}
+
+// step returns the number of the state after a call, and false if the call is illegal.
+func (table *stateTable) step(state, call int) (int, bool, error) {
+	value, err := table.value(state)
+	if err != nil {
+		return 0, false, err
+	}
+	isLegal, next := table.apply(value, call)
+	if !isLegal {
+		return 0, false, nil
+	}
+	return table.number(next, state, call), true, nil
+}
+
+func (table *stateTable) apply(state any, call int) (bool, any) {
+	operation := &table.calls[call]
+	if table.model.StepContext != nil {
+		return table.model.StepContext(table.ctx, state, operation.Input, operation.Output)
+	}
+	return table.model.Step(state, operation.Input, operation.Output)
+}
+
+// number returns the number of a state. A new one gets the next number.
+func (table *stateTable) number(value any, parent, call int) int {
+	content := fingerprint(value)
+	hash := content
+	if table.model.Hash != nil {
+		hash = table.model.Hash(value)
+	}
+	for _, known := range table.similar[hash] {
+		if areEqual(table.model.Equal, table.states[known].value, value) && table.isIntact(known) {
+			return known
+		}
+	}
+	table.similar[hash] = append(table.similar[hash], len(table.states))
+	table.states = append(table.states, numberedState{value, content, parent, call})
+	return len(table.states) - 1
+}
+
+// isIntact returns true if a state has not changed since the model returned it.
+func (table *stateTable) isIntact(number int) bool {
+	state := &table.states[number]
+	_, isText := state.value.(string)
+	return isText || fingerprint(state.value) == state.fingerprint
+}
+
+// value returns a state. If it has changed, the steps from its last intact ancestor are repeated.
+func (table *stateTable) value(number int) (any, error) {
+	var changed []int
+	for ; !table.isIntact(number); number = table.states[number].parent {
+		if number == 0 {
+			table.replace(0, table.model.Init())
+			break
+		}
+		changed = append(changed, number)
+	}
+	value := table.states[number].value
+	for index := len(changed) - 1; index >= 0; index-- {
+		var isLegal bool
+		if isLegal, value = table.apply(value, table.states[changed[index]].call); !isLegal {
+			return nil, errUnrepeatable
+		}
+		table.replace(changed[index], value)
+	}
+	return value, nil
+}
+
+func (table *stateTable) replace(number int, value any) {
+	table.states[number].value, table.states[number].fingerprint = value, fingerprint(value)
+}
+
+// areEqual compares two states with the model's function, which may be nil.
+func areEqual(equal func(any, any) bool, one, other any) (result bool) {
+	if equal != nil {
+		return equal(one, other)
+	}
+	// The operator panics on slices and maps.
+	defer func() {
+		if recover() != nil {
+			result = reflect.DeepEqual(one, other)
+		}
+	}()
+	return one == other
+}

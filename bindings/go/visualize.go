@@ -1,0 +1,141 @@
+package porcupine
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+)
+
+// An Annotation is a remark on the timeline of a report, such as a fault or an election.
+type Annotation struct {
+	// ClientId names the lane if Tag is empty.
+	ClientId int
+	// Tag names the lane.
+	Tag string
+	// Start is a time of the operations, or the position of an event.
+	Start int64
+	// End is optional. Without it, the annotation is a point in time.
+	End int64
+	// Description is the text on the timeline.
+	Description string
+	// Details appear when the reader points at the annotation.
+	Details string
+	// TextColor and BackgroundColor are optional colors of CSS, such as "#ff9191".
+	TextColor       string
+	BackgroundColor string
+}
+
+// AddAnnotations adds annotations to the report of [Visualize].
+func (li *LinearizationInfo) AddAnnotations(annotations []Annotation) {
+	// Copies of an info must not share the added ones.
+	li.annotations = append(li.annotations[:len(li.annotations):len(li.annotations)], annotations...)
+}
+
+// Visualize writes the report of a check as one HTML page. The model supplies the descriptions.
+func Visualize(model Model, info LinearizationInfo, output io.Writer) error {
+	origin := info.history.origin()
+	for _, annotation := range info.annotations {
+		if annotation.Start < origin {
+			origin = annotation.Start
+		}
+	}
+	places := info.places()
+	lines, err := info.history.lines(origin, func(line []byte, index int) []byte {
+		entry := &info.history.entries[index]
+		if entry.action == nil || model.DescribeOperation != nil {
+			line = appendText(append(line, `,"description":`...), describeOperation(&model, entry.Operation))
+		}
+		return appendText(append(line, `,"details":`...), details(&model, entry, places[index]))
+	})
+	if err != nil {
+		return err
+	}
+	started, err := startCommand()
+	if err != nil {
+		return err
+	}
+	defer started.end()
+	var drawn struct{ Page string }
+	if err := started.exchange(map[string]any{"draw": info.drawTask(origin)}, lines, &drawn, refuse); err != nil {
+		return err
+	}
+	_, err = io.WriteString(output, drawn.Page)
+	return err
+}
+
+// VisualizePath writes the report to a file.
+func VisualizePath(model Model, info LinearizationInfo, path string) error {
+	var page bytes.Buffer
+	if err := Visualize(model, info, &page); err != nil {
+		return err
+	}
+	return os.WriteFile(path, page.Bytes(), 0o666)
+}
+
+// places returns the place of each entry in its legal order, from 1. It is 0 for the others.
+func (li *LinearizationInfo) places() []int {
+	places := make([]int, len(li.history.entries))
+	for _, order := range li.answer.Orders {
+		for index, position := range order.Operations {
+			places[position] = index + 1
+		}
+	}
+	return places
+}
+
+func details(model *Model, entry *entry, place int) string {
+	lines := []string{fmt.Sprintf("client %d, call %d, return %d", entry.ClientId, entry.Call, entry.Return)}
+	if place > 0 {
+		lines = append(lines, fmt.Sprintf("step %d of the legal order of partition %d", place, entry.partition))
+	}
+	if entry.Metadata != nil {
+		lines = append(lines, describeValue(model.DescribeOperationMetadata, entry.Metadata))
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (li *LinearizationInfo) drawTask(origin int64) map[string]any {
+	annotations, violations := []map[string]any{}, []json.RawMessage{}
+	for _, annotation := range li.annotations {
+		if annotation.Tag == "" {
+			annotation.Tag = fmt.Sprintf("process %d", annotation.ClientId)
+		}
+		if annotation.End < annotation.Start {
+			annotation.End = annotation.Start
+		}
+		annotations = append(annotations, map[string]any{
+			"tag":              annotation.Tag,
+			"start":            stamp(annotation.Start, origin),
+			"end":              stamp(annotation.End, origin),
+			"text":             annotation.Description,
+			"details":          annotation.Details,
+			"text_color":       annotation.TextColor,
+			"background_color": annotation.BackgroundColor,
+		})
+	}
+	for _, violation := range li.answer.Violations {
+		violations = append(violations, violation.Evidence)
+	}
+	answer := li.answer
+	if answer.Verdict == "" {
+		answer = linearizability("vacuous", "no history was checked")
+	}
+	task := map[string]any{
+		"model":           "history",
+		"check":           answer.Check,
+		"verdict":         answer.Verdict,
+		"violations":      violations,
+		"annotations":     annotations,
+		"has_nanoseconds": false,
+	}
+	if li.name != "" {
+		task["model"] = li.name
+	}
+	if answer.Reason != "" {
+		task["reason"] = answer.Reason
+	}
+	return task
+}

@@ -1,0 +1,119 @@
+"""Has the command judge a history. The model and the initial values are given, never detected."""
+
+from __future__ import annotations
+
+import math
+import os
+from collections.abc import Hashable, Mapping
+from pathlib import Path
+from typing import Any
+
+from . import _command, _report
+from ._built_in import BuiltInModel
+from ._errors import InvalidHistory, Undecided
+from ._history import History, Operation
+from ._own_model import Model, OwnModel
+from ._result import LegalOrder, Result, Violation
+
+
+def check(
+    history: History,
+    model: str | Model,
+    *,
+    initial: Any = None,
+    initial_by_key: Mapping[Any, Any] | None = None,
+    level: str | None = None,
+    timeout: float | None = None,
+    memory_bytes: int | None = None,
+    report: str | os.PathLike[str] | None = None,
+) -> Result:
+    """Fails the test unless the history is valid. The arguments are those of `judge`.
+
+    Raises `InvalidHistory` with the explanation and the path of the report, or `Undecided`.
+    """
+    __tracebackhide__ = True
+    result = judge(
+        history,
+        model,
+        initial=initial,
+        initial_by_key=initial_by_key,
+        level=level,
+        timeout=timeout,
+        memory_bytes=memory_bytes,
+        report=report,
+    )
+    if not result:
+        error = (InvalidHistory if result.verdict == "invalid" else Undecided)(str(result))
+        error.result = result
+        raise error
+    return result
+
+
+def judge(
+    history: History,
+    model: str | Model,
+    *,
+    initial: Any = None,
+    initial_by_key: Mapping[Any, Any] | None = None,
+    level: str | None = None,
+    timeout: float | None = None,
+    memory_bytes: int | None = None,
+    report: str | os.PathLike[str] | None = None,
+) -> Result:
+    """Returns the verdict on a history. Raises `SquallError` if it cannot be checked.
+
+    `model` is the name of a built-in model, such as "register", or a `Model`. A built-in one may get the
+    `initial` value of all registers, other ones for single keys, and a weaker `level` than linearizability.
+
+    The verdict is unknown after `timeout` seconds, or if the search needs more than `memory_bytes`, by
+    default 1 GiB. A report is written to `report`, and to a new file if the verdict is invalid or unknown.
+    """
+    operations, annotations = history.operations, history._annotations_so_far()
+    lines = [_line(operation) for operation in operations]
+    task: dict[str, Any] = {"wants_orders": True, "memory_bytes": memory_bytes, "timeout_ms": _milliseconds(timeout)}
+    if isinstance(model, str):
+        built_in = BuiltInModel()
+        for line, operation in zip(lines, operations):
+            line.update(built_in.fields(operation))
+        by_key = {built_in.key(key): built_in.value(value) for key, value in (initial_by_key or {}).items()}
+        task.update(model=model, level=level, initial=built_in.value(initial), initial_by_key=by_key)
+        name, keys, answer = model, built_in.keys, _command.request({"check": task}, lines)
+    else:
+        if initial is not None or initial_by_key is not None or level is not None:
+            raise TypeError("`initial`, `initial_by_key` and `level` are for built-in models; leave them out")
+        own = OwnModel(model, operations)
+        for number, (line, operation) in enumerate(zip(lines, operations)):
+            line.update(own.fields(number, operation), description=str(operation))
+        name, keys, answer = type(model).__name__, own.keys, _command.request({"check": task}, lines, own.answer)
+    path = None
+    if report is not None or answer["verdict"] in ("invalid", "unknown"):
+        page = _report.page(name, answer, lines, annotations)
+        path = (_report.new_path() if report is None else Path(report)).absolute()
+        path.write_text(page, encoding="utf-8")
+    violations = [Violation(it["text"], [operations[at] for at in it["operations"]]) for it in answer["violations"]]
+    return Result(answer["verdict"], name, answer["reason"], violations, _orders(answer, operations, keys), path)
+
+
+def _line(operation: Operation) -> dict[str, Any]:
+    return {
+        "process": operation.process,
+        "start": operation.start_ns,
+        "end": operation.end_ns,
+        "outcome": operation.outcome,
+        "f": operation.function,
+        "error": None if operation.error is None else str(operation.error),
+    }
+
+
+def _milliseconds(timeout: float | None) -> int | None:
+    if timeout is not None and not 0 < timeout < 1e9:
+        raise ValueError(f"the timeout is {timeout}; give a positive number of seconds, or None")
+    return None if timeout is None else math.ceil(timeout * 1000)
+
+
+def _orders(answer: dict[str, Any], operations: list[Operation], keys: dict[str, Hashable]) -> dict[Hashable, LegalOrder]:
+    orders = {}
+    for order in answer["orders"]:
+        ordered = [operations[position] for position in order["operations"]]
+        orders[keys.get(order["key"], order["key"])] = LegalOrder(ordered, order["is_complete"], order["is_longest"])
+    return orders

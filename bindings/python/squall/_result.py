@@ -1,0 +1,59 @@
+"""The result of a check, as data and as words."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Literal
+
+from ._history import Operation
+
+Verdict = Literal["valid", "invalid", "unknown", "vacuous"]
+"""`unknown`: the check reached a limit. `vacuous`: no completed operation observed anything."""
+
+
+@dataclass(frozen=True)
+class Violation:
+    """A violation, with the few operations that prove it."""
+
+    text: str
+    operations: list[Operation]
+
+
+@dataclass(frozen=True)
+class LegalOrder:
+    """A sequence of the operations of one key that the model allows and that respects real time."""
+
+    operations: list[Operation]
+    #: True if the order is a linearization.
+    is_complete: bool
+    #: False if the search for the order reached its bound, so that a longer one may exist.
+    is_longest: bool
+
+
+@dataclass(frozen=True)
+class Result:
+    """The verdict on a history. It is true only if the verdict is valid."""
+
+    verdict: Verdict
+    #: The name of the model.
+    model: str
+    #: The reason for an unknown or vacuous verdict, or the levels that hold.
+    reason: str | None
+    #: The first five violations.
+    violations: list[Violation] = field(repr=False)
+    #: The longest legal order of each key. It is empty for models and levels that have no such orders.
+    longest_orders: dict[Hashable, LegalOrder] = field(repr=False)
+    #: The HTML report, if one was written.
+    report: Path | None
+
+    def __bool__(self) -> bool:
+        return self.verdict == "valid"
+
+    def __str__(self) -> str:
+        parts = [f"{self.verdict}: {self.model}" + (f"; {self.reason}" if self.reason else "")]
+        parts += [violation.text.rstrip() for violation in self.violations]
+        if self.report:
+            parts.append(f"report: {self.report}")
+        return "\n\n".join(parts)

@@ -1,0 +1,55 @@
+//! Finds the longest legal order of a partition that has no linearization, or whose verdict is unknown.
+//!
+//! A legal order respects real time: with an operation, it has all completed ones that returned before that one was invoked.
+
+use crate::history::{History, OpId};
+use crate::search::Search;
+use crate::spec::Spec;
+use crate::verdict::{Bounds, CheckOutcome, Verdict};
+
+/// The search steps that the partitions of a history share.
+const SHARED_STEPS: u64 = 200_000;
+/// The further steps for each operation of a partition.
+const STEPS_PER_OPERATION: u64 = 20;
+
+/// The longest legal order that was found for a partition.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LongestOrder {
+    /// The name of the partition.
+    pub key: String,
+    /// The operations in their legal order.
+    pub operations: Vec<OpId>,
+    /// False if the search reached its bound, so that a longer order may exist.
+    pub is_longest: bool,
+}
+
+/// Returns an order for each partition that is invalid or unknown in the outcome of a check for linearizability.
+pub(crate) fn longest_orders<S: Spec>(
+    spec: &S,
+    history: &History<S::Op, S::Ret>,
+    outcome: &CheckOutcome,
+    bounds: &Bounds<'_>,
+) -> Vec<LongestOrder> {
+    let keys = keys_without_order(outcome);
+    if keys.is_empty() {
+        return Vec::new();
+    }
+    let (partitions, mut search) = (history.partitions(|op| spec.partition(op)), Search::new(spec));
+    let mut orders = Vec::with_capacity(keys.len());
+    for key in &keys {
+        let Some(ids) = partitions.get(*key) else { continue };
+        let operations: Vec<_> = ids.iter().map(|id| history.get(*id)).collect();
+        let steps_max = SHARED_STEPS / keys.len() as u64 + STEPS_PER_OPERATION * ids.len() as u64;
+        let (order, is_longest) = search.furthest_order(&operations, &Bounds { steps_max, ..bounds.clone() });
+        let operations = order.into_iter().map(|index| ids[index as usize]).collect();
+        orders.push(LongestOrder { key: (*key).to_owned(), operations, is_longest });
+    }
+    orders
+}
+
+fn keys_without_order(outcome: &CheckOutcome) -> Vec<&str> {
+    let undecided = outcome.partitions.iter().filter(|partition| partition.verdict >= Verdict::Unknown);
+    undecided.map(|partition| partition.key.as_str()).collect()
+}

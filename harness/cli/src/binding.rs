@@ -1,0 +1,104 @@
+//! `squall binding`: answers one request of the module for Python or Go. The request comes on stdin, and each message to the module is
+//! a line on stdout. See [`squall_checker::binding`].
+
+use std::io::{self, Read, Write};
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Args;
+use serde_json::json;
+use squall_checker::Bounds;
+use squall_checker::binding::{self, Caller, CheckTask, Drawing, Request, Task};
+use squall_pipeline::clocks::Stopwatch;
+use squall_pipeline::report::annotated_page;
+
+use crate::console::error_text;
+use crate::exit::Exit;
+use crate::flags::JobsFlag;
+
+/// Answer a request of the module for Python or Go
+#[derive(Args, Debug)]
+pub(crate) struct BindingCommand {
+    #[command(flatten)]
+    jobs: JobsFlag,
+}
+
+impl BindingCommand {
+    pub(crate) fn execute(self) -> anyhow::Result<Exit> {
+        let (message, exit) = match self.answer() {
+            Ok(answer) => (format!(r#"{{"answer":{answer}}}"#), Exit::Valid),
+            Err(error) => (json!({ "error": error_text(&error) }).to_string(), Exit::Usage),
+        };
+        send(&message).context("the module has closed the connection")?;
+        Ok(exit)
+    }
+
+    /// Reads the request, and returns its answer as JSON.
+    fn answer(&self) -> anyhow::Result<String> {
+        let (stopwatch, mut line, mut operations) = (Stopwatch::start(), String::new(), Vec::new());
+        let parent = parent();
+        io::stdin().read_line(&mut line)?;
+        let request = Request::parse(&line)?;
+        io::stdin().take(request.bytes).read_to_end(&mut operations)?;
+        anyhow::ensure!(
+            operations.len() as u64 == request.bytes,
+            "the request ends before its last operation"
+        );
+        match request.task {
+            Task::Check(task) => self.check(&task, &operations, stopwatch, parent),
+            Task::Draw(task) => {
+                Ok(json!({ "page": annotated_page(&Drawing::new(task, &operations)?) }).to_string())
+            }
+        }
+    }
+
+    fn check(
+        &self,
+        task: &CheckTask,
+        operations: &[u8],
+        stopwatch: Stopwatch,
+        caller: u32,
+    ) -> anyhow::Result<String> {
+        let timeout = task.timeout_ms.map_or(Duration::MAX, Duration::from_millis);
+        // A check must not outlive a test that was killed.
+        let should_stop = || stopwatch.wall() >= timeout || parent() != caller;
+        let usual = Bounds::default();
+        let bounds = Bounds {
+            steps_max: u64::MAX,
+            memory_bytes_max: task.memory_bytes.unwrap_or(usual.memory_bytes_max),
+            threads: self.jobs.threads(),
+            should_stop: &should_stop,
+            ..usual
+        };
+        // If this message is lost, so is the answer, which reports it.
+        let on_violation = || drop(send(r#"{"violated":true}"#));
+        let caller = Caller { ask: Box::new(ask), on_violation: &on_violation };
+        Ok(binding::check(task, operations, &bounds, caller)?.to_json())
+    }
+}
+
+fn send(message: &str) -> io::Result<()> {
+    let mut stdout = io::stdout().lock();
+    stdout.write_all([message, "\n"].concat().as_bytes())?;
+    stdout.flush()
+}
+
+/// Asks the module's model. The module bounds the time of its answers.
+fn ask(question: &str) -> Result<String, String> {
+    let mut answer = String::new();
+    match send(question).and_then(|()| io::stdin().read_line(&mut answer)) {
+        Ok(1..) => Ok(answer),
+        _ => Err("has closed the connection".to_owned()),
+    }
+}
+
+/// Returns the id of the parent process. It changes when the parent ends.
+#[cfg(unix)]
+fn parent() -> u32 {
+    std::os::unix::process::parent_id()
+}
+
+#[cfg(not(unix))]
+fn parent() -> u32 {
+    0
+}

@@ -1,0 +1,50 @@
+//! The report of a history from a test in Python or Go, with the test's own words for operations and its annotations.
+
+use serde::Serialize;
+use squall_checker::binding::{Annotation, Drawing};
+use squall_checker::judge::OperationCounts;
+
+use super::history_data::history_data;
+use super::html::render_with_notes;
+
+/// The microseconds of the page's axis between two events, if only their order is known. The scripts know it as `EVENT`.
+const EVENT_US: u64 = 1_000;
+
+/// The parts of a page that only such a report has.
+#[derive(Serialize)]
+struct CallerNotes<'a> {
+    /// True if the axis shows the order of events, not their times.
+    is_ordinal: bool,
+    descriptions: &'a [Option<Box<str>>],
+    details: &'a [Option<Box<str>>],
+    /// The annotations, with their times on the page's axis.
+    annotations: Vec<Annotation>,
+}
+
+/// Returns the HTML report of a drawing.
+#[doc(hidden)]
+pub fn annotated_page(drawing: &Drawing<'_>) -> String {
+    let Drawing { recording, descriptions, details, has_nanoseconds, .. } = drawing;
+    let counts: OperationCounts = recording.operations().map(|raw| raw.ending).collect();
+    let mut data = history_data(recording, &drawing.model, &drawing.outcome, counts);
+    let mut annotations = drawing.annotations.clone();
+    let mut times: Vec<u64> =
+        recording.stamps().flat_map(|(start, end)| [start, end.unwrap_or(start)]).collect();
+    times.extend(annotations.iter().flat_map(|annotation| [annotation.start, annotation.end]));
+    times.sort_unstable();
+    times.dedup();
+    let rank = |time: u64| times.partition_point(|earlier| *earlier < time) as u64;
+    let time_us = |time: u64| if *has_nanoseconds { time / 1_000 } else { rank(time) * EVENT_US };
+    for operation in &mut data.operations {
+        for event in [Some(&mut operation.invoke), operation.complete.as_mut()].into_iter().flatten() {
+            // A script holds only 53 bits of a number.
+            (event.time_us, event.sequence) = (time_us(event.sequence), rank(event.sequence));
+        }
+    }
+    for annotation in &mut annotations {
+        (annotation.start, annotation.end) = (time_us(annotation.start), time_us(annotation.end));
+    }
+    data.meta.simulated_us = times.last().map_or(0, |last| time_us(*last));
+    let notes = CallerNotes { is_ordinal: !has_nanoseconds, descriptions, details, annotations };
+    render_with_notes(&data, &serde_json::to_value(notes).expect("plain data"))
+}

@@ -1,0 +1,100 @@
+//! `squall binding`, as the modules for Python and Go speak to it. `.ci/long bindings` tests the modules themselves.
+
+use std::io::{BufRead, BufReader, Write};
+use std::process::Stdio;
+
+use serde_json::{Value as Json, json};
+
+use crate::common::command::{folder, squall};
+
+/// Sends a request, answers each question with `reply`, and returns the last message.
+pub(crate) fn exchange(
+    protocol: u32,
+    task: &Json,
+    operations: &[Json],
+    reply: &mut dyn FnMut(&Json) -> Option<Json>,
+) -> Json {
+    let directory = folder();
+    let mut command = squall(directory.path(), "binding");
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it runs");
+    let (mut input, output) = (child.stdin.take().expect("a pipe"), child.stdout.take().expect("a pipe"));
+    let lines: String = operations.iter().map(|operation| format!("{operation}\n")).collect();
+    let header = json!({"protocol": protocol, "bytes": lines.len(), "task": task});
+    input.write_all(format!("{header}\n{lines}").as_bytes()).expect("the command reads");
+    let mut last = Json::Null;
+    for line in BufReader::new(output).lines() {
+        last = serde_json::from_str(&line.expect("a line")).expect("JSON");
+        if let Some(answer) = reply(&last) {
+            writeln!(input, "{answer}").expect("the command reads");
+        }
+    }
+    child.wait().expect("it ends");
+    last
+}
+
+/// Returns two writes and a stale read, in another order than that of their times.
+pub(crate) fn stale_read() -> Vec<Json> {
+    vec![
+        json!({"process": 1, "start": 40, "end": 50, "outcome": "ok", "f": "read", "key": "x", "result": 1}),
+        json!({"process": 0, "start": 0, "end": 10, "outcome": "ok", "f": "write", "key": "x", "value": 1}),
+        json!({"process": 0, "start": 20, "end": 30, "outcome": "ok", "f": "write", "key": "x", "value": 2}),
+    ]
+}
+
+#[test]
+fn a_built_in_model_gives_the_longest_legal_order() {
+    let task = json!({"check": {"model": "register", "wants_orders": true}});
+    let answer = &exchange(1, &task, &stale_read(), &mut |_| None)["answer"];
+    assert_eq!(answer["verdict"], "invalid");
+    assert_eq!(
+        answer["orders"],
+        json!([{"key": "x", "operations": [1, 2], "is_complete": false, "is_longest": true}])
+    );
+    let answer = &exchange(1, &task, &stale_read()[..2], &mut |_| None)["answer"];
+    assert_eq!(
+        answer["orders"],
+        json!([{"key": "x", "operations": [1, 0], "is_complete": true, "is_longest": true}])
+    );
+    let error = exchange(2, &task, &[], &mut |_| None);
+    assert!(error["error"].as_str().expect("an error").contains("speaks protocol 2"), "{error}");
+}
+
+#[test]
+fn a_model_of_the_caller_answers_by_numbers() {
+    let mut operations = stale_read();
+    for (number, operation) in operations.iter_mut().enumerate() {
+        operation["call"] = json!({"number": number, "partition": 1});
+    }
+    let check = |share: u32| {
+        let mut violations = 0;
+        // The number of a state is the value of the register, and that of a write is the written value.
+        let mut reply = |question: &Json| {
+            violations += u32::from(question["violated"] == true);
+            let states = match (question["input"].as_u64(), question.get("describe")) {
+                (_, Some(described)) => return Some(json!({"text": format!("the {described}")})),
+                (Some(0), _) => json!(if question["state"] == 1 { vec![1] } else { Vec::new() }),
+                (Some(written), _) => json!([written]),
+                (None, _) => json!([question.get("init").map(|_| 0)?]),
+            };
+            Some(json!({"states": states}))
+        };
+        let last = exchange(
+            1,
+            &json!({"check": {"share": [share, 2], "wants_orders": true}}),
+            &operations,
+            &mut reply,
+        );
+        (last["answer"].clone(), violations)
+    };
+    let (answer, violations) = check(1);
+    assert_eq!(
+        (&answer["verdict"], &answer["orders"][0]["operations"], violations),
+        (&json!("invalid"), &json!([1, 2]), 1)
+    );
+    assert!(
+        answer["violations"][0]["text"].as_str().expect("a text").contains(r#"the {"input":0}"#),
+        "{answer}"
+    );
+    let (answer, violations) = check(0);
+    assert_eq!((&answer["verdict"], &answer["orders"], violations), (&json!("vacuous"), &json!([]), 0));
+}
