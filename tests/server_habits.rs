@@ -101,7 +101,8 @@ fn a_sync_that_is_repeated_after_an_error_loses_data() {
 fn a_server_that_starts_again_without_a_reboot_trusts_pages_that_were_never_written() {
     let Some(server) = Server::new("pages", "") else { return };
     let runs: Vec<_> = (0..6).map(|seed| server.run("at 200ms: failed-sync n1 for 200ms", seed)).collect();
-    let has_restarted = |text: &str| text.contains("was started again without a reboot");
+    let has_restarted =
+        |text: &str| text.contains("n1 is started again after a failed fsync, without a reboot");
     assert!(runs.iter().any(|(code, text)| *code == 1 && has_restarted(text)), "{runs:?}");
     assert!(runs.iter().all(|(code, text)| *code != 1 || has_restarted(text)), "{runs:?}");
 }

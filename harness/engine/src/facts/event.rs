@@ -40,6 +40,8 @@ pub enum Happening {
     StoppedByDisk {
         reason: String,
     },
+    /// The server has ended after a failed sync, and starts again without a reboot. So it reads pages that were never written.
+    RestartAfterFailedSync,
     /// A power loss has taken a change of a program's files.
     Lost(Loss),
     /// A power loss has taken a change that a Rust system has made.
@@ -99,6 +101,7 @@ impl Happening {
             Self::Pause => "pause",
             Self::Resume => "resume",
             Self::StoppedByDisk { .. } => "disk-failed",
+            Self::RestartAfterFailedSync => "restart",
             Self::Lost(_) | Self::LostChange { .. } => "lost",
             Self::Wait(Wait { reason: WaitReason::Sync { .. }, .. }) => "sync",
             Self::Wait(Wait { reason: WaitReason::Stall { .. }, .. }) => "stall",
@@ -113,6 +116,7 @@ impl Happening {
         match self {
             Self::Boot { incarnation: Some(incarnation) } => format!("incarnation {incarnation}"),
             Self::Boot { incarnation: None } | Self::Pause | Self::Resume => String::new(),
+            Self::RestartAfterFailedSync => "after a failed fsync, without a reboot".into(),
             Self::Crash { loss, has_files } => crash_in_words(*loss, *has_files).into(),
             Self::Lost(loss) if loss.text().is_empty() => loss.to_string(),
             Self::Lost(loss) => format!("{loss}: {}", loss.text()),

@@ -149,6 +149,7 @@ fn of_node(outcome: &RunResult, event: &ServerEvent) -> Option<RunEvent> {
         Happening::Pause => format!("{node} stands still"),
         Happening::Resume => format!("{node} continues"),
         Happening::StoppedByDisk { .. } => format!("{node} stops, because its disk failed"),
+        Happening::RestartAfterFailedSync => format!("{node} is started again {detail}"),
         Happening::Lost(_) | Happening::LostChange { .. } => format!("{node} loses {detail}"),
         Happening::Wait(_) => format!("{node} waits: {detail}"),
         Happening::DiskError(_)

@@ -75,6 +75,7 @@ pub(super) fn find_steps(
         events.extend(move_of_shard(run, write, cause));
     }
     events.extend(faults(run, from_us, to_us));
+    events.extend(restart_without_reboot(run, to_us));
     events.extend(change_of_leader(run, from_us, to_us));
     events.extend(cause.and_then(|cause| new_configuration(run, &cause.party, from_us, to_us)));
     // An answer may be both the end of an operation and the broken invariant.
@@ -188,6 +189,14 @@ fn faults(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Vec<Event> {
         text: fault_in_words(fault, &run.outcome.nodes),
     };
     active.rev().take(FAULTS_MAX).map(event).collect()
+}
+
+/// Returns the last time that a server has started again with pages that were never written.
+fn restart_without_reboot(run: &RecordedRun<'_>, to_us: u64) -> Option<Event> {
+    let mut earlier = run.outcome.node_events.iter().filter(|event| event.time_us <= to_us);
+    let restart = earlier.rfind(|event| event.what == Happening::RestartAfterFailedSync)?;
+    let text = format!("{} is started again {}", run.outcome.nodes[restart.server], restart.what.detail());
+    Some(Event { at_us: restart.time_us, position: usize::MAX, text })
 }
 
 /// Returns the changes of files that one power loss between these times has undone: the first such loss, or the last.

@@ -99,6 +99,10 @@ impl Wire {
         }))))
     }
 
+    fn stream(&self, pair: Pair, number: u64) -> WireStream {
+        WireStream { stack: Rc::clone(&self.0), pair, number, may_wait_for_room: false }
+    }
+
     pub(crate) fn card(&self) -> NetworkCard {
         self.0.borrow().card.clone()
     }
@@ -113,9 +117,8 @@ impl Wire {
     /// Returns what the machine has begun to send since the last call.
     pub(crate) fn take_departures(&self) -> Vec<Departure> {
         let mut stack = self.0.borrow_mut();
-        let connection = |(pair, number): (Pair, u64)| {
-            Departure::Connection(pair.0, pair.1, WireStream { stack: Rc::clone(&self.0), pair, number })
-        };
+        let connection =
+            |(pair, number): (Pair, u64)| Departure::Connection(pair.0, pair.1, self.stream(pair, number));
         let connections: Vec<_> = stack.new_connections.drain(..).map(connection).collect();
         connections.into_iter().chain(stack.departures.drain(..)).collect()
     }
@@ -144,7 +147,7 @@ impl Wire {
         stack.exchange();
         let is_accepted = stack.sockets.get::<Socket<'_>>(handle).may_send();
         drop(guard);
-        let stream = WireStream { stack: Rc::clone(&self.0), pair, number };
+        let stream = self.stream(pair, number);
         if is_accepted { Ok(stream) } else { Err(io::ErrorKind::ConnectionRefused.into()) }
     }
 
@@ -258,6 +261,8 @@ pub(crate) struct WireStream {
     stack: Rc<RefCell<Stack>>,
     pair: Pair,
     number: u64,
+    /// True if the machine has filled much of its window, and a part of that is still unread.
+    may_wait_for_room: bool,
 }
 
 impl WireStream {
@@ -321,11 +326,12 @@ impl WireStream {
 
 impl Read for WireStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let (was_filling, read) =
-            self.with(|socket| (socket.recv_queue() > WINDOW_BYTES / 4, socket.recv_slice(buffer)))?;
+        let (queued, read) = self.with(|socket| (socket.recv_queue(), socket.recv_slice(buffer)))?;
+        // The machine hears of room only if it may have waited for it, and then until everything is read.
+        let may_wait = self.may_wait_for_room || queued > WINDOW_BYTES / 4;
+        self.may_wait_for_room = may_wait && queued > buffer.len();
         match read {
-            // The machine hears of the room only if it may have waited for it.
-            Ok(count @ 1..) if !was_filling => Ok(count),
+            Ok(count @ 1..) if !may_wait => Ok(count),
             Ok(count) => self.complete(count),
             Err(RecvError::Finished) => Ok(0),
             Err(RecvError::InvalidState) => Err(io::ErrorKind::ConnectionReset.into()),

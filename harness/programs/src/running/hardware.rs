@@ -52,6 +52,8 @@ struct NodeHardware {
     disk: DiskFaults,
     /// The last fault after whose failed sync the server has started again without a reboot.
     restarted_by: Option<u64>,
+    /// True if that has happened since the last news.
+    has_restarted: bool,
     /// True if the machine has lost its kernel since this was taken last.
     has_rebooted: bool,
     stalls: Option<Stalls>,
@@ -128,10 +130,10 @@ impl Hardware {
         let Some(own) = machines.get_mut(&server).filter(|_| is_first) else { return false };
         let has_failed =
             |fault: &u64| own.machine.as_ref().is_some_and(|machine| machine.has_failed_sync(*fault));
-        own.disk
-            .restarting
-            .filter(has_failed)
-            .is_some_and(|fault| own.restarted_by.replace(fault) != Some(fault))
+        let fault = own.disk.restarting.filter(has_failed);
+        let restarts = fault.is_some_and(|fault| own.restarted_by.replace(fault) != Some(fault));
+        own.has_restarted |= restarts;
+        restarts
     }
 
     /// Reads or changes the steps of the operator on the node with this number.
@@ -274,6 +276,9 @@ impl ServerMachines for Hardware {
         };
         let (waits, disk_error) = (machine.take_waits(), machine.take_disk_error());
         let activity = machine.take_activity();
+        let has_restarted =
+            self.machines().get_mut(&server).is_some_and(|own| std::mem::take(&mut own.has_restarted));
+        let restart = has_restarted.then_some(Happening::RestartAfterFailedSync);
         MachineNews {
             is_disk_disturbed: activity.is_disk_disturbed,
             has_unwritten_pages: self.machines()[&server].restarted_by.is_some(),
@@ -281,7 +286,7 @@ impl ServerMachines for Hardware {
             has_stalled: waits
                 .iter()
                 .any(|wait| matches!(wait.reason, WaitReason::Stall { is_by_fault: true, .. })),
-            events: waits.into_iter().map(Happening::Wait).collect(),
+            events: waits.into_iter().map(Happening::Wait).chain(restart).collect(),
             lines,
             has_begun_sync: activity.has_begun_sync,
             has_synced_after_stall: activity.has_synced_after_stall,

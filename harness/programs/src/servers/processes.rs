@@ -158,7 +158,6 @@ impl Processes {
             let Some((kind, text)) = failure else { continue };
             let text = if index == 0 { text } else { format!("has a sidecar that {text}") };
             if kind == "exit" && machine.take_restart() {
-                machine.remark("ended after a failed fsync, and was started again without a reboot");
                 *process = Process::Due(machine.now.steady + QUICK_RESTART);
                 continue;
             }
