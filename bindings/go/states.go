@@ -6,6 +6,9 @@ import (
 	"reflect"
 )
 
+// comparedMax bounds the comparisons for one state, so that a weak hash does not make a check quadratic.
+const comparedMax = 64
+
 // A stateTable numbers the states of a model, so that the command can name them.
 //
 // Many models change a state that they have returned before, without meaning to:
@@ -19,8 +22,8 @@ type stateTable struct {
 	model  *Model
 	calls  []Operation
 	states []numberedState
-	// The numbers of the states that have the same hash.
-	similar map[uint64][]int
+	// The numbers of the states with the same fingerprint, and with the same hash of the model.
+	byContent, byHash map[uint64][]int
 }
 
 type numberedState struct {
@@ -33,7 +36,7 @@ type numberedState struct {
 var errUnrepeatable = errors.New("the model has allowed a step, and refuses it now; its result must depend only on its arguments")
 
 func newStateTable(ctx context.Context, model *Model, calls []Operation) *stateTable {
-	table := &stateTable{ctx: ctx, model: model, calls: calls, similar: map[uint64][]int{}}
+	table := &stateTable{ctx: ctx, model: model, calls: calls, byContent: map[uint64][]int{}, byHash: map[uint64][]int{}}
 	table.number(model.Init(), 0, 0)
 	return table
 }
@@ -62,18 +65,35 @@ func (table *stateTable) apply(state any, call int) (bool, any) {
 // number returns the number of a state. A new one gets the next number.
 func (table *stateTable) number(value any, parent, call int) int {
 	content := fingerprint(value)
-	hash := content
-	if table.model.Hash != nil {
+	known, isKnown := table.find(value, table.byContent[content])
+	var hash uint64
+	if !isKnown && table.model.Hash != nil {
 		hash = table.model.Hash(value)
+		known, isKnown = table.find(value, table.byHash[hash])
 	}
-	for _, known := range table.similar[hash] {
+	if isKnown {
+		return known
+	}
+	number := len(table.states)
+	table.states = append(table.states, numberedState{value, content, parent, call})
+	table.byContent[content] = append(table.byContent[content], number)
+	if table.model.Hash != nil {
+		table.byHash[hash] = append(table.byHash[hash], number)
+	}
+	return number
+}
+
+// find looks for a state among the latest candidates. To miss it costs only time: it then has two numbers.
+func (table *stateTable) find(value any, candidates []int) (int, bool) {
+	if len(candidates) > comparedMax {
+		candidates = candidates[len(candidates)-comparedMax:]
+	}
+	for _, known := range candidates {
 		if areEqual(table.model.Equal, table.states[known].value, value) && table.isIntact(known) {
-			return known
+			return known, true
 		}
 	}
-	table.similar[hash] = append(table.similar[hash], len(table.states))
-	table.states = append(table.states, numberedState{value, content, parent, call})
-	return len(table.states) - 1
+	return 0, false
 }
 
 // isIntact returns true if a state has not changed since the model returned it.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import os
+import time
 from collections.abc import Hashable, Mapping
 from pathlib import Path
 from typing import Any
@@ -71,6 +72,7 @@ def judge(
     operations, annotations = history.operations, history._annotations_so_far()
     lines = [_line(operation) for operation in operations]
     task: dict[str, Any] = {"wants_orders": True, "memory_bytes": memory_bytes, "timeout_ms": _milliseconds(timeout)}
+    began = time.monotonic()
     if isinstance(model, str):
         built_in = BuiltInModel()
         for line, operation in zip(lines, operations):
@@ -85,6 +87,8 @@ def judge(
         for number, (line, operation) in enumerate(zip(lines, operations)):
             line.update(own.fields(number, operation), description=str(operation))
         name, keys, answer = type(model).__name__, own.keys, _command.request({"check": task}, lines, own.answer)
+    if answer["verdict"] == "unknown" and timeout is not None and time.monotonic() - began >= timeout:
+        answer["reason"] = f"the timeout of {timeout} s was reached; {answer['reason']}"
     path = None
     if report is not None or answer["verdict"] in ("invalid", "unknown"):
         page = _report.page(name, answer, lines, annotations)

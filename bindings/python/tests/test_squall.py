@@ -161,8 +161,8 @@ def test_an_undecided_history_fails():
         operation.__exit__(None, None, None)
     with history.operation("dequeue") as dequeue:
         dequeue.result = "never enqueued"
-    for limit in ({"timeout": 0.05}, {"memory_bytes": 100_000}):
-        with pytest.raises(squall.Undecided, match="unknown"):
+    for limit, reason in [({"timeout": 0.05}, "timeout of 0.05 s"), ({"memory_bytes": 100_000}, "100000 bytes")]:
+        with pytest.raises(squall.Undecided, match=f"unknown.*{reason}"):
             squall.check(history, Queue(), **limit)
 
 
