@@ -5,7 +5,7 @@
 // in PATH. Porcupine's functions return no errors, so they panic if the command is missing or a history is malformed.
 //
 // A model in Go stays in the process of the test, and the command asks it for each step. A [BuiltIn] model runs inside the
-// command, and is much faster.
+// command, and is faster.
 package porcupine
 
 import "context"
