@@ -233,7 +233,7 @@ fn a_recorded_history_is_shown_without_a_cluster() {
     let data = recorded();
     let page = browser.open(&page_file("recorded", &data), 1400, 900, false);
     page.screenshot(&folder().join("recorded.png"));
-    assert_eq!(page.text("document.getElementById('verdict-words').textContent"), "valid");
+    assert_eq!(page.text("document.getElementById('verdict-words').textContent"), "valid: append, 6 keys");
     assert_eq!(page.evaluate("document.getElementById('replay').hidden"), true);
     assert_eq!(page.evaluate("document.getElementById('message-table')"), serde_json::Value::Null);
     page.press("v");

@@ -183,8 +183,10 @@ impl RecordedOperation<'_> {
             // A flag or an error may say that the read found nothing, whatever its value is.
             _ if is_query && is_nil => None,
             _ if is_query && is_row => filled(result).or(value.clone()),
+            _ if is_query => filled(value).or(result.clone()),
             _ if is_row => result.clone(),
-            _ => filled(value).or(result.clone()),
+            // Beside a result, the value of a completion repeats the invocation.
+            _ => filled(result).or(value.clone()),
         };
         match recorded {
             Some(json) => Ok(json),

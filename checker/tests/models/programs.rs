@@ -150,6 +150,18 @@ fn no_rule_of_a_built_in_model_applies() {
             json!({"f": "enqueue", "key": "k", "value": 5}),
             json!({"value": true}),
         ),
+        (
+            "h.edn",
+            events(":f :swap, :value 5", ":f :swap, :value 5, :result 4"),
+            json!({"f": "swap", "key": null, "value": 5}),
+            json!({"value": 4, "recorded_value": 5, "result": 4}),
+        ),
+        (
+            "h.csv",
+            row("f,value,result", "cas,1:2,false"),
+            json!({"f": "cas", "key": null, "value": [1, 2], "recorded_value": "1:2"}),
+            json!({"mismatch": true, "value": false, "result": false}),
+        ),
         // Names that mean something else to the built-in models.
         (
             "h.csv",

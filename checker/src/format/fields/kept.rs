@@ -109,13 +109,15 @@ impl<'a> Records<'a> for OutlinedRecords<'a> {
         let name = name.and_then(|position| record.fields[position].datum.scalar()).unwrap_or_default();
         let mapped = self.roles.given.function(&name);
         let is_numbered = mapped.is_none() && is_number(&name);
-        let is_query = Signature::from_name(mapped.unwrap_or(&known_name(&name))) == Signature::Query;
+        let signature = Signature::from_name(mapped.unwrap_or(&known_name(&name)));
         let mut position = 0;
         record.fields.retain_mut(|field| {
             let part = positions.part(position);
             position += 1;
             let status = status_word(&field.datum);
-            let is_ending = status.is_some_and(|word| !matches!(word, StatusWord::Flag(_)));
+            // The protocol promises `mismatch` for a compare-and-set whose result is false.
+            let is_ending = status
+                .is_some_and(|word| signature == Signature::Cas || !matches!(word, StatusWord::Flag(_)));
             match part {
                 Some(Part::F) if is_numbered => field.datum = Datum::Text(UNNAMED_FUNCTION.into()),
                 Some(Part::Type) if is_numbered && !positions.has(Part::F) => {
@@ -125,7 +127,7 @@ impl<'a> Records<'a> for OutlinedRecords<'a> {
                     field.datum = Datum::Text(converted(field).into());
                 }
                 // A word such as `timeout` in place of a result still says how the operation ended.
-                Some(Part::Output) if !is_query && !is_ending => field.datum = Datum::NIL,
+                Some(Part::Output) if signature != Signature::Query && !is_ending => field.datum = Datum::NIL,
                 Some(Part::Type) if status.is_none() && positions.has(Part::F) => field.datum = Datum::NIL,
                 Some(Part::Status) if status.is_none() => field.datum = Datum::NIL,
                 Some(Part::Success) if field.datum.flag().is_none() => field.datum = Datum::NIL,
