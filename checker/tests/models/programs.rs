@@ -117,14 +117,26 @@ fn inputs_and_outputs_pass_untouched() {
     assert_eq!(calls("h.edn", &edn), expected);
 }
 
+fn row(header: &str, row: &str) -> String {
+    format!("{header},start,end\n{row},0,4\n")
+}
+
+fn events(invocation: &str, completion: &str) -> String {
+    format!("{{:process 1, :type :invoke, {invocation}}}\n{{:process 1, :type :ok, {completion}}}")
+}
+
+/// Asserts that the only operation of each file has this input and this output.
+fn assert_calls(cases: &[(&str, String, Json, Json)]) {
+    for (name, text, input, output) in cases {
+        let asked: Vec<Json> =
+            calls(name, text).iter().map(|call| serde_json::from_str(call).unwrap()).collect();
+        assert_eq!(asked, [json!({"input": input, "output": output})], "{text}");
+    }
+}
+
 #[test]
-fn no_rule_of_a_built_in_model_applies() {
-    let times = "start,end\n";
-    let row = |header: &str, row: &str| format!("{header},{times}{row},0,4\n");
-    let events = |invocation: &str, completion: &str| {
-        format!("{{:process 1, :type :invoke, {invocation}}}\n{{:process 1, :type :ok, {completion}}}")
-    };
-    for (name, text, input, output) in [
+fn every_result_reaches_the_program() {
+    assert_calls(&[
         // A result is no acknowledgement, and a write may return anything.
         (
             "h.csv",
@@ -162,6 +174,12 @@ fn no_rule_of_a_built_in_model_applies() {
             json!({"f": "cas", "key": null, "value": [1, 2], "recorded_value": "1:2"}),
             json!({"mismatch": true, "value": false, "result": false}),
         ),
+    ]);
+}
+
+#[test]
+fn every_field_reaches_the_program() {
+    assert_calls(&[
         // Names that mean something else to the built-in models.
         (
             "h.csv",
@@ -194,11 +212,7 @@ fn no_rule_of_a_built_in_model_applies() {
             json!({"f": "grant", "key": null, "value": null, "op": "grant", "ttl": {"s": 3}}),
             json!({"value": null, "lease": 9}),
         ),
-    ] {
-        let asked: Vec<Json> =
-            calls(name, &text).iter().map(|call| serde_json::from_str(call).unwrap()).collect();
-        assert_eq!(asked, [json!({"input": input, "output": output})], "{text}");
-    }
+    ]);
 }
 
 #[test]
