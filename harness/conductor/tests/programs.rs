@@ -85,15 +85,16 @@ fn lines() {
     }
 }
 
-/// Waits in a loop, without a system call, until another thread has run.
+/// Counts in a loop, without a system call, until another thread has run.
 fn computes() {
     static HAS_RUN: AtomicBool = AtomicBool::new(false);
     let other = std::thread::spawn(|| {
         println!("the other thread ran");
         HAS_RUN.store(true, Ordering::Relaxed);
     });
+    let mut rounds = 0_u64;
     while !HAS_RUN.load(Ordering::Relaxed) {
-        std::hint::spin_loop();
+        rounds = std::hint::black_box(rounds + 1);
     }
     other.join().expect("it does not panic");
 }

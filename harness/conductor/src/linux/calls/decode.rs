@@ -384,7 +384,9 @@ mod tests {
     #[test]
     fn every_simulated_call_is_decoded_whatever_its_arguments_are() {
         for (number, name, class) in TABLE {
-            for argument in [0, 1, 1 << 31, 1 << 63, u64::MAX] {
+            // The filter lets anonymous mappings pass.
+            let all_bits = if *name == "mmap" { !(libc::MAP_ANONYMOUS as u64) } else { u64::MAX };
+            for argument in [0, 1, 1 << 31, 1 << 63, all_bits] {
                 let is_decoded = !matches!(
                     request((*number).into(), [argument; 6]),
                     Request::Passing | Request::Unsupported

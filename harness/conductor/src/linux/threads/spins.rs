@@ -42,8 +42,9 @@ const RESULT_FLAGS: u64 = 0x8d5;
 struct Moment {
     instruction: u64,
     stack: u64,
-    /// A hash of the general registers and the flags.
+    /// A hash of the general registers.
     registers: u64,
+    flags: u64,
 }
 
 /// What a look at a computing thread has shown.
@@ -86,7 +87,10 @@ impl Follower {
             trace.push(next);
         }
         let length = period(&trace);
-        if length * ROUNDS_MIN <= trace.len() && self.go_to_first(&trace[trace.len() - length..])? {
+        // The flags of a counter in memory repeat too, but only after many rounds.
+        let without_flags: Vec<_> = trace.iter().map(|moment| Moment { flags: 0, ..*moment }).collect();
+        let repeats = length * ROUNDS_MIN <= trace.len() && period(&without_flags) == length;
+        if repeats && self.go_to_first(&trace[trace.len() - length..])? {
             return Ok(Seen::Idling);
         }
         Ok(Seen::Computing(outermost_instruction(&trace)))
@@ -130,8 +134,8 @@ impl Follower {
         let mut all = ptrace::registers(self.thread);
         let flags = all.eflags & RESULT_FLAGS;
         let registers =
-            (0..REGISTERS).fold(flags, |hash, number| mix(!hash ^ *ptrace::register(&mut all, number)));
-        Moment { instruction: all.rip, stack: all.rsp, registers }
+            (0..REGISTERS).fold(0, |hash, number| mix(!hash ^ *ptrace::register(&mut all, number)));
+        Moment { instruction: all.rip, stack: all.rsp, registers, flags }
     }
 }
 
