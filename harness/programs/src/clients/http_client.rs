@@ -274,15 +274,15 @@ impl HttpRequest {
     fn reply(&self, call: &Call, response: &Response) -> Reply {
         let text = || format!("status {}: {}", response.status, shortened(&response.body));
         // Some servers report an absent key as one of their errors.
-        let is_missing = call.is_read() && self.missing.hold(response);
+        let is_named_missing = call.is_read() && self.missing.hold_by_content(response);
         let all = [&self.missing, &self.refused, &self.failed, &self.error];
         if self.failed.hold(response) {
             Reply::Fail(text())
-        } else if self.error.hold(response) && !is_missing {
+        } else if self.error.hold(response) && !is_named_missing {
             Reply::Info(text())
         } else if self.refused.hold(response) {
             if call.has_condition() { Reply::Ok(json!(false)) } else { Reply::Fail(text()) }
-        } else if is_missing {
+        } else if call.is_read() && self.missing.hold(response) {
             Reply::Ok(Json::Null)
         } else if !response.is_success()
             || response.json.is_none() && all.into_iter().any(Conditions::need_json)

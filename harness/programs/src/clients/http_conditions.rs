@@ -89,6 +89,11 @@ impl Conditions {
         self.0.iter().any(|condition| condition.holds(response))
     }
 
+    /// Returns true if one of them holds by what the response has. What it lacks, every error lacks too.
+    pub(crate) fn hold_by_content(&self, response: &Response) -> bool {
+        self.0.iter().any(|condition| condition.lacks.is_none() && condition.holds(response))
+    }
+
     /// Returns true if it takes a body of JSON to tell whether a successful response meets them.
     pub(crate) fn need_json(&self) -> bool {
         let is_for_success = |condition: &Condition| condition.status.is_none_or(|status| status < 300);
