@@ -24,6 +24,8 @@ use crate::running::standing::Stage;
 const SETUP_MAX: Duration = Duration::from_secs(600);
 /// The time by which the clock of the command is behind that of a run, in nanoseconds.
 const EARLIER_NS: i64 = 3_600_000_000_000;
+/// The time between the beginnings of the commands of two servers, in nanoseconds.
+const BETWEEN_NODES_NS: i64 = 61_001_001_000;
 /// The steady time at which a run starts, in nanoseconds. That of the command starts at 0.
 #[expect(clippy::cast_possible_wrap, reason = "twelve days")]
 const CLOCK_START_NS: i64 = CLOCK_START.as_secs() as i64 * 1_000_000_000;
@@ -158,10 +160,12 @@ fn run(
     command: &Command,
 ) -> Result<(), String> {
     programs.standing().stage = Stage::Setup;
-    let (node, mut now) = (node.into(), NodeTime::default());
-    now = now.ahead(cluster.date.ahead_ns() + CLOCK_START_NS - EARLIER_NS);
+    // Identifiers that the command makes from random numbers or from the time must differ between the servers.
+    let (seed, later_ns) = (u64::from(node - 1), i64::from(node - 1) * BETWEEN_NODES_NS);
+    let node = node.into();
+    let mut now = NodeTime::default().ahead(cluster.date.ahead_ns() + CLOCK_START_NS - EARLIER_NS + later_ns);
     let mut program = NodeProgram::new(programs).logged("setup".into(), true);
-    program.start_on(machine, command, 0, node, now).map_err(|error| format!("did not start: {error}"))?;
+    program.start_on(machine, command, seed, node, now).map_err(|error| format!("did not start: {error}"))?;
     if let Some(program) = program.simulated() {
         program.join_network(&Routes::default(), 0, 0);
         program.limit_output(cluster.limits.output_bytes());
