@@ -137,13 +137,10 @@ fn a_cluster_that_never_forms_is_unknown_and_says_why() {
 fn a_client_whose_writes_never_succeed_is_no_bug_of_the_server() {
     if can_run() {
         // This server has no method PUT.
-        let keys = "nodes = 1\nport = 80\nrecovery_timeout_s = 1\ncommand = 'python3 -m http.server 80'";
+        let keys = "nodes = 1\nport = 80\nready_timeout_s = 3\ncommand = 'python3 -m http.server 80'";
         let Ended { code, text, history, .. } = run(keys, "", "--duration 100ms");
-        assert!(history.lines().count() < 200, "the writes were repeated for one second only");
-        assert!(
-            code == 3 && text.contains("no write has ever succeeded") && text.contains("status 501"),
-            "{text}"
-        );
+        assert_eq!(history, "", "clients begin when the cluster takes writes");
+        assert!(code == 3 && text.contains("it has taken no write") && text.contains("status 501"), "{text}");
     }
 }
 

@@ -104,6 +104,6 @@ fn a_stored_run_has_the_output_of_its_servers_and_on_request_their_calls() {
         ["n1 INFO output: server stdout: out", "n1 INFO output: server stderr: err"]
     );
     assert_eq!(lines[1].0.parse::<u64>().expect("a number") / 100, 5);
-    assert!(calls.contains(r#"0x4) = 4 "out\n""#) && calls.contains("[2] brk("), "{calls}");
+    assert!(calls.contains(r#"0x4) = 4 "out\n""#) && calls.contains("[3] brk("), "{calls}");
     assert_eq!(digest, same_digest);
 }

@@ -18,6 +18,11 @@ fn can_run() -> bool {
 /// Runs the sample store in a mode, with further keys of its file. A text with a colon is a plan, and any other has options.
 /// Returns the exit code, and the output with the log.
 fn run(mode: &str, keys: &str, faults: &str) -> (i32, String) {
+    run_seed(mode, keys, faults, 1)
+}
+
+/// Does the same. A plan runs with this seed.
+fn run_seed(mode: &str, keys: &str, faults: &str, seed: u64) -> (i32, String) {
     let directory = command::folder();
     let client =
         "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
@@ -28,7 +33,7 @@ fn run(mode: &str, keys: &str, faults: &str) -> (i32, String) {
     )
     .expect("a file");
     fs::write(directory.path().join("faults"), faults).expect("a file");
-    let options = if faults.contains(':') { "run --seed 1 --plan faults" } else { faults };
+    let options = if faults.contains(':') { &format!("run --seed {seed} --plan faults") } else { faults };
     let shrink = if options.contains("--shrink") { "" } else { "--shrink 0s" };
     let line = format!("{options} --programs cluster.toml --duration 3s --clients 5 {shrink}");
     let output = command::squall(directory.path(), &line).output().expect("it runs");
@@ -50,9 +55,15 @@ fn a_server_may_stop_at_an_error_of_its_disk_but_must_not_ignore_it() {
     let (failed, full) = ("at 300ms: failed-sync n1 for 200ms", "at 300ms: disk-full n1 for 200ms");
     expect("correct", "", failed, 0, "the fsync of data fails with EIO");
     expect("hangs-on-error", "", failed, 0, "the fsync of data fails with EIO");
-    expect("correct", "", full, 0, "pwrite64 fails with ENOSPC");
-    expect("ignores-errors", "", failed, 1, "not linearizable");
-    expect("ignores-errors", "", full, 1, "not linearizable");
+    // The seed chooses the form of a fault, and not each form meets a server with short records.
+    let finds = |mode, plan, code, words| {
+        let mut runs = (0..6).map(|seed| run_seed(mode, "", plan, seed));
+        runs.find(|(found, text)| *found == 1 || text.contains(words))
+            .is_some_and(|(found, text)| found == code && text.contains(words))
+    };
+    assert!(finds("correct", full, 0, "pwrite64 fails with ENOSPC"));
+    assert!(finds("ignores-errors", failed, 1, "not linearizable"));
+    assert!(finds("ignores-errors", full, 1, "not linearizable"));
 }
 
 #[test]
@@ -121,7 +132,7 @@ fn a_failure_whose_bytes_differ_is_shrunk_and_the_first_different_call_is_named(
         text.contains("the first system call that differs is at 0.0") && text.contains("shrunk"),
         "{text}"
     );
-    assert!(text.contains("in one run     call: n1 server [2] readlink("), "{text}");
+    assert!(text.contains("in one run     call: n1 server [3] readlink("), "{text}");
 }
 
 #[test]

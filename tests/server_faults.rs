@@ -79,7 +79,9 @@ fn seeds_draw_actions_bursts_and_keys_that_are_written_once() {
         (0..100).map(|seed| serde_json::to_value(experiment.plan(seed)).expect("JSON")).collect();
     let count = |has: &dyn Fn(&Value) -> bool| plans.iter().filter(|plan| has(plan)).count();
     let steps = |plan: &Value| plan["script"][0].as_array().cloned().expect("steps");
-    let actions = count(&|plan| plan["faults"].to_string().contains("operator-stop"));
+    let actions = (0..100)
+        .filter(|seed| format!("{:?}", experiment.plan(*seed).faults).contains("operator-stop"))
+        .count();
     let bursts = count(&|plan| {
         steps(plan).iter().filter(|step| step["pause_ms"] == 0).count() * 3 > steps(plan).len()
     });

@@ -180,7 +180,10 @@ fn pages_are_lost_singly_and_appends_from_their_end() {
     assert_eq!(states(Rules::Ext4, Tearing::None, overwrite), pages);
     let appends = format!("{OLD}; write a 1 yz; write a 3 v");
     assert_eq!(states(Rules::Ext4, Tearing::None, &appends), ["a=x", "a=xyz", "a=xyzv"]);
-    assert_eq!(states(Rules::Ext4, Tearing::Sectors, &appends), ["a=x", "a=xy", "a=xyz", "a=xyzv"]);
+    assert_eq!(states(Rules::Ext4, Tearing::Sectors, &appends), ["a=x", "a=xyz", "a=xyzv"]);
+    assert!(states(Rules::Strict, Tearing::Sectors, &appends).contains(&"a=xy".into()));
+    let across_pages = format!("{OLD}; write a 1 y*5000");
+    assert_eq!(states(Rules::Ext4, Tearing::Sectors, &across_pages), ["a=x", "a=xy*4095", "a=xy*5000"]);
     assert!(states(Rules::Ext4, Tearing::Bytes, &appends).contains(&"a=xy_".into()));
     let sectors = "create a; write a 0 x*1024; sync; write a 0 y*1024";
     assert_eq!(states(Rules::Ext4, Tearing::Sectors, sectors), ["a=x*1024", "a=y*1024", "a=y*512x*512"]);

@@ -209,13 +209,14 @@ fn lost_changes(
 ) -> Vec<Event> {
     let all = run.outcome.node_events.iter().filter(|event| event.what.is_loss());
     let ended = cause.map(|cause| &cause.party).filter(|_| violation.kind == "exit");
+    // A loss has the time of the step at whose end the power fails.
     let mut lost = all.clone().filter(|event| {
-        (from_us..=to_us).contains(&event.time_us)
+        (from_us.saturating_sub(1_000)..=to_us).contains(&event.time_us)
             && ended.is_none_or(|node| *node == run.outcome.nodes[event.server])
     });
     let Some(chosen) = (if is_first { lost.next() } else { lost.next_back() }) else { return Vec::new() };
     let node = &run.outcome.nodes[chosen.server];
-    let mut own: Vec<_> = (1..)
+    let mut own: Vec<_> = (2..)
         .zip(all.filter(|event| (event.time_us, event.server) == (chosen.time_us, chosen.server)))
         .collect();
     // The last words of a server may name the file that it misses.
@@ -229,7 +230,7 @@ fn lost_changes(
     own.into_iter()
         .take(LOSSES_MAX)
         .map(|(position, event)| Event {
-            at_us: event.time_us,
+            at_us: event.time_us.max(from_us),
             position,
             text: format!("{node} loses {}", shown_detail(event)),
         })
