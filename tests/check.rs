@@ -279,7 +279,7 @@ fn an_operation_that_no_model_has_is_an_error() {
     let folder = folder();
     put(&folder, "odd.jsonl", r#"{"process":0,"type":"invoke","f":"frobni\u001bcate","value":1}"#);
     insta::assert_snapshot!(terminal(&folder, &["check", "odd.jsonl"]), @r#"
-    error: odd.jsonl:1:1: no model has the operation `frobni\u{1b}cate`; choose a model with --model (`squall list models` shows them)
+    error: odd.jsonl:1:1: no model has the operation `frobni\u{1b}cate`; if a model has it under another name, say so as in --map write=NAME; otherwise write a model for --model-command
         {"process":0,"type":"invoke","f":"frobni\u001bcate","value":1}
     exit 2
     "#);

@@ -14,7 +14,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "checker",
         &[
             "hash json_text parallel quote sort value",
-            "history",
+            "history value_numbers",
             "certificate ending kv",
             "verdict",
             "cycle spec",
@@ -27,7 +27,8 @@ const LAYERS: &[(&str, &[&str])] = &[
             "model",
             "transactions",
             "models",
-            "judge registry",
+            "registry",
+            "judge",
             "model_program",
             "binding",
         ],

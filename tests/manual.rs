@@ -242,7 +242,7 @@ fn the_tables_of_results_name_every_field() {
         (
             names(&text, "The line of `check --json`"),
             output("check results/latest/history.jsonl --json"),
-            "assumptions assumed_initial unused_fields",
+            "outcome_texts open_questions assumptions assumed_initial unused_fields",
         ),
         (names(&text, "Exported events"), output("export results/latest --to jsonl"), ""),
         (

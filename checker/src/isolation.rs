@@ -115,7 +115,7 @@ impl IsolationLevel {
     }
 
     /// Returns the strongest levels that are weaker than this one.
-    fn next_weaker(self) -> &'static [Self] {
+    const fn next_weaker(self) -> &'static [Self] {
         match self {
             Self::ReadUncommitted => &[],
             Self::ReadCommitted => &[Self::ReadUncommitted],
@@ -138,10 +138,28 @@ impl IsolationLevel {
 
     /// Returns true if every history of this level also has the level `weaker`. A level implies itself. Snapshot
     /// isolation and repeatable read do not imply each other.
+    #[inline]
     pub fn implies(self, weaker: Self) -> bool {
-        self == weaker || (weaker < self && self.next_weaker().iter().any(|next| next.implies(weaker)))
+        IMPLIED[self as usize] & (1 << weaker as u32) != 0
     }
 }
+
+/// For each level, the set of those that it implies. Checks ask for it at every read.
+const IMPLIED: [u32; IsolationLevel::ALL.len()] = {
+    let (mut implied, mut level) = ([0; IsolationLevel::ALL.len()], 0);
+    while level < implied.len() {
+        let (mut weaker, own) =
+            (IsolationLevel::ALL[level].next_weaker(), IsolationLevel::ALL[level] as usize);
+        implied[own] = 1 << own;
+        while let [next, others @ ..] = weaker {
+            assert!(implied[*next as usize] != 0, "weaker levels come first");
+            implied[own] |= implied[*next as usize];
+            weaker = others;
+        }
+        level += 1;
+    }
+    implied
+};
 
 impl fmt::Display for IsolationLevel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -47,6 +47,12 @@ pub trait JudgedHistory: Debug + Send + Sync {
         Vec::new()
     }
 
+    /// Returns the number of keys if they are judged together, so that the partitions of an outcome do not count them.
+    #[doc(hidden)]
+    fn key_count(&self) -> Option<usize> {
+        None
+    }
+
     /// Renders a violation as text, see [`crate::render`].
     fn render(&self, violation: &Violation) -> String {
         render(violation, |id| self.lane(id))

@@ -144,7 +144,7 @@ fn errors_in_json_lines() {
         {"process":4,"type":"invoke","f":"read","value":null}
     "#);
     assert_snapshot!(one(invoke), @r#"
-    h.jsonl:2:1: process 3 invokes an operation, but its operation of line 1 has not completed; record the completion first
+    h.jsonl:2:1: process 3 invokes an operation, but its operation of line 1 has not completed; if it gave that one up, add --map 'indeterminate=no completion'
         {"process":3,"type":"invoke","f":"write","key":"x","value":4}
     "#);
     assert_snapshot!(one(r#"{"process":4,"type":"ok","f":"write","key":"x","value":4}"#), @r#"
@@ -279,8 +279,8 @@ fn errors_in_operations_of_edn() {
     h.edn:1:1: the process is neither a number nor a name; expected for example 1
         {:process [1] :type :invoke :f :read}
     ");
-    assert_snapshot!(one("{:process 1 :f :read}"), @"
-    h.edn:1:1: no field is known for type, or for start and end; name it: --map start=FIELD,end=FIELD; the fields are process, f
+    assert_snapshot!(one("{:process 1 :f :read}"), @r"
+    h.edn:1:1: no field is known for type, or for start and end; the fields are process, f; name it: --map start=FIELD,end=FIELD
         {:process 1 :f :read}
     ");
     assert_snapshot!(one("{:process 1 :type :invoke :f :dequeue}"), @r#"

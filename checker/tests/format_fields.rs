@@ -56,18 +56,18 @@ fn events(lines: &[&str]) -> String {
 #[test]
 fn an_unknown_field_is_named_or_refused_with_the_map_that_settles_it() {
     let split = "op,key,put_value,got_value,start,end\nwrite,x,3,,0,5\nread,x,,4,8,9\n";
-    assert_snapshot!(summary(split, ""), @"h:2:1: the fields `put_value`, `got_value` are not known, and may change the verdict; to use them, add --map value=put_value,output=got_value; to judge without them, add --map ignore=put_value,ignore=got_value");
+    assert_snapshot!(summary(split, ""), @"h:2:1: the fields `put_value`, `got_value` are not known, and may change the verdict; to use them, add --map value=put_value,output=got_value");
     assert_eq!(summary(split, "value=put_value,output=got_value"), "invalid");
     let regions = "op,key,value,start,end,node,region\nwrite,x,3,0,5,n1,north\nread,x,3,8,9,n2,south\n";
     assert_eq!(summary(regions, ""), "valid; unused region");
     let keyless = regions.replace("key,", "").replace("x,", "");
-    assert_snapshot!(summary(&keyless, ""), @"h:2:1: the field `region` is not known, and may change the verdict; to use it, add --map key=region; to judge without it, add --map ignore=region");
+    assert_snapshot!(summary(&keyless, ""), @"h:2:1: the field `region` is not known, and the verdict depends on it; with --map key=region the history is invalid (line 3); with --map ignore=region the history is valid");
     assert_eq!(
         [summary(&keyless, "key=region"), summary(&keyless, "ignore=region"), summary(&keyless, "ignore=*")],
         ["invalid", "valid", "valid"]
     );
     assert_snapshot!(summary("op,key,start,end\nwrite,x,0,5\nread,x,8,9\n", ""), @"h:1:1: no field holds the values that are written; name it: --map value=FIELD");
-    assert_snapshot!(summary("op,value,start,until\nwrite,3,0,5\n", ""), @"h:2:1: no field is known for end, the time of the return; name it: --map end=FIELD; the fields are op, value, start, until");
+    assert_snapshot!(summary("op,value,start,until\nwrite,3,0,5\n", ""), @"h:2:1: no field is known for end, the time of the return; the fields are op, value, start, until; to use the likely one, add --map end=until");
     let lease = porcupine(&[(r#""Op":"put","Value":3,"Lease":9"#, ""), (r#""Op":"get""#, r#""Value":3"#)]);
     assert_snapshot!(summary(&lease, ""), @"h:2:1: the field `Input.Lease` is not known, and may change the verdict, because no built-in model has it; to judge without it, add --map ignore=Input.Lease");
     assert_eq!(summary(&lease, "ignore=Input.Lease"), "valid");
@@ -80,8 +80,8 @@ fn the_result_of_a_write_is_understood_or_refused() {
     };
     assert_eq!(["ok", "4", "true", ""].map(|result| verdict(&table(result))), ["invalid"; 4]);
     assert_eq!(["ErrMaybe", "false", "rejected"].map(|result| verdict(&table(result))), ["valid"; 3]);
-    assert_snapshot!(summary(&table("3"), ""), @"h:3:1: the write returns `3`, which no built-in model checks; to judge without it, add --map ignore=result-of-write");
-    assert_eq!(summary(&table("3"), "ignore=result-of-write"), "invalid");
+    assert_snapshot!(summary(&table("fine"), ""), @r#"h:3:1: the write returns `"fine"`, which no built-in model checks; to judge without it, add --map ignore=result-of-write"#);
+    assert_eq!(summary(&table("fine"), "ignore=result-of-write"), "invalid");
     let acknowledged = ["0 invoke write 3", "0 ok write \"OK\"", "0 invoke cas [3 4]", "0 ok cas false"];
     assert_eq!(verdict(&events(&acknowledged)), "invalid", "the cas saw 3");
 }
@@ -114,7 +114,8 @@ fn zeros_of_go_are_values_or_unused_fields() {
     };
     assert_eq!(after_put(r#""Value":8,"Ok":false,"Exists":true"#), "valid");
     assert_eq!([r#""Value":0,"Ok":false"#, r#""Value":"","Err":"ErrNoKey""#].map(after_put), ["invalid"; 2]);
-    assert_eq!([r#""Value":0,"Err":"timeout""#, r#""Value":0,"Err":{}"#].map(after_put), ["vacuous"; 2]);
+    assert_eq!(after_put(r#""Value":0,"Err":"timeout""#), "vacuous");
+    assert!(after_put(r#""Value":0,"Err":{}"#).contains("may mean absent"), "Go writes most errors so");
 }
 
 #[test]
@@ -125,13 +126,13 @@ fn numbers_name_operations_only_if_the_file_agrees() {
         porcupine(&[(&inputs[0], ""), (&inputs[1], ""), (&inputs[2], &format!(r#""Value":"{read}""#))])
     };
     assert_snapshot!(summary(&history([1, 2, 0], "ab"), ""), @"valid; operation 0 is read, 1 is write, 2 is append, as in Porcupine's examples; --map decides otherwise");
-    assert_snapshot!(summary(&history([1, 2, 0], "b"), ""), @"h:3:1: the operation is named 2, and the file does not show what that means; name each number, for example --map read=0,write=1,append=2");
-    assert_snapshot!(summary(&history([0, 0, 1], "b"), ""), @"h:4:1: the operation is named 1, and the file does not show what that means; name each number, for example --map read=1");
+    assert_snapshot!(summary(&history([1, 2, 0], "b"), ""), @"h:3:1: the operation is named 2, and the file does not show what that means; to give each number its likely meaning, add --map read=0,write=1,append=2; to exchange write and append, add --map read=0,write=2,append=1");
+    assert_snapshot!(summary(&history([0, 0, 1], "b"), ""), @"h:2:1: the operation is named 0, and the file does not show what that means; to give each number its likely meaning, add --map read=1,write=0");
     assert_eq!(summary(&history([0, 0, 1], "b"), "write=0,read=1"), "valid");
     assert_eq!(verdict(&history([1, 2, 0], "a")), "invalid", "whether 2 appends or writes");
     assert!(verdict(&history([2, 1, 0], "ab")).contains("--map"), "1 appends and 2 writes");
     assert!(verdict(&history([1, 1, 0], "ab")).contains("--map"), "1 may append");
-    assert_snapshot!(summary("op,value,start,end\n1,3,0,5\n", ""), @"h:2:1: the operation is named 1, and the file does not show what that means; name each number, for example --map write=1");
+    assert_snapshot!(summary("op,value,start,end\n1,3,0,5\n", ""), @"h:2:1: no model has the operation `1`; to give it its likely meaning, add --map read=1");
 }
 
 #[test]
@@ -141,7 +142,7 @@ fn clients_keep_their_names_and_a_level_of_sessions_needs_them() {
         [summary(&table("bob"), "sequential"), summary(&table("ann"), "sequential")],
         ["valid", "invalid"]
     );
-    assert_snapshot!(summary("op,value,start,end\nwrite,3,0,5\nread,,8,9\n", "sequential"), @"h:2:1: no field is known for process, and the level depends on the order of each client's operations; name it: --map process=FIELD; the fields are op, value, start, end");
+    assert_snapshot!(summary("op,value,start,end\nwrite,3,0,5\nread,,8,9\n", "sequential"), @"h:2:1: no field is known for process, and the level depends on the order of each client's operations; the fields are op, value, start, end; name it: --map process=FIELD");
 }
 
 #[test]
@@ -176,10 +177,10 @@ fn times_that_contradict_the_lines_decide_unless_they_only_jitter() {
             lines.iter().zip(times).map(|(line, time)| format!("{line} :time {time}")).collect();
         events(&timed.iter().map(String::as_str).collect::<Vec<_>>())
     };
-    assert_snapshot!(summary(&log([50, 60, 10, 20]), ""), @"invalid; the times are those of one clock and order the events, because they go back in line 3; --map ignore=time (or the name of that field) lets the lines decide");
+    assert_snapshot!(summary(&log([50, 60, 10, 20]), ""), @"invalid; the times are those of one clock and order the events, because they go back in line 3; --map ignore=time lets the lines decide");
     assert_eq!(summary(&log([50, 60, 10, 20]), "ignore=time"), "valid");
     assert_eq!(summary(&log([1_000, 2_000, 1_990, 3_000]), ""), "valid");
-    assert_snapshot!(summary(&log([50, 10, 60, 70]), ""), @"h:2:1: the time of process 0 goes back; --map ignore=time (or the name of that field) lets the lines decide");
+    assert_snapshot!(summary(&log([50, 10, 60, 70]), ""), @"h:2:1: the time of process 0 goes back; to let the lines decide, add --map ignore=time");
 }
 
 #[test]
@@ -232,7 +233,10 @@ fn a_reply_that_is_no_answer_is_a_violation() {
     assert_eq!(answered("write 3", "write 4"), "invalid");
     assert_eq!(answered("read nil :key 1", "read nil :key 2"), "invalid");
     // If all writes return something else, such as a revision, that is how they are recorded.
-    assert_snapshot!(verdict(&events(&["0 invoke write 7", "0 ok write 1", "0 invoke write 8", "0 ok write 2"])), @"h:2:1: the write completes with another value than it was invoked with in line 1; expected the same value, or nil");
+    assert_eq!(
+        verdict(&events(&["0 invoke write 7", "0 ok write 1", "0 invoke write 8", "0 ok write 2"])),
+        "valid"
+    );
 }
 
 #[test]

@@ -81,8 +81,8 @@ fn errors_in_arrays() {
     h.json:1:57: expected an event after the comma, not `3`
         [{"process":1,"type":"invoke","f":"read","value":null}, 3]
     "#);
-    assert_snapshot!(error("[\n{\"process\":1,\n \"type\":\"invoke\",\n \"f\":3}]"), @r#"
-    h.json:2:1: the operation is named 3, and the file does not show what that means; name each number, for example --map write=3
+    assert_snapshot!(error("[\n{\"process\":1,\n \"type\":\"invoke\",\n \"f\":[3]}]"), @r#"
+    h.json:2:1: the operation has no name; expected for example read
         {"process":1,
     "#);
     assert_snapshot!(error("[{\"process\":1, \"value\": [1}"), @r#"

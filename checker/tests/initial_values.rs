@@ -103,7 +103,7 @@ fn a_model_without_registers_has_no_initial_values() {
         JudgeOptions { initial: Some(1.into()), model: Some(Model::LIST_APPEND), ..JudgeOptions::default() };
     let text = "{:process 0, :type :invoke, :f :txn, :value [[:append 1 1]]}";
     let error = verified::judged("h.edn", text, &options, &Bounds::default()).unwrap_err();
-    assert_snapshot!(error, @"h.edn: the model list-append has no initial values; give them only for registers");
+    assert_snapshot!(error, @"h.edn: the model list-append has no initial values; give them only for registers and counters");
 }
 
 #[test]

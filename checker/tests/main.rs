@@ -19,6 +19,7 @@ mod format_judge;
 mod format_layers;
 mod format_properties;
 mod format_raw;
+mod format_readings;
 mod format_renaming;
 mod hostile;
 mod initial_values;

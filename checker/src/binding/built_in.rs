@@ -5,7 +5,7 @@ use super::{BindingError, CheckAnswer, CheckTask, plain_values};
 use crate::format::{Ending, ExactValue, InvalidOperation, RawOperation, Recording, Signature, read_exact};
 use crate::history::op_id;
 use crate::isolation::{ConsistencyLevel, IsolationLevel};
-use crate::judge::{JudgeOptions, Model, judge_recording_at_level, spec_of};
+use crate::judge::{JudgeOptions, Model, judge_one_reading, spec_of};
 use crate::kv::{InitialValues, KvSpec};
 use crate::longest_order::longest_orders;
 use crate::model::ModelDefinition;
@@ -44,7 +44,7 @@ pub(super) fn check(
         initial_values(task, if has_registers { plain_values::distinct_from_nil } else { Value::clone })?;
     let options =
         JudgeOptions { model: Some(model), initial: Some(initial.clone()), ..JudgeOptions::default() };
-    let judged = judge_recording_at_level(&recording, &options, level, bounds)?;
+    let judged = judge_one_reading(&recording, &options, level, bounds)?;
     // A drain is several operations in an order.
     let has_orders = (is_key_value || WITH_ORDERS.split(' ').any(|name| name == model.name()))
         && recording.operations().all(|raw| &*raw.function != "drain");

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 /// The names that models know, each with its synonyms.
-const SYNONYMS: [(&str, &[&str]); 11] = [
+const SYNONYMS: [(&str, &[&str]); 13] = [
     ("read", &["load", "lookup"]),
     ("write", &["set", "store"]),
     (
@@ -19,14 +19,16 @@ const SYNONYMS: [(&str, &[&str]); 11] = [
         ],
     ),
     ("delete", &["del"]),
+    ("enqueue", &["offer", "enq"]),
+    ("dequeue", &["deq"]),
     ("acquire", &["lock"]),
     ("release", &["unlock"]),
     ("send", &["produce", "publish"]),
     ("poll", &["consume", "fetch"]),
     ("txn", &["transaction"]),
     // An account is a counter whose reads return the balance.
-    ("increment", &["credit", "deposit"]),
-    ("decrement", &["debit", "withdraw"]),
+    ("increment", &["incr", "incrby", "credit", "deposit"]),
+    ("decrement", &["decr", "decrby", "debit", "withdraw"]),
 ];
 
 /// Returns the name by which the models know an operation. Unknown names are only changed to lower case.
@@ -45,7 +47,7 @@ pub(crate) fn is_nemesis(name: &str) -> bool {
 }
 
 /// The kind of an operation, by its arguments and its result.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Signature {
     /// Takes nothing and returns what it saw, as `read` and `dequeue` do.
     Query,

@@ -1,13 +1,14 @@
 //! Reads and writes recorded histories in the formats of several tools.
 //!
 //! Nothing is skipped silently: anything that is neither an operation nor clearly a fault or a log message is a
-//! [`FormatError`], and every field is used, harmless, named as unused, or a reason to refuse the file. This module does not
+//! [`FormatError`], and every field is used, harmless, named as unused, or a doubt that the judge resolves. This module does not
 //! open files. Its modules stand in the layers that `tests/format_layers.rs` lists.
 
 mod assembly;
 mod catalog;
 mod compact;
 mod documents;
+mod doubt;
 mod encoding;
 mod error;
 mod exact;
@@ -17,9 +18,13 @@ mod kept_record;
 mod key_value;
 mod keys;
 mod limits;
+mod operation_table;
+mod outcomes;
 mod raw;
 mod readers;
 mod recording;
+mod remedies;
+mod session_table;
 mod source;
 mod surroundings;
 mod syntax;
@@ -28,22 +33,28 @@ mod writers;
 pub use catalog::Format;
 pub(crate) use compact::rows::{Rows, RowsByKey};
 pub(crate) use documents::ETCD_REQUEST;
+pub(crate) use doubt::{Doubt, MapPairs, Refusal, Strictness};
 pub use encoding::to_utf8;
 pub(crate) use error::shortened;
 pub use error::{FormatError, UnknownName};
 pub(crate) use exact::{CallerFields, ExactValue, read_exact};
 pub use fields::columns::{Column, Columns};
-pub(crate) use functions::Signature;
+pub(crate) use functions::{Signature, known_name};
 pub(crate) use kept_record::{FieldSide, KeptRecord, UNNAMED_FUNCTION};
 pub(crate) use key_value::only_function;
 pub(crate) use keys::{key_of, pair, step_parts};
 pub use limits::Limits;
+pub(crate) use operation_table::OperationTable;
+pub(crate) use outcomes::WriteResult;
+pub use outcomes::{OutcomeCount, OutcomeReading};
 pub use raw::{
     Ending, EventPlace, FailureDetails, InvalidOperation, RawOperation, RecordedSpec, TRANSACTION, Time,
 };
 pub use readers::cobra::{CobraError, cobra_to_text, is_cobra_log};
 pub(crate) use recording::RecordedValues;
 pub use recording::Recording;
+pub(crate) use remedies::with_tried_remedies;
+pub(crate) use session_table::SessionTable;
 use source::Source;
 pub use surroundings::{FaultEvent, Surroundings};
 pub use writers::convert::Inexpressible;
@@ -76,7 +87,8 @@ pub fn read<'a>(
 /// Reads a recorded history like [`read`]. `columns` names the fields whose names are unusual.
 ///
 /// # Errors
-/// Returns an error for the first line that does not belong to a history in that format.
+/// Returns an error for the first line that does not belong to a history in that format, and for an unknown field that may change
+/// the verdict. [`judge`](crate::judge::judge) accepts such a field if it does not.
 pub fn read_with_columns<'a>(
     name: &'a str,
     bytes: &'a [u8],
@@ -84,6 +96,22 @@ pub fn read_with_columns<'a>(
     limits: Limits,
     columns: &Columns,
 ) -> Result<Recording<'a>, FormatError> {
+    let read = |columns: &Columns| {
+        let recording = read_with_doubts(name, bytes, format, limits, columns)?;
+        recording.refusal_of_fields().map_or(Ok(recording), Err)
+    };
+    read(columns)
+        .map_err(|refusal| with_tried_remedies(refusal, columns, bytes.len(), &|map| read(map).map(|_| None)))
+}
+
+/// Reads a recorded history with the usual answer to each of its doubts.
+pub(crate) fn read_with_doubts<'a>(
+    name: &'a str,
+    bytes: &'a [u8],
+    format: Option<Format>,
+    limits: Limits,
+    columns: &Columns,
+) -> Result<Recording<'a>, Refusal> {
     let source = Source::new(name, bytes, limits)?;
     if columns.is_empty()
         && let Some(recording) = documents::read_known(source, format)?
@@ -102,5 +130,37 @@ pub(crate) fn read_for_program<'a>(
     columns: &Columns,
 ) -> Result<Recording<'a>, FormatError> {
     let source = Source { keeps_fields: true, ..Source::new(name, bytes, limits)? };
-    documents::read_documents(source, format)?.map_or_else(|| readers::read(source, format, columns), Ok)
+    let read = |columns: &Columns| {
+        documents::read_documents(source, format)?.map_or_else(|| readers::read(source, format, columns), Ok)
+    };
+    let trial = |columns: &Columns| read(columns).map(|_| None);
+    let mut recording =
+        read(columns).map_err(|refusal| with_tried_remedies(refusal, columns, bytes.len(), &trial))?;
+    // A program is started once, so only the usual reading is judged. It can ask for the errors themselves.
+    recording.remarks.doubts.clear();
+    Ok(recording)
+}
+
+impl<'a> Recording<'a> {
+    /// Returns the map with which the text was read.
+    pub(crate) fn columns(&self) -> Columns {
+        Columns::default().with(&self.remarks.given).unwrap_or_default()
+    }
+
+    /// Returns a map with which [`read_with_columns`] gives this recording: it ignores the fields that are left out.
+    pub(crate) fn columns_without_fields_in_doubt(&self) -> Columns {
+        let doubts = self.remarks.doubts.iter().filter(|doubt| doubt.drops_field);
+        let ignored: MapPairs = doubts.flat_map(|doubt| doubt.choices[0].pairs.clone()).collect();
+        self.columns().with(&ignored).unwrap_or_else(|| self.columns())
+    }
+
+    /// Reads the same text with another map.
+    pub(crate) fn read_again(&self, columns: &Columns) -> Result<Recording<'a>, Refusal> {
+        readers::read(self.source, Some(self.format()), columns)
+    }
+
+    /// Returns the refusal for an unknown field that was left out although it may change the verdict.
+    pub(crate) fn refusal_of_fields(&self) -> Option<Refusal> {
+        self.remarks.doubts.iter().find(|doubt| doubt.drops_field).map(|doubt| doubt.refusal(self.source))
+    }
 }

@@ -8,10 +8,14 @@ use std::sync::Arc;
 
 use super::catalog::Format;
 use super::compact::rows::Rows;
+use super::doubt::{Doubt, MapPairs};
 use super::error::FormatError;
 use super::kept_record::KeptRecord;
 use super::key_value;
+use super::operation_table::OperationTable;
+use super::outcomes::{OutcomeCount, WriteResults};
 use super::raw::{InvalidOperation, RawOperation, RecordedSpec, TRANSACTION};
+use super::session_table::SessionTable;
 use super::source::Source;
 use crate::hash::HashMap;
 use crate::history::{History, OpId, Operation, op_id};
@@ -54,12 +58,21 @@ pub(crate) struct Remarks {
     pub(crate) other_keys: Vec<(usize, String)>,
     /// All fields of each record by its byte offset, if the history was read for a model program.
     pub(crate) kept_records: HashMap<usize, KeptRecord>,
+    /// The number of invocations without a completion.
+    pub(crate) uncompleted: usize,
+    pub(crate) outcomes: Vec<OutcomeCount>,
+    pub(crate) write_results: WriteResults,
+    /// The `--map` with which the file was read.
+    pub(crate) given: MapPairs,
+    /// What the file leaves open.
+    pub(crate) doubts: Vec<Doubt>,
 }
 
 #[derive(Clone, Debug)]
 enum Content<'a> {
-    Raw(Vec<RawOperation>),
+    Table(Arc<OperationTable>),
     Rows(Arc<Rows<'a>>),
+    Sessions(Arc<SessionTable>),
 }
 
 impl<'a> Recording<'a> {
@@ -70,10 +83,20 @@ impl<'a> Recording<'a> {
         operations: Vec<RawOperation>,
         fault_events: usize,
     ) -> Self {
+        Self::from_table(source, format, operations.into_iter().collect(), fault_events)
+    }
+
+    /// Builds a recording from a table of operations.
+    pub(crate) fn from_table(
+        source: Source<'a>,
+        format: Format,
+        operations: OperationTable,
+        fault_events: usize,
+    ) -> Self {
         Self {
             source,
             format,
-            content: Content::Raw(operations),
+            content: Content::Table(Arc::new(operations)),
             fault_events,
             values: RecordedValues::Parsed,
             remarks: Remarks::default(),
@@ -84,6 +107,13 @@ impl<'a> Recording<'a> {
     pub(crate) fn from_rows(source: Source<'a>, rows: Rows<'a>) -> Self {
         let content = Content::Rows(Arc::new(rows));
         Self { content, ..Self::from_operations(source, Format::COMPACT_TSV, Vec::new(), 0) }
+    }
+
+    /// Builds a recording from transactions that have no times.
+    pub(crate) fn from_sessions(source: Source<'a>, format: Format, sessions: SessionTable) -> Self {
+        let (content, remarks) =
+            (Content::Sessions(Arc::new(sessions)), Remarks { lacks_times: true, ..Remarks::default() });
+        Self { content, remarks, ..Self::from_operations(source, format, Vec::new(), 0) }
     }
 
     /// Returns the name of the recorded history, as in errors.
@@ -111,6 +141,18 @@ impl<'a> Recording<'a> {
     /// say more.
     pub fn assumptions(&self) -> &[String] {
         &self.remarks.assumptions
+    }
+
+    /// Returns each error, status or flag with which operations ended otherwise than well, with its count and its meaning. The
+    /// most frequent come first.
+    pub fn outcomes(&self) -> &[OutcomeCount] {
+        &self.remarks.outcomes
+    }
+
+    /// Returns what the file leaves open, as sentences. [`judge`](crate::judge) gives a verdict only if it is the same under each
+    /// answer.
+    pub fn open_questions(&self) -> impl Iterator<Item = &str> {
+        self.remarks.doubts.iter().map(|doubt| doubt.question.as_str())
     }
 
     /// Returns the number of log messages between the operations of a text log. They are left out.
@@ -143,8 +185,9 @@ impl<'a> Recording<'a> {
     /// Returns the number of recorded operations.
     pub fn len(&self) -> usize {
         match &self.content {
-            Content::Raw(operations) => operations.len(),
+            Content::Table(operations) => operations.len(),
             Content::Rows(rows) => rows.len(),
+            Content::Sessions(sessions) => sessions.transactions.len(),
         }
     }
 
@@ -159,7 +202,8 @@ impl<'a> Recording<'a> {
     /// Panics if the id belongs to a longer history.
     pub fn operation(&self, id: OpId) -> Cow<'_, RawOperation> {
         match &self.content {
-            Content::Raw(operations) => Cow::Borrowed(&operations[id.index()]),
+            Content::Table(operations) => Cow::Owned(operations.get(id.index())),
+            Content::Sessions(sessions) => Cow::Owned(sessions.operation(id.index())),
             Content::Rows(rows) => {
                 let has_keys = rows.keys().len() > 1;
                 Cow::Owned(key_value::to_raw(&rows.operation(id), rows.line(id), has_keys))
@@ -176,8 +220,12 @@ impl<'a> Recording<'a> {
     /// list of events, an indeterminate operation may have the stamp of its completion too.
     pub fn stamps(&self) -> impl ExactSizeIterator<Item = (u64, Option<u64>)> + '_ {
         (0..self.len()).map(|index| match &self.content {
-            Content::Raw(operations) => (operations[index].invoked, operations[index].completed),
+            Content::Table(operations) => operations.stamps(index),
             Content::Rows(rows) => rows.stamps(index),
+            Content::Sessions(sessions) => {
+                let transaction = &sessions.transactions[index];
+                (transaction.invoked, Some(transaction.completed))
+            }
         })
     }
 
@@ -198,7 +246,7 @@ impl<'a> Recording<'a> {
     /// Panics if the id belongs to a longer history.
     pub fn line(&self, id: OpId) -> u64 {
         match &self.content {
-            Content::Raw(operations) => operations[id.index()].invocation.line(),
+            Content::Table(_) | Content::Sessions(_) => self.operation(id).invocation.line(),
             Content::Rows(rows) => rows.line(id),
         }
     }
@@ -208,22 +256,42 @@ impl<'a> Recording<'a> {
         let timed = |raw: &RawOperation| {
             raw.invocation.time.is_some() && raw.completion.is_none_or(|place| place.time.is_some())
         };
-        self.raw().is_some_and(|operations| !operations.is_empty() && operations.iter().all(timed))
+        !self.is_empty() && self.table().is_some_and(|table| table.iter().all(|raw| timed(&raw)))
     }
 
-    /// Returns the operations of a list of events. `None` for a table.
-    pub(crate) fn raw(&self) -> Option<&[RawOperation]> {
-        match &self.content {
-            Content::Raw(operations) => Some(operations),
-            Content::Rows(_) => None,
+    /// Changes some operations. `change` returns true for those that it has changed.
+    pub(crate) fn change_operations(&mut self, change: &mut dyn FnMut(&mut RawOperation) -> bool) {
+        let Content::Table(table) = &mut self.content else { return };
+        let table = Arc::make_mut(table);
+        for index in 0..table.len() {
+            let mut raw = table.get(index);
+            if change(&mut raw) {
+                table.set(index, raw);
+            }
         }
     }
 
-    /// Returns the rows of a table. `None` for a list of events.
+    /// Returns the operations, unless they are the rows of the compact format or transactions by session.
+    pub(crate) fn table(&self) -> Option<&Arc<OperationTable>> {
+        match &self.content {
+            Content::Table(operations) => Some(operations),
+            Content::Rows(_) | Content::Sessions(_) => None,
+        }
+    }
+
+    /// Returns the transactions of a format that records them by session. `None` for any other.
+    pub(crate) fn sessions(&self) -> Option<&SessionTable> {
+        match &self.content {
+            Content::Sessions(sessions) => Some(sessions),
+            Content::Table(_) | Content::Rows(_) => None,
+        }
+    }
+
+    /// Returns the rows of the compact format. `None` for any other.
     pub(crate) fn rows(&self) -> Option<&Arc<Rows<'a>>> {
         match &self.content {
             Content::Rows(rows) => Some(rows),
-            Content::Raw(_) => None,
+            Content::Table(_) | Content::Sessions(_) => None,
         }
     }
 
@@ -248,13 +316,14 @@ impl<'a> Recording<'a> {
     pub fn key_value(&self) -> Result<Arc<History<KvOp, KvRet>>, FormatError> {
         let operations = match &self.content {
             Content::Rows(rows) => return Ok(Arc::new(rows.history())),
-            Content::Raw(operations) => operations,
+            Content::Sessions(_) => return self.typed::<KvSpec>().map(Arc::new),
+            Content::Table(operations) => operations,
         };
-        let keyed = operations.first().is_some_and(|first| first.key.is_some());
-        let other = operations
-            .iter()
-            .position(|raw| raw.function.as_ref() != TRANSACTION && raw.key.is_some() != keyed);
-        if let Some(other) = other.filter(|_| operations[0].function.as_ref() != TRANSACTION) {
+        let is_transaction =
+            |index: usize| *operations.function_names()[operations.function(index)] == *TRANSACTION;
+        let differs = |index: &usize| operations.key(*index).is_some() != operations.key(0).is_some();
+        let other = (0..operations.len()).filter(differs).find(|index| !is_transaction(*index));
+        if let Some(other) = other.filter(|_| !is_transaction(0)) {
             let message = "some operations have a key and others do not; give a key to all or to none";
             return Err(self.invalid(op_id(other), &InvalidOperation::invocation(message)));
         }
@@ -265,9 +334,9 @@ impl<'a> Recording<'a> {
     pub(crate) fn key_value_operation(&self, id: OpId) -> Option<Operation<KvOp, KvRet>> {
         let raw = match &self.content {
             Content::Rows(rows) => return Some(rows.operation(id)),
-            Content::Raw(operations) => &operations[id.index()],
+            Content::Table(_) | Content::Sessions(_) => self.operation(id),
         };
-        let (op, completion) = KvSpec::read(raw).ok()?;
+        let (op, completion) = KvSpec::read(&raw).ok()?;
         let (process, invoked, returned) = (raw.process, raw.invoked, raw.completed);
         Some(Operation { process, op, invoked, returned, completion })
     }
@@ -277,7 +346,7 @@ impl<'a> Recording<'a> {
         let operation = self.operation(id);
         let place = operation.completion.filter(|_| invalid.in_completion).unwrap_or(operation.invocation);
         let offset = match &self.content {
-            Content::Raw(_) => place.offset,
+            Content::Table(_) | Content::Sessions(_) => place.offset,
             Content::Rows(_) => self.source.line_offset(place.line()),
         };
         self.source.error(offset, invalid.message.as_str())

@@ -49,7 +49,7 @@ impl CertifiedVerdict {
             schema: SCHEMA,
             history: recording.name().to_owned(),
             format: recording.format().name().to_owned(),
-            columns: options.columns.clone(),
+            columns: recording.columns_without_fields_in_doubt(),
             model: judged.model.name().to_owned(),
             failed_cas: options.failed_cas,
             level: options.level.into(),

@@ -37,17 +37,19 @@ impl WrongReplies {
     /// Returns the replies for another key than that of their request, if there are any.
     pub(super) fn for_other_keys(recording: &Recording<'_>) -> Option<Self> {
         let others = &recording.remarks.other_keys;
-        let operations = recording.raw().filter(|_| !others.is_empty())?;
+        let operations: Vec<RawOperation> =
+            recording.table().filter(|_| !others.is_empty())?.iter().collect();
         let wrong = operations.iter().enumerate().filter_map(|(index, raw)| {
             let at = others.binary_search_by_key(&raw.completion?.offset, |(offset, _)| *offset).ok()?;
             Some((op_id(index), others[at].1.clone()))
         });
-        Some(Self { operations: operations.to_vec(), wrong: wrong.collect() })
+        let wrong = wrong.collect();
+        Some(Self { operations, wrong })
     }
 
     /// Returns the wrong replies if the first of them is the reason why a model cannot read the recording.
     pub(super) fn behind(recording: &Recording<'_>, error: &FormatError) -> Option<Self> {
-        let operations = recording.raw()?;
+        let operations: Vec<RawOperation> = recording.table()?.iter().collect();
         let completed = || operations.iter().enumerate().filter(|(_, raw)| raw.ending == Ending::Ok);
         let (_, first) = completed().find(|(_, raw)| is_wrong(raw))?;
         let alike = || completed().filter(|(_, raw)| raw.function == first.function);
@@ -62,7 +64,7 @@ impl WrongReplies {
             has_steps || wrong.len() <= repeating || (wrong.len() == 1 && alike().count() != 2);
         let place = recording.invalid(wrong[0].0, &InvalidOperation::completion(""));
         let is_cause = (place.line, place.column) == (error.line, error.column);
-        (is_exception && is_cause).then(|| Self { operations: operations.to_vec(), wrong })
+        (is_exception && is_cause).then_some(Self { operations, wrong })
     }
 
     fn certificate(id: OpId) -> Certificate {

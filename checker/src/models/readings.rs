@@ -102,7 +102,7 @@ pub(super) fn judged_at<'a, S: Spec + Debug + Send + 'static>(
 }
 
 /// Returns a history whose verdict says what was assumed.
-pub(super) fn assuming<'a>(assumption: &'static str, history: ModelHistory<'a>) -> ModelHistory<'a> {
+pub(crate) fn assuming<'a>(assumption: &'static str, history: ModelHistory<'a>) -> ModelHistory<'a> {
     Arc::new(AssumingHistory { assumption, history })
 }
 
@@ -137,6 +137,10 @@ impl JudgedHistory for AssumingHistory<'_> {
 
     fn longest_orders(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Vec<LongestOrder> {
         self.history.longest_orders(outcome, bounds)
+    }
+
+    fn key_count(&self) -> Option<usize> {
+        self.history.key_count()
     }
 
     fn count(&self) -> OperationCounts {

@@ -205,7 +205,8 @@ pub struct TransactionHistory {
     /// The lists and values that reads observed, as numbers of values.
     arena: Vec<u32>,
     pub(super) keys: IndexSet<Arc<str>>,
-    pub(super) values: IndexSet<Value>,
+    /// The different values, by their numbers.
+    pub(super) values: Vec<Value>,
 }
 
 impl TransactionHistory {
@@ -308,6 +309,11 @@ impl TransactionHistory {
         &self.transactions[transaction as usize]
     }
 
+    #[cfg(feature = "formats")]
+    pub(super) fn completion(&self, transaction: u32) -> Completion<()> {
+        self.stored(transaction).completion
+    }
+
     pub(super) fn is_committed(&self, transaction: u32) -> bool {
         self.stored(transaction).completion == Completion::Ok(())
     }
@@ -332,6 +338,7 @@ impl TransactionHistory {
     }
 
     /// Returns the positions at which a transaction accesses a key, as far as they are in a range, in order.
+    #[inline]
     pub(super) fn steps_on(
         &self,
         transaction: u32,

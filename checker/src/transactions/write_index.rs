@@ -7,7 +7,8 @@
 use std::ops::Range;
 
 use super::history::{StepEffect, TransactionHistory};
-use crate::hash::{HashMap, KeyedState};
+use super::write_map::WriteMap;
+use crate::hash::HashMap;
 
 /// The origin of a value that a key holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +29,7 @@ pub(super) struct WriteIndex {
     /// For each step of the history, the transaction that it belongs to.
     transactions: Vec<u32>,
     /// For each written value, the last step that wrote it in a committed or indeterminate transaction.
-    valid: HashMap<u64, u32>,
+    valid: WriteMap<u32>,
     /// For each written value, the first step that wrote it in an aborted transaction.
     aborted: HashMap<u64, u32>,
     /// The number of valid writes of a value, for values that were written more than once. An initial value counts as one.
@@ -45,7 +46,7 @@ impl WriteIndex {
         let mut transactions = vec![0; history.steps.len()];
         let mut index = Self {
             transactions: Vec::new(),
-            valid: HashMap::with_capacity_and_hasher(transactions.len() / 2, KeyedState::default()),
+            valid: WriteMap::new(history),
             aborted: HashMap::default(),
             repeats: HashMap::default(),
         };
@@ -59,7 +60,7 @@ impl WriteIndex {
                     (entry(step.key, value), u32::try_from(at).expect("steps fit into 32 bits"));
                 if aborted {
                     index.aborted.entry(entry).or_insert(at);
-                } else if index.valid.insert(entry, at).is_some()
+                } else if index.insert_valid(step.key, value, at)
                     || history.initial_state(step.key) == [value]
                 {
                     *index.repeats.entry(entry).or_insert(1) += 1;
@@ -70,12 +71,17 @@ impl WriteIndex {
         index
     }
 
+    /// Adds a write of a committed or indeterminate transaction. Returns true if the key was given that value before.
+    fn insert_valid(&mut self, key: u32, value: u32, step: u32) -> bool {
+        std::mem::replace(self.valid.get_or_insert(key, value, step), step) != step
+    }
+
     /// Returns the step that wrote a value to a key, or the reason why there is no such step.
     pub(super) fn writer(&self, key: u32, value: u32) -> ValueWriter {
         let entry = entry(key, value);
-        match self.valid.get(&entry) {
+        match self.valid.get(key, value).copied() {
             Some(_) if self.repeats.contains_key(&entry) => ValueWriter::Several,
-            Some(step) => ValueWriter::Step(*step),
+            Some(step) => ValueWriter::Step(step),
             None => self.aborted.get(&entry).map_or(ValueWriter::Missing, |step| ValueWriter::Aborted(*step)),
         }
     }

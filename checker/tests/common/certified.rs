@@ -3,7 +3,6 @@
 
 use squall_checker::format::Recording;
 use squall_checker::judge::{CertifiedVerdict, JudgeOptions, RecordingVerdict};
-use squall_checker::transactions::IsolationLevel;
 use squall_checker::{Bounds, NotProven, Verdict};
 
 /// The largest number of changed files per history, times the number of its operations.
@@ -14,10 +13,7 @@ pub(crate) fn verify(recorded: &Recording<'_>, options: &JudgeOptions, judged: &
     let certified = CertifiedVerdict::new(recorded, options, judged);
     let text = serde_json::to_string(&certified).unwrap();
     let answer = verify_text(recorded, &text).expect("it can be read");
-    let may_lack_proof =
-        certified.verdict == Verdict::Unknown || !options.level.implies(IsolationLevel::RepeatableRead);
-    let is_proven = answer.is_ok() || (may_lack_proof && matches!(answer, Err(NotProven::NoCertificates(_))));
-    assert!(is_proven, "{answer:?}: {text:.2000}");
+    assert!(answer.is_ok() || certified.verdict == Verdict::Unknown, "{answer:?}: {text:.2000}");
     // The attacks take most of the time, so a run of millions of histories can do without them.
     if std::env::var_os("SQUALL_NO_ATTACKS").is_some() {
         return;

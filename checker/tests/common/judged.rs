@@ -1,9 +1,8 @@
 //! Judges recorded histories and verifies the certificate of every verdict.
 
+use squall_checker::Bounds;
 use squall_checker::format::Recording;
 use squall_checker::judge::{JudgeError, JudgeOptions, RecordingVerdict, judge};
-use squall_checker::transactions::IsolationLevel;
-use squall_checker::{Bounds, NotProven};
 
 use super::certified;
 
@@ -19,15 +18,6 @@ pub(crate) fn judged<'a>(
     certified::verify(&recorded, options, &judged);
     match judged.history.verify(&judged.outcome, &Bounds::default()) {
         Ok(()) => Ok((recorded, judged)),
-        // These two levels may hold without a serial order, which would be the certificate.
-        Err(NotProven::NoCertificates(_))
-            if matches!(
-                options.level,
-                IsolationLevel::SnapshotIsolation | IsolationLevel::RepeatableRead
-            ) =>
-        {
-            Ok((recorded, judged))
-        }
         Err(error) => panic!("{error}: {:.2000} of {text:.2000}", format!("{:#?}", judged.outcome)),
     }
 }

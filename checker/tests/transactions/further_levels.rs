@@ -8,7 +8,7 @@ use squall_checker::judge::{CertifiedVerdict, JudgeError, JudgeOptions, judge, j
 use squall_checker::transactions::{
     ConsistencyLevel, Datatype, IsolationLevel, Transaction, TransactionHistory, verify,
 };
-use squall_checker::{Bounds, Completion, OpId, Value, Verdict};
+use squall_checker::{Bounds, Completion, OpId, ProcessId, Value, Verdict};
 
 use super::brute_force::PrintedCase;
 use super::random_history::{history, random_transactions};
@@ -263,4 +263,33 @@ fn nothing_is_said_about_real_time_without_times() {
         let (_, judged) = judge("h.txt", text.as_bytes(), &options, &Bounds::default()).unwrap();
         assert_eq!(judged.outcome.reason.as_deref(), Some("strong-session-serializable holds"));
     }
+}
+
+#[test]
+fn every_verdict_has_a_proof_at_every_level_if_values_repeat() {
+    let mut invalid = 0;
+    for number in cases(600) {
+        let random = &mut Random(number);
+        let datatype = if random.one_in(4) { Datatype::ListAppend } else { Datatype::Register };
+        let mut all = random_transactions(random, datatype, 5, true);
+        // Few processes and values, so that sessions are long and most reads have several possible writers.
+        for (transaction, stamp) in all.iter_mut().zip((0..).step_by(2)) {
+            (transaction.process, transaction.invoked) = (ProcessId(random.below(2)), stamp);
+            transaction.returned = transaction.returned.map(|_| stamp + 1);
+        }
+        let history = history(datatype, &all);
+        let _case = PrintedCase(number, &history);
+        for level in ConsistencyLevel::all() {
+            invalid += usize::from(check_level_verified(&history, level).outcome.verdict == Verdict::Invalid);
+        }
+    }
+    assert!(invalid > 100, "{invalid}");
+}
+
+#[test]
+fn a_read_of_an_own_write_is_proven_although_the_value_repeats() {
+    let reads = script(Datatype::Register, "0 0 1 w a 5, r a 5, w a 5\n0 2 3 r a");
+    assert_eq!(check_level_verified(&reads, level("monotonic-reads")).outcome.verdict, Verdict::Invalid);
+    let writes = script(Datatype::Register, "0 0 1 w a 5\n0 2 3 w a 6, r a 6\n1 4 5 w a 6\n0 6 7 r a 5");
+    assert_eq!(check_level_verified(&writes, level("read-your-writes")).outcome.verdict, Verdict::Invalid);
 }

@@ -9,11 +9,11 @@
 //! Threads that share one log take the time before they get their turn to write, so times go back a little in every real log.
 //! Then the lines decide. If times go back by a noticeable part of an operation's duration, they decide.
 
-use crate::format::error::FormatError;
-use crate::format::raw::{Ending, RawOperation};
+use crate::format::doubt::Refusal;
+use crate::format::operation_table::OperationTable;
+use crate::format::raw::RawOperation;
 use crate::format::source::Source;
 use crate::hash::HashMap;
-use crate::sort::SharedSort;
 
 /// Times may go back by the median duration of an operation divided by this.
 const JITTER_DIVISOR: u64 = 20;
@@ -35,23 +35,24 @@ impl StepBack {
             (self.size, self.line) = (self.latest - time, line);
         }
     }
+
+    /// Returns true if the times of these operations contradict their lines.
+    pub(crate) fn is_large(self, operations: &OperationTable) -> bool {
+        self.size > 0 && self.size > median_duration(operations) / JITTER_DIVISOR
+    }
 }
 
-/// Gives the operations the stamps of their times if these contradict the lines, and returns that assumption in words. The
+/// Gives the operations the stamps of their times, and returns that assumption in words. The
 /// operations are in the order of their lines.
 ///
 /// # Errors
-/// Returns an error if the times contradict the lines, but cannot order the events either.
+/// Returns an error if the times cannot order the events.
 pub(crate) fn order_by_times(
     source: Source<'_>,
     operations: &mut [RawOperation],
     step: StepBack,
     lacks_invocations: bool,
-) -> Result<Option<String>, FormatError> {
-    if step.size == 0 || step.size <= median_duration(operations) / JITTER_DIVISOR {
-        return Ok(None);
-    }
-    let remedy = "--map ignore=time (or the name of that field) lets the lines decide";
+) -> Result<String, Refusal> {
     let mut latest: HashMap<u64, u64> = HashMap::default();
     for operation in operations.iter_mut() {
         let before = latest.get(&operation.process.0).copied();
@@ -64,7 +65,10 @@ pub(crate) fn order_by_times(
                     Some(_) => format!("the time of process {} goes back", operation.process),
                     None => format!("the event has no time, and the times go back in line {}", step.line),
                 };
-                return Err(source.error(place.offset, format!("{cause}; {remedy}")));
+                let refusal = Refusal::from(source.error(place.offset, cause));
+                return Err(
+                    refusal.with_remedies("to let the lines decide", [vec![("ignore", "time".to_owned())]])
+                );
             };
             last = time;
             if index == 0 { operation.invoked = time } else { operation.completed = Some(time) }
@@ -74,19 +78,15 @@ pub(crate) fn order_by_times(
         }
         latest.insert(operation.process.0, last);
     }
-    operations.sort_shared_by_key(|operation| {
-        let is_open = operation.ending == Ending::Info;
-        (operation.invoked, operation.completed.filter(|_| !is_open).unwrap_or(u64::MAX))
-    });
-    Ok(Some(format!(
-        "the times are those of one clock and order the events, because they go back in line {}; {remedy}",
+    Ok(format!(
+        "the times are those of one clock and order the events, because they go back in line {}; --map ignore=time lets the lines decide",
         step.line
-    )))
+    ))
 }
 
-fn median_duration(operations: &[RawOperation]) -> u64 {
-    let duration = |raw: &RawOperation| raw.completion?.time?.ns().checked_sub(raw.invocation.time?.ns());
-    let mut durations: Vec<u64> = operations.iter().filter_map(duration).collect();
+fn median_duration(operations: &OperationTable) -> u64 {
+    let mut durations: Vec<u64> =
+        (0..operations.len()).filter_map(|index| operations.duration(index)).collect();
     let middle = durations.len().saturating_sub(1) / 2;
     if durations.is_empty() { 0 } else { *durations.select_nth_unstable(middle).1 }
 }

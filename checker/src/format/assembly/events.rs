@@ -4,12 +4,9 @@
 //! line, so that several parts can be read in parallel.
 
 use std::borrow::Cow;
-use std::ops::Range;
 use std::sync::Arc;
 
-use super::parts::Piece;
-use crate::format::raw::Ending;
-use crate::format::source::Source;
+use crate::format::raw::{Ending, FailureDetails};
 use crate::format::syntax::times::Moment;
 use crate::value::Value;
 
@@ -90,21 +87,19 @@ pub(crate) struct RawEvent<'a> {
     pub(crate) offset: usize,
     pub(crate) time: Option<Moment>,
     pub(crate) process: Process<'a>,
+    /// The hash of the id that an invocation shares with its completion. Zero unless events are matched by id.
+    pub(crate) id: u64,
     pub(crate) event_type: EventType,
     /// The name by which the models know the operation. `None` if none was recorded; then the value must be a transaction.
     pub(crate) function: Option<Arc<str>>,
     pub(crate) key: Option<Cow<'a, str>>,
     /// The recorded value. `None` if no [`Value`] can hold it, such as an object of Java.
     pub(crate) value: Option<Value>,
-    /// True for a failed compare-and-set that ran and saw another value than the expected one.
-    pub(crate) mismatch: bool,
-    /// The value that a failed compare-and-set saw, if it was recorded.
-    pub(crate) actual: Option<Value>,
-    /// The error message of a failed or indeterminate operation.
-    pub(crate) error: Option<Arc<str>>,
+    /// The details of a failed or indeterminate completion.
+    pub(crate) failure: Option<Box<FailureDetails>>,
 }
 
-/// The events of a part of a recorded history.
+/// Some consecutive events of a recorded history.
 #[derive(Debug, Default)]
 pub(crate) struct Events<'a> {
     /// The events of clients, in order.
@@ -113,31 +108,36 @@ pub(crate) struct Events<'a> {
     pub(crate) fault_events: usize,
     /// The number of log messages, which are left out.
     pub(crate) log_messages: usize,
-    /// True if an event's process has a name, or none.
-    pub(crate) has_names: bool,
 }
 
+/// The number of events that a reader collects before it hands them on. They fit into the cache of a processor.
+const BATCH: usize = 1 << 11;
+
 impl<'a> Events<'a> {
-    /// Returns an empty list with room for an event per line of a part of a source.
-    pub(crate) fn for_lines(source: Source<'a>, part: &Range<usize>) -> Self {
-        /// Shorter lines are blank, or have no events.
-        const LINE_BYTES_MIN: usize = 32;
-        let lines = source.estimated_lines(part.clone());
-        let room = (lines + lines / 16).min(part.len() / LINE_BYTES_MIN);
-        Self { events: Vec::with_capacity(room), ..Self::default() }
+    /// Returns an empty list with room for the events of this many lines.
+    pub(crate) fn with_room(lines: usize) -> Self {
+        /// A part with more lines has blank ones, which need no room.
+        const ROOM_MAX: usize = 1 << 15;
+        Self { events: Vec::with_capacity(lines.min(ROOM_MAX)), ..Self::default() }
     }
 
     /// Adds the event of a client, or counts the event of a fault if there is none.
     #[inline]
     pub(crate) fn add(&mut self, event: Option<RawEvent<'a>>) {
-        self.fault_events += usize::from(event.is_none());
-        self.has_names |= matches!(&event, Some(RawEvent { process: Process::Name(_), .. }));
-        self.events.extend(event);
+        match event {
+            Some(event) => self.events.push(event),
+            None => self.fault_events += 1,
+        }
     }
-}
 
-impl Piece for Events<'_> {
-    fn add_lines(&mut self, lines: u64) {
-        self.events.iter_mut().for_each(|event| event.line += lines);
+    /// Returns true if it is time to hand the events on.
+    pub(crate) fn is_full(&self) -> bool {
+        self.events.len() >= BATCH
+    }
+
+    /// Removes all events, and keeps their room.
+    pub(crate) fn clear(&mut self) {
+        self.events.clear();
+        (self.fault_events, self.log_messages) = (0, 0);
     }
 }

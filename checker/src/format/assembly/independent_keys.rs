@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use super::events::{EventType, RawEvent};
+use super::events::RawEvent;
 use crate::format::error::FormatError;
 use crate::format::keys::{key_of, pair};
-use crate::format::raw::{Ending, TRANSACTION};
+use crate::format::raw::TRANSACTION;
 use crate::format::source::Source;
 use crate::value::Value;
 
@@ -22,37 +22,44 @@ pub(crate) fn key_and_value(function: Option<&str>, value: &Value) -> Option<(Ar
     }
 }
 
-/// Returns true if every operation has a pair of a key and a value. `events` are those of clients. Without keys, the value of
-/// a read's invocation is nil.
-///
-/// # Errors
-/// Returns an error if a read asks for a key and another operation has none. As one register of pairs, the history would have
-/// violations that it does not have.
-pub(crate) fn has_keyed_values<'e>(
-    source: Source<'_>,
-    events: impl Iterator<Item = &'e RawEvent<'e>>,
-    lacks_invocations: bool,
-) -> Result<bool, FormatError> {
-    let deciding = if lacks_invocations { EventType::Complete(Ending::Ok) } else { EventType::Invoke };
-    let (mut has_pair, mut asks_for_key, mut without_key) = (false, None, None);
-    for event in events.filter(|event| event.event_type == deciding && event.key.is_none()) {
-        let Some(function) = event.function.as_deref().filter(|function| *function != TRANSACTION) else {
-            continue;
-        };
+/// What the events that begin operations say about keys. Without keys, the value of a read's invocation is nil.
+#[derive(Default)]
+pub(crate) struct KeyEvidence {
+    has_pair: bool,
+    /// The line of the first read that asks for a key.
+    asks_for_key: Option<u64>,
+    /// The byte offset of the first value that is no pair.
+    without_key: Option<usize>,
+}
+
+impl KeyEvidence {
+    /// Adds an event that begins an operation.
+    #[inline]
+    pub(crate) fn add(&mut self, event: &RawEvent<'_>) {
+        let function = event.function.as_deref().filter(|_| event.key.is_none());
+        let Some(function) = function.filter(|function| *function != TRANSACTION) else { return };
         match event.value.as_ref().and_then(|value| key_and_value(Some(function), value)) {
             Some((_, inner)) => {
-                has_pair = true;
+                self.has_pair = true;
                 let asks = inner == Value::Nil && matches!(function, "read" | "get");
-                asks_for_key = asks_for_key.or(asks.then_some(event.line));
+                self.asks_for_key = self.asks_for_key.or(asks.then_some(event.line));
             }
-            None => without_key = without_key.or(Some(event.offset)),
+            None => self.without_key = self.without_key.or(Some(event.offset)),
         }
     }
-    if let (Some(line), Some(offset)) = (asks_for_key, without_key) {
+
+    /// Returns true if every operation has a pair of a key and a value.
+    pub(crate) fn is_keyed(&self) -> bool {
+        self.has_pair && self.without_key.is_none()
+    }
+
+    /// Returns an error if a read asks for a key and another operation has none. As one register of pairs, the history would have
+    /// violations that it does not have.
+    pub(crate) fn check(&self, source: Source<'_>) -> Result<(), FormatError> {
+        let (Some(line), Some(offset)) = (self.asks_for_key, self.without_key) else { return Ok(()) };
         let message = format!(
             "the value is no pair [key value], but that of line {line} is; give a key to all or to none"
         );
-        return Err(source.error(offset, message));
+        Err(source.error(offset, message))
     }
-    Ok(has_pair && without_key.is_none())
 }

@@ -9,7 +9,7 @@ use std::collections::BinaryHeap;
 use std::sync::Arc;
 
 use super::events::Process;
-use super::processes::ProcessNumbers;
+use super::processes::ProcessList;
 use crate::format::error::FormatError;
 use crate::format::raw::{Ending, EventPlace, FailureDetails, RawOperation};
 use crate::format::source::Source;
@@ -44,42 +44,20 @@ pub(crate) fn to_raw(
     if let Some(surplus) = operations.get(source.limits.operations_max) {
         return Err(source.too_many_operations(surplus.offset));
     }
-    let numbers =
-        ProcessNumbers::new(operations.iter().map(|it| (&it.process, it.process != Process::UNNAMED)));
+    let mut processes = ProcessList::default();
+    operations.iter().for_each(|it| processes.add(&it.process, it.process != Process::UNNAMED));
+    let numbers = processes.numbers();
     // In the order of a history, in which an indeterminate operation never returns.
     operations.sort_shared_by_key(|it| {
         (it.invoked, it.returned.filter(|_| it.ending != Ending::Info).unwrap_or(u64::MAX))
     });
-    let known: HashSet<u64> =
-        operations.iter().filter_map(|operation| numbers.get(&operation.process)).collect();
-    let mut free = (0..).filter(|number| !known.contains(number));
-    let mut busy_until: HashMap<u64, u64> = HashMap::default();
-    // The clients that overlapping operations have got, the one that is free first in front.
-    let mut spare: BinaryHeap<Reverse<(u64, u64)>> = BinaryHeap::new();
+    let has_client: Vec<bool> = operations.iter().map(|it| numbers.get(&it.process).is_some()).collect();
     let mut names: HashSet<Arc<str>> = HashSet::default();
-    let mut raw = Vec::with_capacity(operations.len());
-    for operation in operations {
+    let convert = |operation: IntervalOperation<'_>| {
         let IntervalOperation { invoked, returned, .. } = operation;
-        let until = returned.unwrap_or(invoked);
-        let own = numbers
-            .get(&operation.process)
-            .filter(|process| busy_until.get(process).is_none_or(|busy| *busy <= invoked));
-        let process = match own {
-            Some(process) => {
-                busy_until.insert(process, until);
-                process
-            }
-            None => {
-                let is_free = spare.peek().is_some_and(|Reverse((busy, _))| *busy <= invoked);
-                let reused = if is_free { spare.pop().map(|Reverse((_, process))| process) } else { None };
-                let process = reused.or_else(|| free.next()).expect("there are more numbers than operations");
-                spare.push(Reverse((until, process)));
-                process
-            }
-        };
         let place = EventPlace::new(operation.line, operation.offset, None);
-        raw.push(RawOperation {
-            process: ProcessId(process),
+        RawOperation {
+            process: ProcessId(numbers.get(&operation.process).unwrap_or(0)),
             function: operation.function,
             key: operation.key.map(|key| shared(&mut names, &key)),
             input: operation.input,
@@ -90,9 +68,35 @@ pub(crate) fn to_raw(
             completed: returned,
             invocation: place,
             completion: returned.map(|_| place),
-        });
-    }
+        }
+    };
+    let mut raw: Vec<RawOperation> = operations.into_iter().map(convert).collect();
+    separate_overlaps(&mut raw, &|index| has_client[index]);
     Ok(raw)
+}
+
+/// Gives a client of its own to each operation that has none, or that overlaps an earlier one of its client. The operations are in
+/// the order of their invocations.
+pub(crate) fn separate_overlaps(operations: &mut [RawOperation], has_client: &dyn Fn(usize) -> bool) {
+    let with_client = operations.iter().enumerate().filter(|(index, _)| has_client(*index));
+    let known: HashSet<u64> = with_client.map(|(_, operation)| operation.process.0).collect();
+    let mut free = (0..).filter(|number| !known.contains(number));
+    let mut busy_until: HashMap<u64, u64> = HashMap::default();
+    // The clients that overlapping operations have got, the one that is free first in front.
+    let mut spare: BinaryHeap<Reverse<(u64, u64)>> = BinaryHeap::new();
+    for (index, operation) in operations.iter_mut().enumerate() {
+        let (own, invoked) = (operation.process.0, operation.invoked);
+        let until = operation.completed.unwrap_or(invoked);
+        if has_client(index) && busy_until.get(&own).is_none_or(|busy| *busy <= invoked) {
+            busy_until.insert(own, until);
+            continue;
+        }
+        let is_free = spare.peek().is_some_and(|Reverse((busy, _))| *busy <= invoked);
+        let reused = if is_free { spare.pop().map(|Reverse((_, process))| process) } else { None };
+        let process = reused.or_else(|| free.next()).expect("there are more numbers than operations");
+        spare.push(Reverse((until, process)));
+        operation.process = ProcessId(process);
+    }
 }
 
 /// Returns a key. Equal keys share their text.

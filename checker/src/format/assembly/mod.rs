@@ -1,6 +1,8 @@
 //! Puts what a reader has found together into a recording: matches completions with invocations, numbers the processes, and
 //! gives every event its stamp.
 
+pub(crate) mod event_stream;
+pub(crate) mod event_survey;
 pub(crate) mod event_times;
 pub(crate) mod events;
 pub(crate) mod independent_keys;

@@ -1,155 +1,169 @@
 //! Matches completions with invocations, which turns events into operations.
 //!
-//! Event number `i` has the stamp `i`, unless the times contradict that. A process has one outstanding operation at a time. It may continue after an
-//! indeterminate completion; an operation without a completion is indeterminate too. If both events have a function,
-//! it must be the same. A reply for another key is a fault of the system, which the recording notes.
+//! Event number `i` has the stamp `i`, unless the times contradict that. A process has one outstanding operation at a time, unless
+//! ids tell its operations apart. It may continue after an indeterminate completion; an operation without a completion is
+//! indeterminate too. If both events have a function, it must be the same. A reply for another key is a fault of the system, which
+//! the recording notes.
 //!
 //! A history may have completions only. Then an operation may have begun as soon as its process had completed the one before,
 //! which is the longest interval that it can have had.
 
 use std::sync::Arc;
 
+use super::event_survey::EventForm;
 use super::event_times::{StepBack, order_by_times};
 use super::events::{EventType, Events, Process, RawEvent, is_acknowledgement};
-use super::independent_keys::{has_keyed_values, key_and_value};
-use super::intervals::shared;
-use super::processes::ProcessNumbers;
+use super::independent_keys::key_and_value;
+use super::intervals::{separate_overlaps, shared};
 use crate::format::catalog::Format;
+use crate::format::doubt::Refusal;
 use crate::format::error::FormatError;
 use crate::format::functions::Signature;
+use crate::format::operation_table::OperationTable;
 use crate::format::raw::{Ending, EventPlace, FailureDetails, RawOperation, TRANSACTION, Time};
 use crate::format::recording::{Recording, Remarks};
 use crate::format::source::Source;
-use crate::format::syntax::times::StampScale;
 use crate::hash::{HashMap, HashSet};
 use crate::history::ProcessId;
 use crate::sort::SharedSort;
 use crate::value::Value;
 
-/// Builds a recording from the parts of a list of events.
-pub(crate) fn recording<'a>(
-    source: Source<'a>,
-    format: Format,
-    parts: Vec<Events<'_>>,
-) -> Result<Recording<'a>, FormatError> {
-    let events = || parts.iter().flat_map(|part| &part.events);
-    let lacks_invocations =
-        events().next().is_some() && !events().any(|event| event.event_type == EventType::Invoke);
-    let processes =
-        events().map(|event| (&event.process, event.event_type != EventType::Complete(Ending::Info)));
-    let has_names = parts.iter().any(|part| part.has_names);
-    let numbers = if has_names { ProcessNumbers::new(processes) } else { ProcessNumbers::default() };
-    let mut pairing = Pairing {
-        source,
-        keyed: has_keyed_values(
-            source,
-            events().filter(|it| numbers.get(&it.process).is_some()),
-            lacks_invocations,
-        )?,
-        scale: StampScale::new(events().filter_map(|event| event.time)),
-        step_back: StepBack::default(),
-        keys: HashSet::default(),
-        open: HashMap::default(),
-        operations: Vec::with_capacity(parts.iter().map(|part| part.events.len()).sum::<usize>() / 2),
-        remarks: Remarks {
-            lacks_invocations,
-            log_messages: parts.iter().map(|part| part.log_messages).sum(),
-            ..Remarks::default()
-        },
-    };
-    let (mut stamp, mut fault_events) = (0, parts.iter().map(|part| part.fault_events).sum());
-    // For each process, the stamp after its last completion.
-    let mut free: HashMap<u64, u64> = HashMap::default();
-    // Events are large, so they stay where they are, and each part is freed when it is done.
-    for mut part in parts {
-        for event in &mut part.events {
-            let Some(process) = numbers.get(&event.process) else {
-                fault_events += 1;
-                continue;
-            };
-            match event.event_type {
-                EventType::Invoke => pairing.invoke(stamp, process, event)?,
-                EventType::Complete(ending) if lacks_invocations => {
-                    // Without processes, nothing is known of the order of the operations.
-                    let process = if event.process == Process::UNNAMED { stamp } else { process };
-                    let begun = free.insert(process, stamp + 2).unwrap_or(0);
-                    pairing.invoke(begun, process, &mut event.clone())?;
-                    pairing.complete(stamp + 1, process, event, ending)?;
-                    stamp += 1;
-                }
-                EventType::Complete(ending) => pairing.complete(stamp, process, event, ending)?,
-            }
-            stamp += 1;
-        }
-    }
-    let Pairing { mut operations, mut remarks, step_back, .. } = pairing;
-    remarks.assumptions.extend(order_by_times(source, &mut operations, step_back, lacks_invocations)?);
-    if lacks_invocations {
-        // In the order of a history, in which an indeterminate operation never returns.
-        operations.sort_shared_by_key(|it| (it.invoked, it.ending == Ending::Info, it.completed));
-    }
-    let mut recording = Recording::from_operations(source, format, operations, fault_events);
-    recording.remarks = remarks;
-    Ok(recording)
+/// The words by which `--map` knows the operations whose process went on without a completion.
+pub(crate) const NO_COMPLETION: &str = "no completion";
+
+/// The way in which a completion finds its invocation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Matching {
+    /// A process has one outstanding operation.
+    #[default]
+    Process,
+    /// The same, but a process that invokes another operation has given up the one before.
+    Latest,
+    /// Both events have the same process and the same id.
+    Id,
 }
 
-struct Pairing<'a> {
+/// The operations of the events so far.
+pub(crate) struct Pairing<'a> {
     source: Source<'a>,
-    /// True if values are pairs of a key and a value.
-    keyed: bool,
-    scale: StampScale,
+    matching: Matching,
+    pub(crate) form: EventForm,
     step_back: StepBack,
     keys: HashSet<Arc<str>>,
-    /// For each process, the index of the operation that it has not completed.
-    open: HashMap<u64, usize>,
-    operations: Vec<RawOperation>,
+    /// The operations that have not completed, each with its index, by process and id.
+    open: HashMap<(u64, u64), (usize, RawOperation)>,
+    /// For each process, the stamp after its last completion. Only for a history without invocations.
+    free: HashMap<u64, u64>,
+    stamp: u64,
+    operations: OperationTable,
+    fault_events: usize,
     remarks: Remarks,
 }
 
-impl Pairing<'_> {
+impl<'a> Pairing<'a> {
+    pub(crate) fn new(source: Source<'a>, matching: Matching, form: EventForm) -> Self {
+        Self {
+            source,
+            matching,
+            remarks: Remarks { lacks_invocations: form.lacks_invocations, ..Remarks::default() },
+            form,
+            step_back: StepBack::default(),
+            keys: HashSet::default(),
+            open: HashMap::default(),
+            free: HashMap::default(),
+            stamp: 0,
+            operations: OperationTable::default(),
+            fault_events: 0,
+        }
+    }
+
+    /// Adds the next events.
+    pub(crate) fn add(&mut self, events: &mut Events<'_>) -> Result<(), Refusal> {
+        self.fault_events += events.fault_events;
+        self.remarks.log_messages += events.log_messages;
+        for event in &mut events.events {
+            let Some(process) = self.form.numbers.get(&event.process) else {
+                self.fault_events += 1;
+                continue;
+            };
+            match event.event_type {
+                EventType::Invoke => self.invoke(self.stamp, process, event)?,
+                EventType::Complete(ending) if self.form.lacks_invocations => {
+                    // Without processes, nothing is known of the order of the operations.
+                    let process = if event.process == Process::UNNAMED { self.stamp } else { process };
+                    let begun = self.free.insert(process, self.stamp + 2).unwrap_or(0);
+                    self.invoke(begun, process, &mut event.clone())?;
+                    self.stamp += 1;
+                    self.complete(process, event, ending)?;
+                }
+                EventType::Complete(ending) => self.complete(process, event, ending)?,
+            }
+            self.stamp += 1;
+        }
+        Ok(())
+    }
+
+    /// Returns the recording of all events.
+    pub(crate) fn finish(self, format: Format) -> Result<Recording<'a>, Refusal> {
+        let Self { source, mut operations, mut remarks, step_back, .. } = self;
+        let mut open: Vec<(usize, RawOperation)> = self.open.into_values().collect();
+        open.sort_shared_by_key(|(index, _)| *index);
+        remarks.uncompleted += open.len();
+        open.into_iter().for_each(|(index, operation)| operations.set(index, operation));
+        let has_other_order = step_back.is_large(&operations);
+        if has_other_order || remarks.lacks_invocations || self.matching == Matching::Id {
+            let mut all: Vec<RawOperation> = std::mem::take(&mut operations).iter().collect();
+            if self.matching == Matching::Id {
+                separate_overlaps(&mut all, &|_| true);
+            }
+            if has_other_order {
+                remarks.assumptions.push(order_by_times(
+                    source,
+                    &mut all,
+                    step_back,
+                    remarks.lacks_invocations,
+                )?);
+            }
+            // In the order of a history, in which an indeterminate operation never returns.
+            all.sort_shared_by_key(|it| (it.invoked, it.ending == Ending::Info, it.completed));
+            operations = all.into_iter().collect();
+        }
+        let mut recording = Recording::from_table(source, format, operations, self.fault_events);
+        recording.remarks = remarks;
+        Ok(recording)
+    }
+
+    #[inline]
     fn place(&mut self, event: &RawEvent<'_>) -> EventPlace {
-        let time = event.time.map(|time| self.scale.stamp(time));
+        let time = event.time.map(|time| self.form.scale.stamp(time));
         time.inspect(|time| self.step_back.add(*time, event.line));
         EventPlace::new(event.line, event.offset, time.map(Time::from_ns))
     }
 
     /// Returns the key and the value of an event, if it has them as a pair.
+    #[inline]
     fn pair(&self, function: &str, event: &RawEvent<'_>) -> Option<(Arc<str>, Value)> {
-        let is_pair = self.keyed && event.key.is_none() && function != TRANSACTION;
+        let is_pair = self.form.is_keyed && event.key.is_none() && function != TRANSACTION;
         key_and_value(Some(function), event.value.as_ref().filter(|_| is_pair)?)
     }
 
-    fn invoke(&mut self, stamp: u64, process: u64, event: &mut RawEvent<'_>) -> Result<(), FormatError> {
-        let error = |message: String| self.source.error(event.offset, message);
-        if let Some(open) = self.open.insert(process, self.operations.len()) {
-            let line = self.operations[open].invocation.line();
-            let message = match event.process == Process::UNNAMED {
-                true => format!(
-                    "the operation of line {line} has not completed; without processes, operations cannot overlap: add the number of the client to each event, as in :process 1"
-                ),
-                false => format!(
-                    "process {process} invokes an operation, but its operation of line {line} has not completed; record the completion first"
-                ),
-            };
-            return Err(error(message));
-        }
+    fn invoke(&mut self, stamp: u64, process: u64, event: &mut RawEvent<'_>) -> Result<(), Refusal> {
         if self.operations.len() >= self.source.limits.operations_max {
-            return Err(self.source.too_many_operations(event.offset));
+            return Err(self.source.too_many_operations(event.offset).into());
         }
         let function = match event.function.take() {
             Some(function) => function,
             None if event.key.is_none() => shared(&mut self.keys, TRANSACTION),
             None => {
                 let message = "the event has no field f; add the name of the operation, for example read";
-                return Err(error(message.to_owned()));
+                return Err(self.source.error(event.offset, message).into());
             }
         };
         let (key, input) = match self.pair(&function, event) {
             Some((key, input)) => (Some(shared(&mut self.keys, &key)), Some(input)),
             None => (event.key.as_ref().map(|key| shared(&mut self.keys, key)), event.value.take()),
         };
-        let invocation = self.place(event);
-        self.operations.push(RawOperation {
+        let operation = RawOperation {
             process: ProcessId(process),
             function,
             key,
@@ -159,26 +173,51 @@ impl Pairing<'_> {
             failure: None,
             invoked: stamp,
             completed: None,
-            invocation,
+            invocation: self.place(event),
             completion: None,
-        });
+        };
+        match self.open.insert((process, event.id), (self.operations.reserve(), operation)) {
+            None => {}
+            Some((index, given_up)) if self.matching == Matching::Latest => {
+                self.remarks.uncompleted += 1;
+                self.operations.set(index, given_up);
+            }
+            Some((_, open)) => return Err(self.overlap(event, &open)),
+        }
         Ok(())
+    }
+
+    /// Returns the refusal of an invocation by a process whose last operation is still open.
+    #[cold]
+    fn overlap(&self, event: &RawEvent<'_>, open: &RawOperation) -> Refusal {
+        let (process, line) = (open.process, open.invocation.line());
+        if event.process == Process::UNNAMED {
+            let cause = format!(
+                "the operation of line {line} has not completed; without processes, operations cannot overlap"
+            );
+            let advice = "add the number of the client to each event, as in :process 1";
+            return Refusal::from(self.source.error(event.offset, cause)).with_advice(advice.to_owned());
+        }
+        let cause = format!(
+            "process {process} invokes an operation, but its operation of line {line} has not completed"
+        );
+        Refusal::from(self.source.error(event.offset, cause))
+            .with_remedies("if it gave that one up", [vec![("indeterminate", NO_COMPLETION.to_owned())]])
+            .with_advice("record the completion first".to_owned())
     }
 
     fn complete(
         &mut self,
-        stamp: u64,
         process: u64,
         event: &mut RawEvent<'_>,
         ending: Ending,
     ) -> Result<(), FormatError> {
-        let Some(index) = self.open.remove(&process) else {
+        let Some((index, mut operation)) = self.open.remove(&(process, event.id)) else {
             let message = format!(
                 "process {process} completes an operation that it did not invoke; record the invocation before this line"
             );
             return Err(self.source.error(event.offset, message));
         };
-        let (completion, operation) = (self.place(event), &self.operations[index]);
         // A failed or indeterminate completion may have an error in place of a pair of key and value.
         let pair = self.pair(&operation.function, event);
         let pair = pair.filter(|(key, _)| ending == Ending::Ok || Some(key) == operation.key.as_ref());
@@ -200,20 +239,18 @@ impl Pairing<'_> {
             }
             self.remarks.other_keys.push((event.offset, message));
         }
-        let operation = &mut self.operations[index];
         operation.ending = ending;
         operation.output = pair.map(|(_, value)| value).or_else(|| event.value.take());
-        (operation.completed, operation.completion) = (Some(stamp), Some(completion));
-        if ending != Ending::Ok && (event.mismatch || event.actual.is_some() || event.error.is_some()) {
-            let (mismatch, actual, error) = (event.mismatch, event.actual.take(), event.error.take());
-            operation.failure = Some(Box::new(FailureDetails { mismatch, actual, error }));
-        }
-        read_acknowledgement(operation);
+        (operation.completed, operation.completion) = (Some(self.stamp), Some(self.place(event)));
+        operation.failure = event.failure.take().filter(|_| ending != Ending::Ok);
+        read_acknowledgement(&mut operation);
+        self.operations.set(index, operation);
         Ok(())
     }
 }
 
 /// Reads a completion whose value only says whether the operation was done, such as `OK`.
+#[inline]
 fn read_acknowledgement(operation: &mut RawOperation) {
     let Some(output @ (Value::Text(_) | Value::Literal(_))) = &operation.output else { return };
     if operation.ending != Ending::Ok || operation.output == operation.input {
@@ -225,7 +262,7 @@ fn read_acknowledgement(operation: &mut RawOperation) {
             operation.failure =
                 Some(Box::new(FailureDetails { mismatch: true, ..FailureDetails::default() }));
         }
-        (Signature::Store | Signature::Cas, _) | (Signature::Update, Value::Text(_))
+        (Signature::Store | Signature::Cas, _) | (Signature::Update | Signature::Delete, Value::Text(_))
             if is_acknowledgement(output) =>
         {
             operation.output = Some(Value::Nil);

@@ -1,4 +1,5 @@
-//! Reads the parts of a large source in parallel. The result does not depend on the number of parts.
+//! Reads a large source in parts, several at a time, and hands on their events in order. The result does not depend on the number
+//! of parts, and no more than a few parts are in memory.
 //!
 //! A part may begin in the middle of an event that spans several lines. That is an error in one of the parts. So
 //! after any error the whole source is read again in one piece, which also finds the first error.
@@ -7,51 +8,96 @@ use std::ops::Range;
 
 use memchr::{memchr_iter, memrchr};
 
+use super::events::Events;
 use crate::format::error::FormatError;
 use crate::format::source::Source;
 use crate::parallel;
 
 /// The least size of a part in bytes. Smaller ones are not worth a thread.
 const PART_BYTES_MIN: usize = 1 << 20;
+/// The largest number of parts that are in memory at a time.
+const PARTS_AT_ONCE_MAX: usize = 8;
 
-/// Splits a text into parts of whole lines, at most one per thread.
-pub(crate) fn split_lines(text: &str, threads: usize) -> Vec<Range<usize>> {
-    let count = threads.min(text.len() / PART_BYTES_MIN).max(1);
-    let begin = |number: usize| match number {
-        _ if number == count => text.len(),
-        _ => memrchr(b'\n', &text.as_bytes()[..text.len() / count * number]).map_or(0, |newline| newline + 1),
-    };
-    (0..count).map(|number| begin(number)..begin(number + 1)).collect()
+/// Splits a text into parts of whole lines, at most `count_max`.
+pub(crate) fn split_lines(text: &str, count_max: usize) -> Vec<Range<usize>> {
+    let count = count_max.min(text.len() / PART_BYTES_MIN).max(1);
+    let (mut parts, mut start) = (Vec::with_capacity(count), 0);
+    for number in 1..count {
+        let (before, limit) = (text.len() / count * (number - 1), text.len() / count * number);
+        let end =
+            memrchr(b'\n', &text.as_bytes()[before..limit]).map_or(start, |newline| before + newline + 1);
+        parts.push(start..end);
+        start = end;
+    }
+    parts.push(start..text.len());
+    parts
 }
 
-/// The result of reading one part of a source. Its lines are counted from the beginning of the part.
+/// What a reader has found in a part of a source, apart from its events. Its lines are counted from the beginning of the part.
 pub(crate) trait Piece: Send {
     /// Adds the number of lines before the part to every line.
     fn add_lines(&mut self, lines: u64);
 }
 
-/// Reads a part of a source, which begins at a line.
-pub(crate) type PartReader<'r, P> = &'r (dyn Fn(Range<usize>) -> Result<P, FormatError> + Sync);
+/// Takes events in the order of the file.
+pub(crate) trait EventSink<'a> {
+    /// Takes the next events, and leaves the list empty.
+    fn take(&mut self, events: &mut Events<'a>);
+}
 
-/// Reads a source part by part. If `is_whole` is true, it cannot be split.
-pub(crate) fn read<P: Piece>(
+impl<'a> EventSink<'a> for Events<'a> {
+    fn take(&mut self, events: &mut Events<'a>) {
+        self.events.append(&mut events.events);
+        self.fault_events += std::mem::take(&mut events.fault_events);
+        self.log_messages += std::mem::take(&mut events.log_messages);
+    }
+}
+
+/// Reads a part of a source, which begins at a line, and gives its events to a sink.
+pub(crate) type PartReader<'r, 'a, P> =
+    &'r (dyn Fn(Range<usize>, &mut dyn EventSink<'a>) -> Result<P, FormatError> + Sync);
+
+/// Reads a source part by part into a new sink. If `is_whole` is true, it cannot be split.
+pub(crate) fn read<'a, P: Piece, S: EventSink<'a>>(
     source: Source<'_>,
     is_whole: bool,
-    read: PartReader<'_, P>,
-) -> Result<Vec<P>, FormatError> {
-    let parts = split_lines(source.text, if is_whole { 1 } else { source.limits.threads });
-    if parts.len() > 1 {
-        let pieces = parallel::map_range(parts.len(), parts.len(), |number| read(parts[number].clone()));
-        if let Ok(mut pieces) = pieces.into_iter().collect::<Result<Vec<_>, _>>() {
-            let mut lines_before = 0;
-            for (part, piece) in parts.iter().zip(&mut pieces) {
-                piece.add_lines(lines_before);
-                lines_before += memchr_iter(b'\n', &source.text.as_bytes()[part.clone()]).count() as u64;
-            }
-            return Ok(pieces);
+    read: PartReader<'_, 'a, P>,
+    new_sink: &dyn Fn() -> S,
+) -> Result<(Vec<P>, S), FormatError> {
+    let threads = if is_whole { 1 } else { source.limits.threads.min(PARTS_AT_ONCE_MAX) };
+    if threads > 1 && source.text.len() >= 2 * PART_BYTES_MIN {
+        let mut sink = new_sink();
+        if let Ok(pieces) = read_in_parallel(source.text, threads, read, &mut sink) {
+            return Ok((pieces, sink));
         }
     }
-    Ok(vec![read(0..source.text.len())?])
+    let mut sink = new_sink();
+    Ok((vec![read(0..source.text.len(), &mut sink)?], sink))
+}
+
+fn read_in_parallel<'a, P: Piece>(
+    text: &str,
+    threads: usize,
+    read: PartReader<'_, 'a, P>,
+    sink: &mut dyn EventSink<'a>,
+) -> Result<Vec<P>, FormatError> {
+    let (mut pieces, mut lines_before) = (Vec::new(), 0);
+    for parts in split_lines(text, usize::MAX).chunks(threads) {
+        let results = parallel::map_range(parts.len(), threads, |number| {
+            let lines = memchr_iter(b'\n', &text.as_bytes()[parts[number].clone()]).count();
+            let mut events = Events::with_room(lines);
+            read(parts[number].clone(), &mut events).map(|piece| (piece, events, lines as u64))
+        });
+        for result in results {
+            let (mut piece, mut events, lines) = result?;
+            piece.add_lines(lines_before);
+            events.events.iter_mut().for_each(|event| event.line += lines_before);
+            sink.take(&mut events);
+            pieces.push(piece);
+            lines_before += lines;
+        }
+    }
+    Ok(pieces)
 }
 
 #[cfg(test)]

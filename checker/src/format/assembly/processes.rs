@@ -5,24 +5,38 @@
 use super::events::Process;
 use crate::hash::{HashMap, HashSet, IndexMap};
 
-/// The numbers of the processes that are recorded with a name.
+/// The processes of some events.
 #[derive(Default)]
+pub(crate) struct ProcessList {
+    numbers: HashSet<u64>,
+    /// For each name, true if it is that of a client.
+    names: IndexMap<String, bool>,
+}
+
+/// The numbers of the processes that are recorded with a name.
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ProcessNumbers {
     by_name: HashMap<String, u64>,
 }
 
-impl ProcessNumbers {
-    /// Numbers the processes of all events, each of which says whether it is that of a client. A name gets the number at its
-    /// end, or else the next free one.
-    pub(crate) fn new<'p>(processes: impl Iterator<Item = (&'p Process<'p>, bool)>) -> Self {
-        let (mut taken, mut names) = (HashSet::default(), IndexMap::<&str, bool>::default());
-        for (process, is_client) in processes {
-            match process {
-                Process::Number(number) => drop(taken.insert(*number)),
-                Process::Name(name) => *names.entry(name.as_ref()).or_default() |= is_client,
-            }
+impl ProcessList {
+    /// Adds the process of an event. `is_client` is true if the event can only be that of a client.
+    #[inline]
+    pub(crate) fn add(&mut self, process: &Process<'_>, is_client: bool) {
+        match process {
+            Process::Number(number) => drop(self.numbers.insert(*number)),
+            Process::Name(name) => match self.names.get_mut(name.as_ref()) {
+                Some(known) => *known |= is_client,
+                None => drop(self.names.insert(name.to_string(), is_client)),
+            },
         }
-        let clients = || names.iter().filter(|(_, is_client)| **is_client).map(|(name, _)| *name);
+    }
+
+    /// Numbers the clients that have a name. A name gets the number at its end, or else the next free one.
+    pub(crate) fn numbers(&self) -> ProcessNumbers {
+        let taken = &self.numbers;
+        let clients =
+            || self.names.iter().filter(|(_, is_client)| **is_client).map(|(name, _)| name.as_str());
         let mut suffixes: Vec<u64> = clients().filter_map(trailing_number).collect();
         suffixes.sort_unstable();
         suffixes.dedup();
@@ -33,10 +47,13 @@ impl ProcessNumbers {
             None => free.next().expect("there are more numbers than events"),
         };
         let numbers: Vec<u64> = clients().map(number).collect();
-        Self { by_name: clients().map(str::to_owned).zip(numbers).collect() }
+        ProcessNumbers { by_name: clients().map(str::to_owned).zip(numbers).collect() }
     }
+}
 
+impl ProcessNumbers {
     /// Returns the number of a process, or `None` if its events are no operations.
+    #[inline]
     pub(crate) fn get(&self, process: &Process<'_>) -> Option<u64> {
         match process {
             Process::Number(number) => Some(*number),

@@ -6,9 +6,11 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::names::{PARTS, Role, normalized, without_unit};
+use super::names::{PARTS, Part, Role, normalized, without_unit};
 use super::record::Scope;
+use crate::format::doubt::MapPairs;
 use crate::format::error::UnknownName;
+use crate::format::outcomes::OutcomeReading;
 
 /// A part of an operation or an event that a column may hold. [`Columns`] knows further ones.
 #[doc(hidden)]
@@ -40,6 +42,10 @@ const FUNCTIONS: &str = "read write append cas delete enqueue dequeue drain push
                          generate transfer send poll txn";
 /// The word in `--map` for fields that mean nothing. `ignore=*` says so of all unknown fields.
 const IGNORE: &str = "ignore";
+/// The word in `--map` that says whether the strings of JSON are `text`, or are read as `cells`.
+const STRINGS: &str = "strings";
+/// The beginning of a name in `--map` that stands for the results of an operation, as in `previous=result-of-put`.
+const RESULT_OF: &str = "result-of-";
 
 /// The fields that hold the parts of an operation, and the names of operations. Others are found by their usual names.
 ///
@@ -53,7 +59,9 @@ pub struct Columns(BTreeMap<String, String>);
 
 /// Returns all words that may stand before `=`.
 fn words() -> impl Iterator<Item = &'static str> {
-    PARTS.iter().map(|(_, name, _)| *name).chain(FUNCTIONS.split(' ')).chain([IGNORE])
+    let parts = PARTS.iter().map(|(_, name, _)| *name).chain(["previous"]);
+    let outcomes = OutcomeReading::ALL.map(OutcomeReading::name);
+    parts.chain(FUNCTIONS.split(' ')).chain(outcomes).chain([STRINGS, IGNORE])
 }
 
 /// Returns true if a name of `--map` means a field.
@@ -81,6 +89,9 @@ impl Columns {
         }
         match Role::from_name(scope, name) {
             _ if is_given(IGNORE) => Role::Harmless,
+            Role::Holds { part: Part::Time, .. } if self.given(IGNORE).any(|given| given == "time") => {
+                Role::Harmless
+            }
             Role::Unknown if self.given(IGNORE).any(|given| given == "*") => Role::Harmless,
             usual => usual,
         }
@@ -92,24 +103,62 @@ impl Columns {
         if self.is_empty() { None } else { FUNCTIONS.split(' ').find(is_given) }
     }
 
-    /// Returns true if the results of an operation are to be ignored.
-    pub(crate) fn ignores_result(&self, function: &str) -> bool {
-        self.given(IGNORE).any(|given| given.strip_prefix("result-of-") == Some(function))
+    /// Returns true if a field is given for a part.
+    pub(crate) fn names(&self, part: Part) -> bool {
+        self.given(part.name()).any(|given| !given.starts_with(RESULT_OF))
+    }
+
+    /// Returns true if a word such as `ignore` or `version` is given for the results of an operation.
+    pub(crate) fn result_means(&self, word: &str, function: &str) -> bool {
+        self.given(word).any(|given| given.strip_prefix(RESULT_OF) == Some(function))
+    }
+
+    /// Returns the errors and statuses that are given a reading. `*` in them stands for any characters.
+    pub(crate) fn outcomes(&self, reading: OutcomeReading) -> impl Iterator<Item = &str> {
+        self.given(reading.name())
+    }
+
+    /// Returns true if the strings of JSON are to be read as cells, and false if they are texts. `None` if that is not given.
+    pub(crate) fn strings_are_cells(&self) -> Option<bool> {
+        self.given(STRINGS).last().map(|given| given == "cells")
+    }
+
+    /// Returns all that is given.
+    pub(crate) fn pairs(&self) -> MapPairs {
+        words().flat_map(|word| self.given(word).map(move |name| (word, name.to_owned()))).collect()
+    }
+
+    /// Returns what is given, and more. `None` if a flag cannot say that, as with a comma in a name.
+    pub(crate) fn with(&self, more: &[(&'static str, String)]) -> Option<Self> {
+        let mut pairs = self.pairs();
+        pairs.extend(more.iter().filter(|pair| !self.given(pair.0).any(|given| given == pair.1)).cloned());
+        let written: Vec<String> = pairs.iter().map(|(word, name)| format!("{word}={name}")).collect();
+        let is_plain = |(_, name): &(&str, String)| !name.contains(|c: char| c == ',' || c.is_control());
+        written.join(",").parse().ok().filter(|_| more.iter().all(is_plain))
     }
 
     /// Returns a part and the name that is given for it, if none of these fields has that name.
     pub(crate) fn missing(&self, fields: &[(Scope, &str)]) -> Option<(&'static str, &str)> {
         let mut given =
             PARTS.iter().flat_map(|(_, word, _)| self.given(word).map(move |given| (*word, given)));
-        given.find(|(_, given)| !fields.iter().any(|(scope, name)| is_named(given, *scope, name)))
+        let is_field = |given: &str| fields.iter().any(|(scope, name)| is_named(given, *scope, name));
+        given.find(|(_, given)| !given.starts_with(RESULT_OF) && !is_field(given))
+    }
+
+    /// Returns the flag that says what is given, as a shell takes it.
+    pub(crate) fn flag(&self) -> String {
+        flag(&self.to_string())
     }
 
     /// Returns the flag that says what is given, and more.
     pub(crate) fn flag_with(&self, more: &str) -> String {
-        let pairs = if self.is_empty() { more.to_owned() } else { format!("{self},{more}") };
-        let is_plain = pairs.chars().all(|c| c.is_alphanumeric() || "=,._-".contains(c));
-        if is_plain { format!("--map {pairs}") } else { format!("--map '{pairs}'") }
+        if self.is_empty() { flag(more) } else { flag(&format!("{self},{more}")) }
     }
+}
+
+fn flag(pairs: &str) -> String {
+    let is_plain = pairs.chars().all(|c| c.is_alphanumeric() || "=,._-".contains(c));
+    if is_plain { format!("--map {pairs}") } else { format!("--map '{}'", pairs.replace('\'', r"'\''")) }
 }
 
 impl FromStr for Columns {
@@ -122,6 +171,9 @@ impl FromStr for Columns {
             let word =
                 words().find(|known| known.eq_ignore_ascii_case(word.trim()) && !name.trim().is_empty());
             let unknown = || UnknownName::new("part of an operation", pair, &words().collect::<Vec<_>>());
+            if word == Some(STRINGS) && !["text", "cells"].contains(&name.trim()) {
+                return Err(UnknownName::new("way to read strings", name, &["text", "cells"]));
+            }
             let names = columns.entry(word.ok_or_else(unknown)?.to_owned()).or_default();
             *names += if names.is_empty() { "" } else { "," };
             *names += name.trim();

@@ -6,19 +6,39 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use super::columns::Columns;
+use super::completion::Completed;
 use super::names::Part;
-use super::outcome::Signals;
+use super::outcome_log::OutcomeLog;
 use super::view::View;
+use super::write_results::{RecordedResult, RecordedResults};
 use crate::format::assembly::events::Process;
 use crate::format::assembly::intervals::IntervalOperation;
 use crate::format::error::{FormatError, quote};
 use crate::format::functions::Signature;
-use crate::format::raw::{Ending, FailureDetails};
+use crate::format::outcomes::WriteResult;
+use crate::format::raw::Ending;
 use crate::format::source::Source;
+use crate::format::syntax::cell;
 use crate::format::syntax::datum::{Datum, is_zero};
-use crate::format::syntax::times::{Moment, Notation, StampScale};
+use crate::format::syntax::times::{Moment, Notation, TimeSpan};
 use crate::hash::HashMap;
 use crate::value::Value;
+
+/// The date that Go has for a time that was never set.
+const ZERO_DATE: &str = "0001-01-01";
+/// The words for the outcome of an operation whose record has no end, and says nothing else.
+const NO_END: &str = "no end";
+
+/// The kind of field that holds the flag of success.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SuccessFlag {
+    /// One that every operation uses, or none.
+    General,
+    /// A field of an output that only some functions may use, such as `Applied`.
+    Special,
+    /// The field `Ok` of an output, which Go also uses for "found".
+    Ok,
+}
 
 /// An operation as its own record has it.
 #[derive(Debug)]
@@ -32,12 +52,8 @@ pub(crate) struct Draft<'a> {
     pub(crate) number: Option<Cow<'a, str>>,
     pub(crate) key: Option<Cow<'a, str>>,
     pub(crate) input: Option<Value>,
-    pub(crate) output: Option<Value>,
-    pub(crate) signals: Signals,
-    /// True if the flag of success is the field `Ok` of an output, which Go also uses for "found".
-    pub(crate) has_go_flag: bool,
-    pub(crate) error: Option<Arc<str>>,
-    pub(crate) actual: Option<Value>,
+    pub(crate) completed: Completed,
+    pub(crate) flag: SuccessFlag,
     pub(crate) start: Moment,
     /// The time of the return. `None` if the operation never returned.
     pub(crate) end: Option<Moment>,
@@ -48,8 +64,10 @@ pub(crate) fn interval(view: &View<'_, '_>, given: &Columns) -> Result<(Moment, 
     let first = if view.has(Part::Start) || !view.has(Part::End) { Part::Start } else { Part::Time };
     let second = if view.has(Part::End) || !view.has(Part::Duration) { Part::End } else { Part::Duration };
     let is_never = |datum: &&Datum<'_>| {
-        let is_word =
-            |word: &str| ["", "-1", "inf", "infinity", "never", "nat"].contains(&&*word.to_ascii_lowercase());
+        let is_word = |word: &str| {
+            let is_known = ["-1", "inf", "infinity", "never", "nat"].contains(&&*word.to_ascii_lowercase());
+            is_known || cell::is_absent(word) || word.starts_with(ZERO_DATE)
+        };
         matches!(datum, Datum::Value(Value::Int(..0))) || datum.word().is_some_and(is_word)
     };
     let parse = |part: Part, datum: &Datum<'_>| {
@@ -66,7 +84,9 @@ pub(crate) fn interval(view: &View<'_, '_>, given: &Columns) -> Result<(Moment, 
     };
     let mut start = parse(first, view.take(first).ok_or_else(no_start)?)?;
     let mut end = view.take(second).filter(|end| !is_never(end)).map(|end| parse(second, end)).transpose()?;
-    end = end.filter(|end| !end.is_never());
+    // Go leaves a time that it never sets at zero.
+    let is_unset = |end: &Moment| second == Part::End && end.exact() == 0 && start.exact() > 0;
+    end = end.filter(|end| !end.is_never() && !is_unset(end));
     let unit_ns =
         |part: Part, time: Moment| if time.notation == Notation::Date { Some(1) } else { view.unit_ns(part) };
     let too_large = || "the time is too large; count from the beginning of the test".to_owned();
@@ -109,6 +129,13 @@ struct Filled {
     input: bool,
     output: bool,
     success: bool,
+    /// True if a delete has found its key.
+    result: bool,
+}
+
+fn is_unfilled(result: &RecordedResult) -> bool {
+    matches!(result, RecordedResult::Named(WriteResult::Existed(false)))
+        || matches!(result, RecordedResult::Unnamed(value) if is_zero(value))
 }
 
 /// Clears the zeros that stand for unused fields of an input or an output.
@@ -117,27 +144,33 @@ pub(crate) fn clear_unused(drafts: &mut [Draft<'_>]) {
     let mut filled: HashMap<Arc<str>, Filled> = HashMap::default();
     let (mut has_cas, mut stores_succeed, mut any_succeeds) = (false, false, false);
     for draft in drafts.iter() {
-        let (known, succeeds) =
-            (filled.entry(Arc::clone(&draft.function)).or_default(), draft.signals.success == Some(true));
+        let (known, succeeds) = (
+            filled.entry(Arc::clone(&draft.function)).or_default(),
+            draft.completed.signals.success == Some(true),
+        );
         known.input |= is_filled(&draft.input);
-        known.output |= is_filled(&draft.output);
+        known.output |= is_filled(&draft.completed.output);
+        known.result |= draft.completed.result.as_ref().is_some_and(|result| !is_unfilled(result));
         known.success |= succeeds;
         has_cas |= draft.signature == Signature::Cas;
         stores_succeed |= succeeds && draft.signature == Signature::Store;
         any_succeeds |= succeeds;
     }
     for draft in drafts {
-        let (known, signals) = (filled[&draft.function], &mut draft.signals);
+        let (known, signals) = (filled[&draft.function], &mut draft.completed.signals);
+        draft.completed.result.take_if(|_| !known.result);
         if matches!(draft.signature, Signature::Update | Signature::Lock | Signature::Query) && !known.input {
             draft.input = Some(Value::Nil);
         }
         if matches!(draft.signature, Signature::Update | Signature::Lock) && !known.output {
-            draft.output = Some(Value::Nil);
+            draft.completed.output = Some(Value::Nil);
         }
-        if !draft.has_go_flag || matches!(draft.signature, Signature::Cas | Signature::Lock) {
+        if draft.flag == SuccessFlag::General || matches!(draft.signature, Signature::Cas | Signature::Lock) {
             continue;
         }
+        let is_special_for_read = draft.flag == SuccessFlag::Special && draft.signature == Signature::Query;
         if draft.signature == Signature::Query
+            && draft.flag == SuccessFlag::Ok
             && !stores_succeed
             && (known.success || !known.output)
             && !has_cas
@@ -145,16 +178,19 @@ pub(crate) fn clear_unused(drafts: &mut [Draft<'_>]) {
             // `value, ok := store[key]`
             signals.found = signals.found.or(signals.success.take());
             signals.success = None;
-        } else if !known.success && (has_cas || !any_succeeds || !stores_succeed) {
+        } else if !known.success && (has_cas || is_special_for_read || !any_succeeds || !stores_succeed) {
             signals.success = None;
         }
     }
 }
 
-/// Returns the operations with their stamps and outcomes.
+/// Returns the operations with their stamps and outcomes. Adds the outcomes to a log, and the results of writes to a list.
 pub(crate) fn to_intervals<'a>(
     source: Source<'_>,
     drafts: Vec<Draft<'a>>,
+    given: &Columns,
+    log: &mut OutcomeLog,
+    results: &mut RecordedResults,
 ) -> Result<Vec<IntervalOperation<'a>>, FormatError> {
     let is_date = |draft: &Draft<'_>| draft.start.notation == Notation::Date;
     if let Some(other) = drafts.iter().find(|draft| is_date(draft) != is_date(&drafts[0])) {
@@ -162,21 +198,27 @@ pub(crate) fn to_intervals<'a>(
             source.error(other.offset, "some times are dates and others are numbers; write all in one way")
         );
     }
-    let scale = StampScale::new(drafts.iter().flat_map(|draft| [Some(draft.start), draft.end]).flatten());
+    let mut span = TimeSpan::default();
+    drafts.iter().flat_map(|draft| [Some(draft.start), draft.end]).flatten().for_each(|time| span.add(time));
+    let scale = span.scale();
     let operations = drafts.into_iter().map(|draft| {
-        let outcome = draft.signals.outcome(draft.signature);
-        let actual = draft.actual.filter(|_| outcome.mismatch);
-        let error = draft.error.filter(|_| draft.signals.error != Default::default());
-        let has_details = outcome.ending != Ending::Ok && (outcome.mismatch || error.is_some());
+        let mut completed = draft.completed;
+        if draft.end.is_none() {
+            completed.status =
+                completed.status.filter(|_| !completed.signals.is_plain()).or(Some(NO_END.into()));
+            completed.signals.stated = Some(Ending::Info);
+        }
+        let function = (&*draft.function, draft.signature);
+        let outcome = completed.decide(function, draft.key.as_deref(), draft.offset, given, log);
+        results.extend(completed.result.take().map(|result| (draft.offset, result)));
         IntervalOperation {
             process: draft.process,
             function: draft.function,
             key: draft.key,
             input: draft.input,
-            output: if outcome.is_absent { Some(Value::Nil) } else { draft.output },
             ending: outcome.ending,
-            failure: has_details
-                .then(|| Box::new(FailureDetails { mismatch: outcome.mismatch, actual, error })),
+            failure: completed.failure(outcome),
+            output: completed.output,
             invoked: scale.stamp(draft.start),
             returned: draft.end.map(|end| scale.stamp(end)),
             line: draft.line,

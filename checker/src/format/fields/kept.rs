@@ -9,10 +9,10 @@ use serde_json::json;
 
 use super::columns::Columns;
 use super::names::{PARTS, Part, Role};
-use super::numbered::is_number;
-use super::outcome::StatusWord;
 use super::record::{Field, Record, Records, Scope};
+use super::words::{ErrorKind, StatusWord};
 use crate::format::catalog::Format;
+use crate::format::doubt::Refusal;
 use crate::format::error::FormatError;
 use crate::format::functions::{Signature, known_name};
 use crate::format::kept_record::{FieldSide, KeptField, KeptRecord, UNNAMED_FUNCTION};
@@ -31,8 +31,8 @@ pub(crate) fn read<'a>(
     format: Format,
     given: &Columns,
     open: Open<'_, 'a>,
-    map: &dyn Fn(Open<'_, 'a>) -> Result<Recording<'a>, FormatError>,
-) -> Result<Recording<'a>, FormatError> {
+    map: &dyn Fn(Open<'_, 'a>) -> Result<Recording<'a>, Refusal>,
+) -> Result<Recording<'a>, Refusal> {
     let mut recording =
         map(&|part| Box::new(OutlinedRecords { records: open(part), roles: Roles::new(given) }))?;
     recording.remarks.unused_fields.clear();
@@ -145,6 +145,11 @@ impl<'a> Records<'a> for OutlinedRecords<'a> {
     }
 }
 
+/// Returns true if the name of an operation is a number or a boolean.
+fn is_number(name: &str) -> bool {
+    matches!(name, "true" | "false") || name.parse::<i64>().is_ok()
+}
+
 fn status_word(datum: &Datum<'_>) -> Option<StatusWord> {
     StatusWord::parse(&datum.scalar()?)
 }
@@ -170,9 +175,16 @@ fn keep(record: &Record<'_>, roles: &mut Roles, written: &[(&str, &str)], format
         end: content(&[Part::End]),
         duration: content(&[Part::Duration]).filter(|_| !positions.has(Part::End)),
         has_several_arguments: positions.has(Part::Expected) || positions.has(Part::New),
-        states_ending: [Part::Type, Part::Status]
-            .iter()
-            .any(|part| matches!(status(*part), Some(StatusWord::Ended(_)))),
+        states_ending: [Part::Type, Part::Status].iter().any(|part| {
+            matches!(
+                status(*part),
+                Some(
+                    StatusWord::Ended(_)
+                        | StatusWord::Unsuccessful
+                        | StatusWord::Error(ErrorKind::Unspecified)
+                )
+            )
+        }),
         fields: Vec::new(),
     };
     let is_row = positions.has(Part::Start) && (positions.has(Part::End) || positions.has(Part::Duration));

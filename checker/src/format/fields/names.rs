@@ -3,7 +3,7 @@
 use super::record::Scope;
 
 /// A part of an operation or an event that a field may hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Part {
     Process,
     Type,
@@ -19,6 +19,8 @@ pub(crate) enum Part {
     Success,
     Found,
     Unknown,
+    Version,
+    Id,
     Time,
     Start,
     End,
@@ -27,7 +29,7 @@ pub(crate) enum Part {
 
 /// Each part with its name in `--map` and the names of fields that mean it. Of two fields, the one that is named first here
 /// is used.
-pub(crate) const PARTS: [(Part, &str, &str); 18] = [
+pub(crate) const PARTS: [(Part, &str, &str); 20] = [
     (
         Part::Process,
         "process",
@@ -44,8 +46,10 @@ pub(crate) const PARTS: [(Part, &str, &str); 18] = [
     (Part::Actual, "actual", "actual"),
     (Part::Error, "error", "error err reason exception errormessage errmsg errormsg"),
     (Part::Success, "success", "swapped success succeeded successful applied committed ok"),
-    (Part::Found, "found", "found exists present"),
+    (Part::Found, "found", "found exists present existed deleted removed"),
     (Part::Unknown, "unknown", "unknown indeterminate timedout timeout"),
+    (Part::Version, "version", "version revision rev modrevision newversion"),
+    (Part::Id, "id", "pairid"),
     (Part::Time, "time", "time timestamp ts t"),
     (Part::Start, "start", "start call invoke invoked begin invocation started"),
     (Part::End, "end", "end return complete completed finish finished stop ended completion"),
@@ -125,14 +129,14 @@ impl Role {
     pub(crate) fn within(scope: Scope, part: Part, rank: u8, unit_ns: Option<u32>) -> Self {
         use Part::{
             Actual, Error, Expected, F, Found, Key, New, Output, Process, Status, Success, Type, Unknown,
-            Value,
+            Value, Version,
         };
         let part = match (scope, part) {
             (Scope::Input, Type) => F,
             (Scope::Output, Value) => Output,
             (Scope::Top, _)
             | (Scope::Input, F | Key | Value | Expected | New)
-            | (Scope::Output, Output | Actual | Status | Error | Success | Found | Unknown) => part,
+            | (Scope::Output, Output | Actual | Status | Error | Success | Found | Unknown | Version) => part,
             _ if rank == 0 => part,
             // They repeat what the record or its input says.
             (Scope::Input | Scope::Output, Process) | (Scope::Output, F | Key) => return Self::Harmless,

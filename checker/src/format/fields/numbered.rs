@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use super::columns::Columns;
 use super::drafts::Draft;
-use crate::format::error::FormatError;
+use super::write_results::RecordedResult;
+use crate::format::doubt::{MapPairs, Refusal};
 use crate::format::source::Source;
 use crate::format::syntax::datum::is_zero;
 use crate::hash::{HashMap, HashSet};
@@ -15,11 +15,6 @@ use crate::value::Value;
 
 /// The number of reads, and of bytes at the end of each, in which appended texts are looked for.
 const SEARCHED_MAX: usize = 256;
-
-/// Returns true if the name of an operation is a number or a boolean.
-pub(crate) fn is_number(name: &str) -> bool {
-    matches!(name, "true" | "false") || name.parse::<i64>().is_ok()
-}
 
 /// Returns the function that a number has in Porcupine's examples.
 pub(crate) fn usual_function(number: &str, has_expected: bool) -> Option<&'static str> {
@@ -29,14 +24,6 @@ pub(crate) fn usual_function(number: &str, has_expected: bool) -> Option<&'stati
         "2" => Some(if has_expected { "cas" } else { "append" }),
         _ => None,
     }
-}
-
-/// Returns the message for a number whose meaning the file does not settle.
-pub(crate) fn unsettled(number: &str, example: &str, given: &Columns) -> String {
-    let flag = given.flag_with(example);
-    format!(
-        "the operation is named {number}, and the file does not show what that means; name each number, for example {flag}"
-    )
 }
 
 /// The facts about all operations that share a number.
@@ -52,11 +39,7 @@ struct Evidence<'d> {
 }
 
 /// Checks that the usual meaning of each number fits its operations. Returns that meaning in words, if there are numbers.
-pub(crate) fn check(
-    source: Source<'_>,
-    drafts: &[Draft<'_>],
-    given: &Columns,
-) -> Result<Option<String>, FormatError> {
+pub(crate) fn check(source: Source<'_>, drafts: &[Draft<'_>]) -> Result<Option<String>, Refusal> {
     let mut numbers: BTreeMap<&str, Evidence<'_>> = BTreeMap::new();
     for (number, draft) in drafts.iter().filter_map(|draft| Some((draft.number.as_deref()?, draft))) {
         let new = || Evidence { offset: draft.offset, function: &draft.function, ..Evidence::default() };
@@ -67,14 +50,17 @@ pub(crate) fn check(
             other => other.as_ref(),
         };
         evidence.has_argument |= !argument.is_some_and(is_zero);
-        evidence.has_result |= !draft.output.as_ref().is_some_and(is_zero);
+        evidence.has_result |= !draft.completed.output.as_ref().is_some_and(is_zero)
+            || matches!(&draft.completed.result, Some(RecordedResult::Unnamed(result)) if !is_zero(result));
         if let Some(Value::Text(text)) = argument {
             evidence.texts.insert(text);
         }
     }
     let is_stored = |text: &str| numbers.values().any(|evidence| evidence.texts.contains(text));
-    let reads =
-        drafts.iter().filter(|draft| &*draft.function == "read").filter_map(|draft| draft.output.as_ref());
+    let reads = drafts
+        .iter()
+        .filter(|draft| &*draft.function == "read")
+        .filter_map(|draft| draft.completed.output.as_ref());
     let grown: Vec<&Value> = reads
         .filter(|read| !is_zero(read) && !matches!(read, Value::Text(text) if is_stored(text)))
         .take(SEARCHED_MAX)
@@ -106,14 +92,32 @@ pub(crate) fn check(
             format!("operation {}, as in Porcupine's examples; --map decides otherwise", meanings.join(", "));
         return Ok((!meanings.is_empty()).then_some(words));
     };
-    let likely = |evidence: &Evidence<'_>| match (evidence.has_argument, evidence.has_result) {
-        (false, true) => "read".to_owned(),
-        (false, false) if evidence.function != "read" => "delete".to_owned(),
-        (true, false) if evidence.function == "read" => "write".to_owned(),
-        _ => evidence.function.to_owned(),
+    let cause = format!("the operation is named {number}, and the file does not show what that means");
+    let mut meanings = likely_meanings(&numbers);
+    meanings.rotate_left(usize::from(appends("write") && !appends("append")));
+    let [likely, exchanged] = meanings;
+    let has_both = numbers.values().any(|evidence| evidence.function == "append" && evidence.has_argument);
+    Err(Refusal::from(source.error(unfit.offset, cause))
+        .with_remedies("to give each number its likely meaning", [likely])
+        .with_remedies("to exchange write and append", has_both.then_some(exchanged))
+        .with_advice("name each number, as in --map read=NUMBER,write=NUMBER".to_owned()))
+}
+
+/// Returns the meanings that fit the arguments and results of each number. Only one of two numbers that store something writes.
+fn likely_meanings(numbers: &BTreeMap<&str, Evidence<'_>>) -> [MapPairs; 2] {
+    let likely = |evidence: &Evidence<'_>, [write, append]: [&'static str; 2]| match (
+        evidence.has_argument,
+        evidence.has_result,
+        evidence.function,
+    ) {
+        (false, true, _) | (false, false, "read") | (true, true, "read") => "read",
+        (false, false, _) => "delete",
+        (_, _, "append") => append,
+        (_, _, "cas") => "cas",
+        _ => write,
     };
-    let example: Vec<_> = numbers.iter().map(|(number, it)| format!("{}={number}", likely(it))).collect();
-    Err(source.error(unfit.offset, unsettled(number, &example.join(","), given)))
+    [["write", "append"], ["append", "write"]]
+        .map(|stores| numbers.iter().map(|(number, it)| (likely(it, stores), (*number).to_owned())).collect())
 }
 
 /// Returns true if a read returned just one of these texts, although its key was given another one too. Only then does it matter
@@ -125,7 +129,8 @@ fn may_overwrite(drafts: &[Draft<'_>], evidence: &Evidence<'_>) -> bool {
     }
     drafts.iter().any(|draft| {
         let is_shared = stores.get(&draft.key.as_deref()).is_some_and(|count| *count > 1);
-        is_shared && matches!(&draft.output, Some(Value::Text(text)) if evidence.texts.contains(&**text))
+        is_shared
+            && matches!(&draft.completed.output, Some(Value::Text(text)) if evidence.texts.contains(&**text))
     })
 }
 

@@ -1,121 +1,35 @@
-//! Decides how an operation ended, from its status, its error and its flags.
+//! Decides how an operation ended, from its status, its error and its flags, and says what else these may mean.
 //!
-//! An error that is not known to be definite makes an operation indeterminate: it may have taken effect.
+//! ```text
+//! put x oak
+//! get x -> error "redis: nil"      indeterminate: the history is valid; absent: the write is lost
+//! ```
+//!
+//! Readings are ordered by what they demand of the system: indeterminate, then failed, then absent or mismatch. So the laxest and
+//! the strictest plausible reading stand for all between them.
 
-use super::names::normalized;
+use super::words::{ErrorKind, StatusWord, first_word};
 use crate::format::assembly::events::is_mismatch;
 use crate::format::functions::Signature;
+use crate::format::outcomes::OutcomeReading::{self, Absent, Completed, Failed, Indeterminate, Mismatch};
 use crate::format::raw::Ending;
 use crate::format::syntax::datum::Datum;
-use crate::value::Value;
-
-/// The meaning of the type of an event, or of the status of an operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StatusWord {
-    /// The event is an invocation.
-    Invoke,
-    /// The event is a completion, and other fields say how the operation ended.
-    Return,
-    /// The operation ended in this way.
-    Ended(Ending),
-    /// The status is true or false.
-    Flag(bool),
-    /// The status is an error.
-    Error(ErrorKind),
-}
-
-impl StatusWord {
-    /// Parses a word in any case.
-    pub(crate) fn parse(word: &str) -> Option<Self> {
-        let exact = |word: &str| {
-            Some(match word {
-                "invoke" | "call" | "start" | "begin" | "request" | "invocation" => Self::Invoke,
-                "ok" | "success" | "succeeded" | "committed" | "commit" => Self::Ended(Ending::Ok),
-                "fail" | "failed" | "failure" | "rejected" | "aborted" | "abort" => Self::Ended(Ending::Fail),
-                "info" | "timeout" | "unknown" | "error" | "pending" => Self::Ended(Ending::Info),
-                "return" | "complete" | "completed" | "completion" | "response" | "end" | "done" => {
-                    Self::Return
-                }
-                "true" | "false" => Self::Flag(word == "true"),
-                _ => return None,
-            })
-        };
-        exact(word).or_else(|| exact(&normalized(word))).or_else(|| match ErrorKind::from_text(word) {
-            ErrorKind::None | ErrorKind::Unrecognized => None,
-            kind => Some(Self::Error(kind)),
-        })
-    }
-}
-
-/// The meaning of an error.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum ErrorKind {
-    /// There was no error.
-    #[default]
-    None,
-    /// The key does not exist, or the queue is empty.
-    Absent,
-    /// The condition of the operation did not hold.
-    Mismatch,
-    /// The operation did not take effect.
-    Rejected,
-    /// The text speaks of a failure after which the operation may have taken effect.
-    Indeterminate,
-    /// Any other text.
-    Unrecognized,
-}
-
-impl ErrorKind {
-    /// Classifies the text of an error.
-    pub(crate) fn from_text(text: &str) -> Self {
-        let text = normalized(text);
-        let has = |words: &str| words.split(' ').any(|word| text.contains(word));
-        match text.strip_prefix("err").filter(|rest| !rest.is_empty()).unwrap_or(&text) {
-            "" | "ok" | "nil" | "null" | "none" | "success" | "noerror" | "false" | "0" => Self::None,
-            "nokey" | "notfound" | "keynotfound" | "nosuchkey" | "keydoesnotexist" | "empty" => Self::Absent,
-            "rejected" | "aborted" | "conflict" => Self::Rejected,
-            "version" if text != "version" => Self::Mismatch,
-            _ if has("timeout timedout deadline maybe unknown indeterminate unavailable") => {
-                Self::Indeterminate
-            }
-            _ if has("precondition didnotsucceed mismatch comparefailed") => Self::Mismatch,
-            _ if text.starts_with("err") || has("error fail exception refused denied abort reject crash") => {
-                Self::Indeterminate
-            }
-            _ => Self::Unrecognized,
-        }
-    }
-
-    /// Classifies the content of a field for errors. Go writes most errors as `{}`.
-    pub(crate) fn from_datum(datum: &Datum<'_>) -> Self {
-        match first_word(datum) {
-            Some(word) => Self::from_text(word),
-            None if datum.is_zero() && !matches!(datum, Datum::Map(_)) => Self::None,
-            None => Self::Unrecognized,
-        }
-    }
-}
-
-/// Returns a word, or the one with which a list begins, as in `[:precondition "saw 3"]`.
-pub(crate) fn first_word<'d>(datum: &'d Datum<'_>) -> Option<&'d str> {
-    match datum {
-        Datum::Value(Value::List(items)) => match items.first() {
-            Some(Value::Text(text)) => Some(text),
-            _ => None,
-        },
-        other => other.word(),
-    }
-}
 
 /// The signs in a record that tell how its operation ended.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Signals {
     /// The ending that the type or the status names. It counts more than an error.
     pub(crate) stated: Option<Ending>,
+    /// True if a stated failure may also be a timeout.
+    pub(crate) is_vague: bool,
+    /// True if the status is a word that is not known.
+    pub(crate) has_unknown_status: bool,
     pub(crate) error: ErrorKind,
     /// True if the error is one by which Jepsen's tests say that a compare-and-set saw another value.
     pub(crate) names_mismatch: bool,
     pub(crate) success: Option<bool>,
+    /// True if the record lacks the flag of success that others of its function have.
+    pub(crate) lacks_flag: bool,
     pub(crate) found: Option<bool>,
     pub(crate) is_unknown: bool,
 }
@@ -130,41 +44,174 @@ pub(crate) struct Outcome {
     pub(crate) is_absent: bool,
 }
 
+/// The plausible readings of some signals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Plausible {
+    /// The reading that is taken unless `--map` gives another one.
+    pub(crate) usual: OutcomeReading,
+    pub(crate) laxest: OutcomeReading,
+    pub(crate) strictest: OutcomeReading,
+    pub(crate) ground: Ground,
+}
+
+/// The reason why several readings are plausible.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Ground {
+    /// The record suggests them.
+    Hint,
+    /// Nothing speaks for the strictest reading, and the rest of the file may speak against it.
+    Ignorance,
+    /// The record says that the operation did not succeed, but not whether it may have taken effect.
+    Denial,
+    /// The status is a word that is not known, so it may also mean success.
+    UnknownStatus,
+}
+
+impl Plausible {
+    /// Returns the only plausible reading.
+    pub(crate) fn only(reading: OutcomeReading) -> Self {
+        Self { usual: reading, laxest: reading, strictest: reading, ground: Ground::Hint }
+    }
+
+    fn between(
+        laxest: OutcomeReading,
+        usual: OutcomeReading,
+        strictest: OutcomeReading,
+        ground: Ground,
+    ) -> Self {
+        Self { usual, laxest, strictest, ground }
+    }
+}
+
+impl Outcome {
+    /// Returns the end of an operation with this signature under a reading.
+    #[inline]
+    pub(crate) fn new(reading: OutcomeReading, signature: Signature) -> Self {
+        let is_absent = reading == Absent && signature == Signature::Query;
+        let ending = match reading {
+            Completed => Ending::Ok,
+            Absent if is_absent => Ending::Ok,
+            Absent | Mismatch | Failed => Ending::Fail,
+            Indeterminate => Ending::Info,
+        };
+        Self { ending, mismatch: reading == Mismatch, is_absent }
+    }
+}
+
 impl Signals {
     /// Adds what a type or a status says.
+    #[inline]
     pub(crate) fn add_status(&mut self, word: StatusWord) {
         match word {
             StatusWord::Ended(ending) => self.stated = Some(ending),
+            StatusWord::Unsuccessful => (self.stated, self.is_vague) = (Some(Ending::Fail), true),
             StatusWord::Flag(flag) => self.success = Some(flag),
             StatusWord::Error(kind) => self.error = kind,
             StatusWord::Invoke | StatusWord::Return => {}
         }
     }
 
-    /// Adds what a field for errors says.
-    pub(crate) fn add_error(&mut self, datum: &Datum<'_>) {
+    /// Adds what a field for errors says. Returns false if it says that there was none.
+    pub(crate) fn add_error(&mut self, datum: &Datum<'_>) -> bool {
         self.names_mismatch = first_word(datum).is_some_and(is_mismatch);
-        if self.error == ErrorKind::None {
-            self.error = ErrorKind::from_datum(datum);
+        let kind = ErrorKind::from_datum(datum);
+        let says_little =
+            matches!(self.error, ErrorKind::None | ErrorKind::Unspecified | ErrorKind::SomeFailure);
+        if kind != ErrorKind::None && (says_little || self.has_unknown_status) {
+            (self.error, self.has_unknown_status) = (kind, false);
+        }
+        kind != ErrorKind::None
+    }
+
+    /// Returns true if nothing says that the operation ended otherwise than well.
+    #[inline]
+    pub(crate) fn is_plain(self) -> bool {
+        let is_well =
+            self.stated == Some(Ending::Ok) || (self.stated.is_none() && self.error == ErrorKind::None);
+        is_well
+            && self.success != Some(false)
+            && self.found != Some(false)
+            && !self.lacks_flag
+            && !self.is_unknown
+    }
+
+    /// Returns the usual end of an operation with this signature.
+    #[inline]
+    pub(crate) fn outcome(self, signature: Signature) -> Outcome {
+        Outcome::new(if self.is_plain() { Completed } else { self.plausible(signature).usual }, signature)
+    }
+
+    /// Returns the plausible readings for an operation with this signature.
+    pub(crate) fn plausible(self, signature: Signature) -> Plausible {
+        match self.stated {
+            Some(Ending::Info) => Plausible::only(Indeterminate),
+            Some(Ending::Fail) => self.after_failure(signature),
+            _ if self.is_unknown => Plausible::only(Indeterminate),
+            None if self.error != ErrorKind::None => self.after_error(signature),
+            _ if self.success == Some(false) => self.after_false_flag(signature),
+            _ if self.found == Some(false) && signature == Signature::Query => Plausible::only(Absent),
+            // Go leaves out a flag that is false, but so does a client that got no reply.
+            _ if self.lacks_flag => {
+                let strictest = strictest(signature);
+                Plausible::between(Indeterminate, strictest, strictest, Ground::Hint)
+            }
+            _ => Plausible::only(Completed),
         }
     }
 
-    /// Returns the end of an operation with this signature.
-    pub(crate) fn outcome(self, signature: Signature) -> Outcome {
-        let (is_query, is_refused) = (signature == Signature::Query, self.success == Some(false));
-        let ended = |ending, mismatch| Outcome { ending, mismatch, is_absent: false };
-        let absent = Outcome { ending: Ending::Ok, mismatch: false, is_absent: true };
-        match (self.stated, self.error) {
-            (Some(ending @ (Ending::Fail | Ending::Info)), _) => ended(ending, self.names_mismatch),
-            _ if self.is_unknown => ended(Ending::Info, false),
-            (None, ErrorKind::Absent) if is_query => absent,
-            (None, ErrorKind::Absent | ErrorKind::Rejected) => ended(Ending::Fail, false),
-            (None, ErrorKind::Mismatch) => ended(Ending::Fail, true),
-            (None, ErrorKind::Indeterminate | ErrorKind::Unrecognized) => ended(Ending::Info, false),
-            (Some(Ending::Ok), _) if is_refused && is_query => absent,
-            _ if is_refused => ended(Ending::Fail, signature == Signature::Cas),
-            _ if is_query && self.found == Some(false) => absent,
-            _ => ended(Ending::Ok, false),
+    fn after_failure(self, signature: Signature) -> Plausible {
+        match (signature, self.error) {
+            _ if self.names_mismatch => Plausible::only(Mismatch),
+            (Signature::Query, ErrorKind::Absent | ErrorKind::HintsAtAbsence) => {
+                Plausible::between(Failed, Failed, Absent, Ground::Hint)
+            }
+            _ if !self.is_vague => Plausible::only(Failed),
+            (_, ErrorKind::Absent | ErrorKind::Rejected) | (Signature::Query, ErrorKind::Transient) => {
+                Plausible::only(Failed)
+            }
+            (_, ErrorKind::Mismatch) => Plausible::only(Mismatch),
+            (Signature::Query, _) => Plausible::between(Failed, Failed, Absent, Ground::Ignorance),
+            (_, ErrorKind::Transient) => Plausible::between(Indeterminate, Failed, Failed, Ground::Denial),
+            _ => Plausible::between(Indeterminate, Failed, strictest(signature), Ground::Denial),
         }
+    }
+
+    fn after_error(self, signature: Signature) -> Plausible {
+        let up_to = |strictest, ground| Plausible::between(Indeterminate, Indeterminate, strictest, ground);
+        let likely = |reading| Plausible::between(Indeterminate, reading, reading, Ground::Hint);
+        match (signature, self.error) {
+            _ if self.has_unknown_status => up_to(strictest(signature), Ground::UnknownStatus),
+            (Signature::Query, ErrorKind::Absent) => Plausible::only(Absent),
+            (_, ErrorKind::Absent | ErrorKind::Rejected) => Plausible::only(Failed),
+            (_, ErrorKind::Mismatch) => Plausible::only(Mismatch),
+            (_, ErrorKind::Transient | ErrorKind::Unspecified) => Plausible::only(Indeterminate),
+            (Signature::Query, ErrorKind::HintsAtAbsence) => likely(Absent),
+            (Signature::Cas, ErrorKind::HintsAtMismatch) => likely(Mismatch),
+            (Signature::Store, ErrorKind::HintsAtMismatch) => up_to(Mismatch, Ground::Hint),
+            (Signature::Cas, ErrorKind::HintsAtAbsence) => Plausible::only(Indeterminate),
+            (Signature::Query | Signature::Cas, _) => up_to(strictest(signature), Ground::Ignorance),
+            _ => Plausible::only(Indeterminate),
+        }
+    }
+
+    fn after_false_flag(self, signature: Signature) -> Plausible {
+        match signature {
+            Signature::Query if self.stated.is_some() => Plausible::only(Absent),
+            Signature::Cas if self.stated.is_some() => Plausible::only(Mismatch),
+            _ if self.stated.is_some() => Plausible::only(Failed),
+            Signature::Query => Plausible::between(Failed, Failed, Absent, Ground::Ignorance),
+            Signature::Cas => Plausible::between(Indeterminate, Mismatch, Mismatch, Ground::Denial),
+            Signature::Lock => Plausible::only(Failed),
+            _ => Plausible::between(Indeterminate, Failed, Failed, Ground::Denial),
+        }
+    }
+}
+
+/// Returns the reading under which an operation that did not succeed says most about the state.
+fn strictest(signature: Signature) -> OutcomeReading {
+    match signature {
+        Signature::Query => Absent,
+        Signature::Cas => Mismatch,
+        _ => Failed,
     }
 }

@@ -1,6 +1,7 @@
 //! Collects facts about the records of a file and about its unknown fields. The facts of several parts can be merged.
 
-use super::outcome::{ErrorKind, Outcome, StatusWord, first_word};
+use super::outcome::Outcome;
+use super::words::{ErrorKind, StatusWord, first_word};
 use crate::format::assembly::events::Process;
 use crate::format::functions::Signature;
 use crate::format::raw::Ending;
@@ -18,6 +19,8 @@ pub(crate) struct Facts(u32);
 pub(crate) enum Fact {
     /// The record is an invocation.
     Invokes,
+    /// It begins an operation that stores or adds one value.
+    TakesValue,
     /// It has the argument of an operation that stores or adds something.
     HasArgument,
     /// It lacks such an argument, or has zero for it.
@@ -48,6 +51,8 @@ pub(crate) enum Fact {
     NoFlag,
     /// It is false where that may mean a failure or an absent key.
     Denial,
+    /// It is false in a write or a read with a result, whose status says that it succeeded.
+    DeniesSuccess,
     /// It is a word for a failure, in a record without a status.
     FailureWord,
     /// It is a word for a success, in a record without a status.
@@ -191,12 +196,18 @@ fn note_words(facts: &mut Facts, datum: &Datum<'_>, context: &Context<'_>) {
         Fact::Denial,
         flag == Some(false) && (lacks_status || (has_flags && outcome.ending == Ending::Ok)),
     );
+    let has_succeeded = context.tally.facts.has(Fact::HasResult) || context.tally.facts.has(Fact::Stores);
+    facts.note(Fact::DeniesSuccess, flag == Some(false) && !lacks_status && has_succeeded);
     let word = first_word(datum);
     let is_failed_cas =
         context.signature == Signature::Cas && outcome.ending == Ending::Fail && !outcome.mismatch;
     facts.note(
         Fact::MismatchWord,
-        is_failed_cas && word.map(ErrorKind::from_text) == Some(ErrorKind::Mismatch),
+        is_failed_cas
+            && matches!(
+                word.map(ErrorKind::from_text),
+                Some(ErrorKind::Mismatch | ErrorKind::HintsAtMismatch)
+            ),
     );
     if !lacks_status {
         return;
@@ -205,7 +216,9 @@ fn note_words(facts: &mut Facts, datum: &Datum<'_>, context: &Context<'_>) {
         (_, Some(StatusWord::Ended(Ending::Ok))) | (Datum::Value(Value::Int(200)), _) => {
             facts.note(Fact::SuccessWord, true)
         }
-        (_, Some(StatusWord::Ended(_) | StatusWord::Error(_))) => facts.note(Fact::FailureWord, true),
+        (_, Some(StatusWord::Ended(_) | StatusWord::Unsuccessful | StatusWord::Error(_))) => {
+            facts.note(Fact::FailureWord, true)
+        }
         (Datum::Value(Value::Int(number)), _) => facts.note(Fact::ErrorNumber, (-4095..0).contains(number)),
         _ => facts.note(Fact::OtherWord, flag != Some(false) && Moment::parse(datum).is_none()),
     }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use crate::format::error::FormatError;
-use crate::format::syntax::datum::Datum;
+use crate::format::syntax::datum::{Datum, PlainDatum};
 
 /// The place of a field in its record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -72,6 +72,15 @@ impl<'a> Record<'a> {
     #[inline]
     pub(crate) fn push(&mut self, scope: Scope, name: Cow<'a, str>, datum: Datum<'a>) {
         self.fields.push(Field { scope, name, datum, written: "", is_blank: false });
+    }
+
+    /// Adds a field of the record itself. It is built in its place, because copying what was just built stalls the processor.
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the arguments stay in registers")]
+    pub(crate) fn push_plain(&mut self, name: &'a str, datum: PlainDatum<'a>, written: &'a str) {
+        let field =
+            || Field { scope: Scope::Top, name: name.into(), datum: datum.into(), written, is_blank: false };
+        self.fields.extend(std::iter::once_with(field));
     }
 
     /// Returns the text of the field with exactly this name.

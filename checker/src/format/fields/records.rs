@@ -1,214 +1,207 @@
-//! Reads a history from the records of any format: finds their layout, maps them in parallel parts, and joins the parts.
+//! Reads a history from the records of any format: finds their layout and the habits of their recorder, maps them in parallel
+//! parts, and joins the parts.
 
 use std::ops::Range;
 
 use super::columns::Columns;
-use super::mapping::{Layout, Mapper};
-use super::names::Part;
+use super::conventions::Conventions;
+use super::mapping::{Findings, Layout, Mapper};
+use super::names::{Part, normalized};
 use super::record::{Record, Records, Scope};
-use super::unused::FieldUsage;
-use super::view::FieldNames;
-use super::{drafts, kept, numbered};
-use crate::format::assembly::events::Events;
-use crate::format::assembly::parts::{self, Piece};
-use crate::format::assembly::{intervals, pairing};
+use super::survey::{Survey, misnamed};
+use super::{drafts, kept, numbered, texts, write_results};
+use crate::format::assembly::event_stream::EventStream;
+use crate::format::assembly::intervals;
+use crate::format::assembly::pairing::{Matching, NO_COMPLETION};
+use crate::format::assembly::parts::EventSink;
 use crate::format::catalog::Format;
-use crate::format::error::{FormatError, quote, shortened};
+use crate::format::doubt::Refusal;
+use crate::format::error::quote;
+use crate::format::outcomes::OutcomeReading;
 use crate::format::recording::Recording;
 use crate::format::source::Source;
 
-/// The number of records, and of bytes, from which the layout is found.
-const SAMPLE_MAX: (usize, usize) = (200, 1 << 16);
+/// The largest number of passes over a file. One habit may uncover another one.
+const PASSES_MAX: usize = 3;
+/// The names of fields by which an invocation and its completion may find each other.
+const ID_NAMES: [&str; 8] =
+    ["id", "opid", "operationid", "requestid", "reqid", "callid", "seq", "correlationid"];
 
 /// Returns the records of a part of a source.
 pub(crate) type Opener<'o, 'a> = &'o (dyn Fn(Range<usize>) -> Box<dyn Records<'a> + 'a> + Sync);
 
-/// A summary of the first records of a file.
-#[derive(Default)]
-pub(crate) struct Survey<'a> {
-    names: FieldNames<'a>,
-    /// The set of the parts that have a field.
-    parts: u32,
-    has_invocations: bool,
-    /// The byte offset of the first record. `None` if there is none.
-    offset: Option<usize>,
+/// A file whose records have named fields.
+#[derive(Clone, Copy)]
+pub(crate) struct RecordFile<'o, 'a> {
+    pub(crate) source: Source<'a>,
+    pub(crate) format: Format,
+    /// True if the records cannot be read in parts.
+    pub(crate) is_whole: bool,
+    /// True if the contents of fields have no types, as in a table.
+    pub(crate) has_cells: bool,
+    pub(crate) open: Opener<'o, 'a>,
 }
 
-impl<'a> Survey<'a> {
-    /// Surveys the first records. It ends at an error, which the mapping reports.
-    pub(crate) fn new(records: &mut dyn Records<'a>, given: &Columns) -> Self {
-        let (mut survey, mut record) = (Self::default(), Record::default());
-        for _ in 0..SAMPLE_MAX.0 {
-            let is_early = survey.offset.is_none_or(|first| record.offset < first + SAMPLE_MAX.1);
-            if !is_early || records.next(&mut record) != Ok(true) {
-                break;
-            }
-            let Ok(view) = survey.names.view(&record, given) else { break };
-            survey.offset.get_or_insert(record.offset);
-            survey.parts |= view.shape.parts;
-            survey.has_invocations |= view.phase().is_ok_and(|phase| phase.is_invocation == Some(true));
+/// The result of a pass over all records.
+struct Pass<'a> {
+    survey: Survey<'a>,
+    findings: Findings<'a>,
+    events: EventStream<'a>,
+}
+
+impl<'a> RecordFile<'_, 'a> {
+    /// Reads the history.
+    pub(crate) fn read(self, given: &Columns) -> Result<Recording<'a>, Refusal> {
+        if self.source.keeps_fields {
+            let map =
+                |open: Opener<'_, 'a>| RecordFile { open, ..self }.read_with(given, Conventions::default());
+            return kept::read(self.source, self.format, given, self.open, &map);
         }
-        survey
-    }
-
-    fn has(&self, part: Part) -> bool {
-        self.parts & part.bit() != 0
-    }
-
-    /// Returns true if a record is a whole operation.
-    pub(crate) fn has_intervals(&self) -> bool {
-        let is_timed = [Part::Start, Part::End].into_iter().any(|part| self.has(part));
-        !self.has_invocations && (is_timed || self.has(Part::Duration))
-    }
-
-    /// Returns true if there is no record.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.offset.is_none()
-    }
-
-    /// Returns true if a field has exactly this name.
-    pub(crate) fn has_name(&self, name: &str) -> bool {
-        self.names.all().contains(&(Scope::Top, name))
-    }
-
-    /// Returns the error for a part that every history needs, if it has no field.
-    fn missing_part(&self, source: Source<'_>, given: &Columns, is_table: bool) -> Option<FormatError> {
-        let has_type = self.has(Part::Type) || self.has(Part::Status);
-        // Transactions need no name.
-        let has_name = self.has(Part::F)
-            || (self.has(Part::Type) && (!is_table || self.has_intervals() || self.has(Part::Status)));
-        let (what, example) = match () {
-            () if !has_name && (is_table || !has_type) => ("f, the name of the operation", "f=FIELD"),
-            () if self.has_intervals()
-                && !self.has(Part::Start)
-                && !(self.has(Part::Time) && self.has(Part::End)) =>
-            {
-                ("start, the time of the call", "start=FIELD")
-            }
-            () if !self.has_intervals() && !has_type => {
-                ("type, or for start and end", "start=FIELD,end=FIELD")
-            }
-            () => return None,
+        let refusal = match self.read_with(given, Conventions::default()) {
+            Ok(recording) => return Ok(recording),
+            Err(refusal) => refusal,
         };
-        Some(no_field(source, self.offset?, what, &given.flag_with(example), &self.names.all()))
-    }
-}
-
-fn listed(fields: &[(Scope, &str)]) -> String {
-    let names: Vec<String> = fields.iter().map(|(scope, name)| scope.qualified(name)).collect();
-    shortened(&names.join(", "), 200)
-}
-
-fn no_field(
-    source: Source<'_>,
-    offset: usize,
-    what: &str,
-    flag: &str,
-    fields: &[(Scope, &str)],
-) -> FormatError {
-    source.error(
-        offset,
-        format!("no field is known for {what}; name it: {flag}; the fields are {}", listed(fields)),
-    )
-}
-
-/// Returns the error for a name in `--map` that no field has.
-fn misnamed(source: Source<'_>, given: &Columns, fields: &[(Scope, &str)]) -> Option<FormatError> {
-    let (part, name) = given.missing(fields).filter(|_| !fields.is_empty())?;
-    let message = format!(
-        "no field is named {}, which {part} should be; the fields are {}",
-        quote(name),
-        listed(fields)
-    );
-    Some(source.error(0, message))
-}
-
-impl Piece for Mapper<'_, '_> {
-    fn add_lines(&mut self, lines: u64) {
-        self.mapped.events.add_lines(lines);
-        self.mapped.drafts.iter_mut().for_each(|draft| draft.line += lines);
-    }
-}
-
-/// Reads the history whose records `open` returns. If `is_whole` is true, they cannot be read in parts.
-pub(crate) fn read<'a>(
-    source: Source<'a>,
-    format: Format,
-    given: &Columns,
-    is_whole: bool,
-    open: Opener<'_, 'a>,
-) -> Result<Recording<'a>, FormatError> {
-    if source.keeps_fields {
-        let plain = Source { keeps_fields: false, ..source };
-        return kept::read(plain, format, given, open, &|open| read(plain, format, given, is_whole, open));
-    }
-    let survey = Survey::new(&mut *open(0..source.text.len()), given);
-    let misnamed_first = || misnamed(source, given, &survey.names.all());
-    if let Some(error) = survey.missing_part(source, given, format == Format::CSV) {
-        return Err(misnamed_first().unwrap_or(error));
-    }
-    let is_nested = survey.names.all().iter().any(|(scope, _)| *scope == Scope::Input);
-    let layout = Layout {
-        given,
-        has_intervals: survey.has_intervals(),
-        has_invocations: survey.has_invocations,
-        is_nested,
-    };
-    let map = |part: Range<usize>| {
-        let events = if layout.has_intervals { Events::default() } else { Events::for_lines(source, &part) };
-        let (mut mapper, mut records, mut record) =
-            (Mapper::new(layout, events), open(part), Record::default());
-        while records.next(&mut record)? {
-            mapper.add(&record).map_err(|message| source.error(record.offset, message))?;
+        // If processes do not pair the events, an id may. It does only if each completion finds its invocation.
+        let survey = Survey::new(&mut *(self.open)(0..self.source.text.len()), given);
+        let is_id =
+            |(scope, name): &(Scope, &str)| *scope == Scope::Top && ID_NAMES.contains(&&*normalized(name));
+        let may_pair = survey.has_invocations && !given.names(Part::Id);
+        for (_, name) in survey.names.all().into_iter().filter(is_id).filter(|_| may_pair) {
+            let mut conventions = Conventions::default();
+            let sentence = format!("the field {} pairs each completion with its invocation", quote(name));
+            conventions.assumed.insert((Part::Id.name(), name.to_owned()), sentence);
+            match self.read_with(given, conventions) {
+                Ok(recording) => return Ok(recording),
+                Err(other) if !other.remedies.is_empty() && refusal.remedies.is_empty() => return Err(other),
+                Err(_) => {}
+            }
         }
-        Ok(mapper)
-    };
-    let mut mappers =
-        parts::read(source, is_whole, &map).map_err(|error| misnamed_first().unwrap_or(error))?;
-    let mut usage = FieldUsage::default();
-    mappers.iter_mut().for_each(|mapper| usage.merge(mapper.take_usage()));
-    let fields: Vec<(Scope, &str)> =
-        usage.fields.keys().map(|(scope, name)| (*scope, name.as_str())).collect();
-    misnamed(source, given, &fields).map_or(Ok(()), Err)?;
-    if layout.has_intervals && usage.lacks(Part::End) && usage.lacks(Part::Duration) {
-        let (offset, flag) = (survey.offset.unwrap_or(0), given.flag_with("end=FIELD"));
-        return Err(no_field(source, offset, "end, the time of the return", &flag, &fields));
+        Err(refusal)
     }
-    usage.check(source, given, layout.has_intervals)?;
-    let mut recording = match layout.has_intervals {
-        true => from_operations(source, format, layout, mappers)?,
-        false => pairing::recording(
-            source,
-            format,
-            mappers.into_iter().map(|mapper| mapper.mapped.events).collect(),
-        )?,
-    };
-    recording.remarks.unused_fields = usage.unused();
-    if layout.has_intervals && usage.lacks(Part::Process) {
-        let (offset, flag) = (survey.offset.unwrap_or(0), given.flag_with("process=FIELD"));
-        let what = "process, and the level depends on the order of each client's operations";
-        recording.remarks.lacks_sessions = Some(no_field(source, offset, what, &flag, &fields));
-    }
-    Ok(recording)
-}
 
-/// Joins parts whose records are whole operations.
-fn from_operations<'a>(
-    source: Source<'a>,
-    format: Format,
-    layout: Layout<'_>,
-    mappers: Vec<Mapper<'_, 'a>>,
-) -> Result<Recording<'a>, FormatError> {
-    let fault_events = mappers.iter().map(|mapper| mapper.mapped.events.fault_events).sum();
-    let mut parts = mappers.into_iter().map(|mapper| mapper.mapped.drafts);
-    let mut all = parts.next().unwrap_or_default();
-    parts.for_each(|part| all.extend(part));
-    let numbers = numbered::check(source, &all, layout.given)?;
-    if layout.is_nested {
-        drafts::clear_unused(&mut all);
+    /// Reads the history with some habits, and with those that it shows.
+    fn read_with(self, given: &Columns, mut conventions: Conventions) -> Result<Recording<'a>, Refusal> {
+        let (mut doubts, mut passes) = (Vec::new(), 0);
+        loop {
+            let columns = given.with(&conventions.pairs()).unwrap_or_else(|| given.clone());
+            let pass = self.pass(&columns, &conventions)?;
+            let mut shown = conventions.clone();
+            if !self.source.keeps_fields {
+                doubts.extend(pass.findings.evidence.conclude(&mut shown, &columns));
+            }
+            passes += 1;
+            if shown == conventions || passes == PASSES_MAX {
+                let mut recording = self.assemble(pass, &columns, given)?;
+                recording.remarks.assumptions.extend(conventions.assumed.into_values());
+                recording.remarks.doubts.splice(0..0, doubts);
+                return Ok(recording);
+            }
+            conventions = shown;
+        }
     }
-    let operations = intervals::to_raw(source, drafts::to_intervals(source, all)?)?;
-    let mut recording = Recording::from_operations(source, format, operations, fault_events);
-    recording.remarks.assumptions.extend(numbers);
-    Ok(recording)
+
+    /// Maps all records.
+    fn pass(self, given: &Columns, conventions: &Conventions) -> Result<Pass<'a>, Refusal> {
+        let Self { source, open, .. } = self;
+        let survey = Survey::new(&mut *open(0..source.text.len()), given);
+        let misnamed_first = || misnamed(source, given, &survey.names.all());
+        if let Some(refusal) = survey.missing_part(source, given, self.format == Format::CSV) {
+            return Err(misnamed_first().map_or(refusal, Refusal::from));
+        }
+        let layout = Layout {
+            given,
+            conventions,
+            has_intervals: survey.has_intervals(),
+            has_invocations: survey.has_invocations,
+            is_nested: survey.is_nested(),
+            has_cells: self.has_cells,
+            is_json: ![Format::CSV, Format::JEPSEN_EDN].contains(&self.format),
+        };
+        let map = |part: Range<usize>, sink: &mut dyn EventSink<'a>| {
+            let (mut mapper, mut records, mut record) = (Mapper::new(layout), open(part), Record::default());
+            while records.next(&mut record)? {
+                mapper.add(&record).map_err(|message| source.error(record.offset, message))?;
+                if mapper.events().is_full() {
+                    sink.take(mapper.events());
+                }
+            }
+            if !layout.has_intervals {
+                sink.take(mapper.events());
+            }
+            Ok(mapper.into_findings())
+        };
+        let matching = match () {
+            () if survey.has(Part::Id) => Matching::Id,
+            () if given.outcomes(OutcomeReading::Indeterminate).any(|text| text == NO_COMPLETION) => {
+                Matching::Latest
+            }
+            () => Matching::Process,
+        };
+        let (parts, events) = EventStream::read(source, self.is_whole, matching, &map)
+            .map_err(|error| misnamed_first().unwrap_or(error))?;
+        let findings = parts.into_iter().reduce(Findings::merged).unwrap_or_default();
+        Ok(Pass { survey, findings, events })
+    }
+
+    /// Builds the recording of a pass with this map. `given` is the part of the map that the user gave.
+    fn assemble(self, pass: Pass<'a>, columns: &Columns, given: &Columns) -> Result<Recording<'a>, Refusal> {
+        let (source, Pass { survey, mut findings, events }) = (self.source, pass);
+        let usage = std::mem::take(&mut findings.usage);
+        let fields: Vec<(Scope, &str)> =
+            usage.fields.keys().map(|(scope, name)| (*scope, name.as_str())).collect();
+        misnamed(source, columns, &fields).map_or(Ok(()), Err)?;
+        if survey.has_intervals() && usage.lacks(Part::End) && usage.lacks(Part::Duration) {
+            let refusal =
+                survey.no_field(source, "end, the time of the return", &given.flag_with("end=FIELD"));
+            return Err(refusal.with_remedies("to use the likely one", survey.times()));
+        }
+        let doubts = usage.doubts(source, given, survey.has_intervals())?;
+        let recording = match survey.has_intervals() {
+            true => self.join_operations(&mut findings, columns, survey.is_nested()),
+            false => events.finish(self.format),
+        };
+        let mut recording =
+            recording.map_err(|other| doubts.first().map_or(other, |doubt| doubt.refusal(source)))?;
+        recording.remarks.doubts = doubts;
+        recording.remarks.unused_fields = usage.unused();
+        if usage.lacks(Part::Process) && (survey.has_intervals() || survey.has(Part::Id)) {
+            let what = "process, and the level depends on the order of each client's operations";
+            let refusal = survey.no_field(source, what, &given.flag_with("process=FIELD"));
+            recording.remarks.lacks_sessions = Some(refusal.untried());
+        }
+        if self.has_cells {
+            texts::keep_appended_digits(&mut recording);
+        } else if self.format == Format::JSON_TABLE && columns.strings_are_cells().is_none() {
+            let doubt = texts::doubt_about_strings(&recording);
+            recording.remarks.doubts.extend(doubt);
+        }
+        // A model program gets results as they are.
+        if !source.keeps_fields {
+            write_results::interpret(&mut recording, findings.results, columns)?;
+        }
+        findings.outcomes.add_uncompleted(NO_COMPLETION, recording.remarks.uncompleted);
+        findings.outcomes.finish(&mut recording.remarks);
+        Ok(recording)
+    }
+
+    /// Builds a recording from records that are whole operations.
+    fn join_operations(
+        self,
+        findings: &mut Findings<'a>,
+        given: &Columns,
+        is_nested: bool,
+    ) -> Result<Recording<'a>, Refusal> {
+        let (source, mut all) = (self.source, std::mem::take(&mut findings.drafts));
+        let numbers = numbered::check(source, &all)?;
+        if is_nested {
+            drafts::clear_unused(&mut all);
+        }
+        let operations =
+            drafts::to_intervals(source, all, given, &mut findings.outcomes, &mut findings.results)?;
+        let operations = intervals::to_raw(source, operations)?;
+        let mut recording =
+            Recording::from_operations(source, self.format, operations, findings.fault_events);
+        recording.remarks.assumptions.extend(numbers);
+        Ok(recording)
+    }
 }

@@ -1,10 +1,11 @@
-//! Reads the result of an operation, and notes what a record has and lacks.
+//! Notes which arguments and results a record has and lacks, and recognizes results that only acknowledge an operation.
 
 use super::names::Part;
-use super::outcome::{Outcome, Signals, StatusWord};
+use super::outcome::{Outcome, Signals};
 use super::profile::{Fact, Tally};
 use super::record::Scope;
 use super::view::View;
+use super::words::StatusWord;
 use crate::format::assembly::events::is_acknowledgement;
 use crate::format::functions::Signature;
 use crate::format::keys::pair;
@@ -13,14 +14,18 @@ use crate::format::syntax::datum::{Datum, is_zero};
 use crate::value::Value;
 
 /// Returns the tally of a record that begins an operation with this argument.
+#[inline]
 pub(crate) fn beginning_tally(view: &View<'_, '_>, signature: Signature, argument: Option<&Value>) -> Tally {
     let mut tally = Tally { records: 1, beginnings: 1, ..Tally::default() };
     if signature == Signature::Cas && view.has(Part::Expected) != view.has(Part::New) {
         let is_blank = view.peek(Part::Value).is_none_or(Datum::is_zero);
         tally.facts.note(Fact::LacksSwap, view.has(Part::New) || is_blank);
     }
+    let is_pair = matches!(argument, None | Some(Value::List(_)));
+    tally.facts.note(Fact::LacksSwap, signature == Signature::Cas && !is_pair);
     let is_blank = argument.is_some_and(is_zero);
     let takes_value = matches!(signature, Signature::Store | Signature::Update | Signature::Other);
+    tally.facts.note(Fact::TakesValue, takes_value);
     tally.facts.note(Fact::HasArgument, takes_value && !is_blank);
     tally.facts.note(Fact::LacksArgument, (takes_value || signature == Signature::Cas) && is_blank);
     let may_have_key = match (signature, argument.and_then(Value::as_list)) {
@@ -33,6 +38,7 @@ pub(crate) fn beginning_tally(view: &View<'_, '_>, signature: Signature, argumen
 }
 
 /// Notes the facts about a record that completes an operation.
+#[inline]
 pub(crate) fn note_completion(
     tally: &mut Tally,
     signature: Signature,
@@ -53,7 +59,7 @@ pub(crate) fn note_completion(
 }
 
 /// Returns true for a value that may only repeat a request: `[key nil]`, or steps of a transaction that have read nil or written.
-fn is_unanswered(value: &Value) -> bool {
+pub(crate) fn is_unanswered(value: &Value) -> bool {
     let is_request = |step: &Value| match step.as_list() {
         Some([Value::Text(function), _, value]) => !matches!(&**function, "r" | ":r") || *value == Value::Nil,
         _ => false,
@@ -87,34 +93,4 @@ pub(crate) fn take_acknowledgement(
         Some(())
     });
     understood.is_some()
-}
-
-/// Returns the value of a completion. It may be in a field of its own, while `value` repeats the invocation.
-pub(crate) fn event_result(
-    view: &View<'_, '_>,
-    signature: Signature,
-    value: Option<Value>,
-    signals: &mut Signals,
-) -> Option<Value> {
-    let Some(result) = view.peek(Part::Output) else { return value };
-    let is_status = result.word().and_then(StatusWord::parse).is_some();
-    let is_answered =
-        signature == Signature::Query && value.as_ref().is_some_and(|it| !is_zero(it) && !is_unanswered(it));
-    match signature {
-        Signature::Store | Signature::Cas | Signature::Delete => {
-            take_acknowledgement(view, value.as_ref(), signals);
-        }
-        _ if is_status && (view.has(Part::Value) || signature != Signature::Query) => {
-            take_acknowledgement(view, None, signals);
-        }
-        _ if is_answered
-            || (view.has(Part::Value)
-                && matches!(result, Datum::Map(_) | Datum::Unsupported)
-                && signature != Signature::Query) =>
-        {
-            view.take_if(Part::Output, |result| (result.to_value() == value).then_some(()));
-        }
-        _ => return view.take(Part::Output).and(result.to_value()),
-    }
-    value
 }

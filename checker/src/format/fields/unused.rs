@@ -1,22 +1,25 @@
-//! Accounts for the fields that were not used: names them, and refuses a file in which one of them may decide the verdict.
+//! Accounts for the fields that were not used: names them, and raises a doubt about each that may decide the verdict.
 //!
 //! ```text
 //! op,key,write_value,read_value,start,end      no field holds the value, and `write_value` is filled for writes:
 //! write,x,1,,0,5                               refuse, and suggest --map value=write_value,output=read_value
 //! ```
 //!
-//! A field is in doubt if the file lacks a part, and the content of the field fits that part.
+//! A field is in doubt if the file lacks a part, and the content of the field fits that part. Without its values a history means
+//! nothing, so a field that may hold them is a reason to refuse the file at once.
 
 use super::columns::Columns;
 use super::names::{Part, normalized};
 use super::profile::{Fact, Profile, Tally};
 use super::record::Scope;
-use crate::format::error::{FormatError, quote, shortened};
+use crate::format::doubt::{Choice, Doubt, MapPairs, Refusal};
+use crate::format::error::{quote, shortened};
 use crate::format::source::Source;
-use crate::hash::IndexMap;
+use crate::hash::{IndexMap, IndexSet};
+use crate::sort::SharedSort;
 
 /// The largest number of fields that a message names.
-const NAMED_MAX: usize = 3;
+const NAMED_MAX: usize = 4;
 /// A field that differs in at least this many operations, and in all, names them: no test uses each key only once.
 const IDENTIFIERS_MIN: usize = 12;
 
@@ -52,47 +55,59 @@ impl FieldUsage {
         unused.map(|((scope, name), _)| shortened(&scope.qualified(name), 40)).collect()
     }
 
-    /// Refuses the file if an unused field may hold a part that it lacks. `has_intervals` is true if a record is an operation.
-    pub(crate) fn check(
+    /// Returns a doubt for each unused field that may hold a part which the file lacks. `has_intervals` is true if a record is
+    /// an operation.
+    ///
+    /// # Errors
+    /// Refuses the file if such a field may hold an argument or a result.
+    pub(crate) fn doubts(
         &self,
         source: Source<'_>,
         given: &Columns,
         has_intervals: bool,
-    ) -> Result<(), FormatError> {
-        let mut doubts: Vec<(usize, String, Option<Part>)> = Vec::new();
-        for ((scope, name), profile) in &self.fields {
+    ) -> Result<Vec<Doubt>, Refusal> {
+        let (mut doubts, mut needed) = (Vec::new(), Vec::new());
+        for ((scope, short_name), profile) in &self.fields {
             let Some(offset) = profile.offset.filter(|_| profile.tally.records > 0) else { continue };
-            let is_counter = normalized(name) == "id" && !profile.tally.facts.has(Fact::Repeats);
-            let part = self.doubt(*scope, profile.tally, has_intervals).filter(|_| !is_counter);
+            let (field, name) = (profile.tally, scope.qualified(short_name));
+            // Beside `swapped`, an `ok` that is never false only says that there was a reply.
+            let is_flag = given.role(*scope, short_name).part() == Some(Part::Success)
+                && !field.facts.has(Fact::NoFlag);
+            let is_counter = normalized(short_name) == "id" && !field.facts.has(Fact::Repeats);
+            if is_counter || (is_flag && !field.facts.has(Fact::Denial)) {
+                continue;
+            }
+            let (outcome, value) = (self.outcome(field), self.value(*scope, field));
+            let others = [outcome, self.label(field, has_intervals), self.detail(*scope, field)];
+            let parts: IndexSet<Part> = others.into_iter().flatten().chain(self.flags(field)).collect();
+            let mut parts: Vec<Part> = parts.into_iter().collect();
             // A number or a flag in the input or the output of an operation is a part of it that no model would see.
-            if part.is_some()
-                || (*scope != Scope::Top && !is_counter && profile.tally.facts.has(Fact::Quantity))
-            {
-                doubts.push((offset, scope.qualified(name), part));
+            let is_quantity = *scope != Scope::Top && field.facts.has(Fact::Quantity);
+            if let Some(part) = value {
+                parts.splice(
+                    usize::from(outcome.is_some())..usize::from(outcome.is_some()),
+                    value_parts(part, &name, field),
+                );
+                needed.push(NeededField { offset, name, parts });
+            } else if is_quantity {
+                needed.push(NeededField { offset, name, parts });
+            } else if !parts.is_empty() {
+                let words = ["ignore"].into_iter().chain(parts.iter().map(|part| part.name()));
+                let choices = words.map(|word| Choice::new(vec![(word, name.clone())])).collect();
+                let question = format!("the field {} is not known", quote(&name));
+                doubts.push(Doubt { likely: 1, drops_field: true, ..Doubt::new(offset, question, choices) });
             }
         }
-        doubts.truncate(NAMED_MAX);
-        if let Some((offset, ..)) = doubts.first() {
-            return Err(source.error(*offset, refusal(&doubts, given)));
+        needed.truncate(NAMED_MAX);
+        if !needed.is_empty() {
+            return Err(refusal_of_needed(source, &needed));
         }
         let lacks_values = [Part::Value, Part::New].into_iter().all(|part| self.lacks(part));
         if lacks_values && self.tally.facts.has(Fact::Stores) {
-            let message = format!(
-                "no field holds the values that are written; name it: {}",
-                given.flag_with("value=FIELD")
-            );
-            return Err(source.error(0, message));
+            let refusal = Refusal::from(source.error(0, "no field holds the values that are written"));
+            return Err(refusal.with_advice(format!("name it: {}", given.flag_with("value=FIELD"))));
         }
-        Ok(())
-    }
-
-    /// Returns the part that a field with this tally may hold.
-    fn doubt(&self, scope: Scope, field: Tally, has_intervals: bool) -> Option<Part> {
-        let label = || self.label(field, has_intervals);
-        self.outcome(field)
-            .or_else(|| self.value(scope, field))
-            .or_else(label)
-            .or_else(|| self.detail(scope, field))
+        Ok(doubts)
     }
 
     /// Returns the part if a field has words that say how operations ended.
@@ -149,16 +164,21 @@ impl FieldUsage {
         (is_key && self.lacks(Part::Key) && file_has(Fact::LacksKey)).then_some(Part::Key)
     }
 
-    /// Returns the part if a field is a flag, or is filled only for some completions.
+    /// Returns the parts that a field may hold if it is a flag, the most likely first.
+    fn flags(&self, field: Tally) -> Vec<Part> {
+        let is = |fact| field.facts.has(fact);
+        // Jepsen's tests add flags to operations that have simply succeeded.
+        let is_remark = is(Fact::DeniesSuccess) && self.tally.facts.has(Fact::Invokes);
+        match is(Fact::LacksResult) && !is(Fact::Stores) {
+            _ if !is(Fact::Denial) || is(Fact::NoFlag) || is_remark => Vec::new(),
+            true => vec![Part::Found, Part::Success, Part::Unknown],
+            false => vec![Part::Success, Part::Found, Part::Unknown],
+        }
+    }
+
+    /// Returns the part if a field is filled only for some completions.
     fn detail(&self, scope: Scope, field: Tally) -> Option<Part> {
         let is = |fact| field.facts.has(fact);
-        if is(Fact::Denial) && !is(Fact::NoFlag) {
-            return Some(if is(Fact::LacksResult) && !is(Fact::Stores) {
-                Part::Found
-            } else {
-                Part::Success
-            });
-        }
         let is_sparse = is(Fact::OtherWord) && field.records < self.tally.records;
         if is_sparse && scope != Scope::Input && self.lacks(Part::Error) {
             return Some(Part::Error);
@@ -168,25 +188,52 @@ impl FieldUsage {
     }
 }
 
-/// Returns the message for fields in doubt, each with the part that it may hold.
-fn refusal(doubts: &[(usize, String, Option<Part>)], given: &Columns) -> String {
-    let list = |each: &dyn Fn(&str, Option<Part>) -> Option<String>, separator: &str| {
-        doubts.iter().filter_map(|(_, name, part)| each(name, *part)).collect::<Vec<_>>().join(separator)
-    };
-    let names = list(&|name, _| Some(quote(name)), ", ");
-    let meant = list(&|name, part| Some(format!("{}={name}", part?.name())), ",");
-    let ignored = given.flag_with(&list(&|name, _| Some(format!("ignore={name}")), ","));
-    let (subject, it) = if doubts.len() == 1 {
-        (format!("field {names} is"), "it")
-    } else {
-        (format!("fields {names} are"), "them")
-    };
-    let cause = format!("the {subject} not known, and may change the verdict");
-    match meant.is_empty() {
-        true => format!("{cause}, because no built-in model has {it}; to judge without {it}, add {ignored}"),
-        false => format!(
-            "{cause}; to use {it}, add {}; to judge without {it}, add {ignored}",
-            given.flag_with(&meant)
-        ),
+/// An unknown field without which the file is not read.
+struct NeededField {
+    offset: usize,
+    name: String,
+    /// The parts that it may hold, the most likely first.
+    parts: Vec<Part>,
+}
+
+/// Returns the parts that a field may hold which looks like this part.
+fn value_parts(part: Part, name: &str, field: Tally) -> Vec<Part> {
+    let is_new =
+        ["new", "next", "set", "put", "swap", "update"].iter().any(|word| normalized(name).contains(word));
+    let is_only_of_swaps = field.facts.has(Fact::LacksSwap) && !field.facts.has(Fact::TakesValue);
+    match part {
+        _ if is_only_of_swaps && field.facts.has(Fact::Collection) => vec![Part::Value],
+        Part::New if is_only_of_swaps => vec![Part::New],
+        _ if is_only_of_swaps && is_new => vec![Part::New, Part::Expected],
+        _ if is_only_of_swaps => vec![Part::Expected, Part::New],
+        _ => vec![part],
     }
+}
+
+/// Returns the refusal of a file with fields that may hold arguments or results.
+fn refusal_of_needed(source: Source<'_>, fields: &[NeededField]) -> Refusal {
+    let names = fields.iter().map(|field| quote(&field.name)).collect::<Vec<_>>().join(", ");
+    let (subject, it, purposes) = match fields.len() {
+        1 => (format!("field {names} is"), "it", ["to use it", "to judge without it"]),
+        _ => (format!("fields {names} are"), "them", ["to use them", "to judge without them"]),
+    };
+    let mut cause = format!("the {subject} not known, and may change the verdict");
+    // Every way to give each field one of its parts. Those that name no part twice come first.
+    let mut uses: Vec<MapPairs> = vec![Vec::new()];
+    for field in fields.iter().filter(|field| !field.parts.is_empty()) {
+        let with =
+            |pairs: &MapPairs, part: &Part| [&pairs[..], &[(part.name(), field.name.clone())]].concat();
+        uses = uses.iter().flat_map(|pairs| field.parts.iter().map(|part| with(pairs, part))).collect();
+    }
+    let repeats =
+        |pairs: &MapPairs| (1..pairs.len()).any(|at| pairs[..at].iter().any(|pair| pair.0 == pairs[at].0));
+    uses.retain(|pairs| !pairs.is_empty());
+    uses.sort_shared_by_key(repeats);
+    if uses.is_empty() {
+        cause += &format!(", because no built-in model has {it}");
+    }
+    let ignored = fields.iter().map(|field| ("ignore", field.name.clone())).collect();
+    Refusal::from(source.error(fields[0].offset, cause))
+        .with_remedies(purposes[0], uses)
+        .with_remedies(purposes[1], [ignored])
 }

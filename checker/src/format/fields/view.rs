@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use super::columns::Columns;
 use super::names::{PARTS, Part, Role};
-use super::outcome::{ErrorKind, Signals, StatusWord};
+use super::outcome::Signals;
 use super::record::{Field, Record, Scope};
+use super::words::{ErrorKind, StatusWord};
 use crate::format::assembly::events::{Process, UNSUPPORTED_KEY};
 use crate::format::error::quote;
 use crate::format::functions::Signature;
@@ -227,20 +228,61 @@ impl<'r, 'a> View<'r, 'a> {
             let is_settled = phase.is_invocation == Some(true) || phase.signals.stated.is_some();
             let Some(datum) = self.peek(part).filter(|_| !is_settled) else { continue };
             self.take(part);
-            let text = datum.scalar().unwrap_or_default();
-            match StatusWord::parse(&text) {
-                Some(word) => {
-                    phase.is_invocation = Some(word == StatusWord::Invoke);
-                    phase.signals.add_status(word);
+            let scalar = || datum.scalar().unwrap_or_default();
+            if let Some(word) = datum.word().map_or_else(|| StatusWord::parse(&scalar()), StatusWord::parse) {
+                phase.is_invocation = Some(word == StatusWord::Invoke);
+                phase.signals.add_status(word);
+                continue;
+            }
+            let text = scalar();
+            match part {
+                Part::Type if !self.has(Part::F) => phase.function = Some(text),
+                Part::Status if datum.word() == Some("") => {}
+                Part::Status if !text.is_empty() && !self.is_type_of_events(&phase) => {
+                    phase.is_invocation = Some(false);
+                    // These are the codes of success in HTTP, and in C and gRPC.
+                    match ["200", "201", "204", "0"].contains(&&*text) {
+                        true => phase.signals.stated = Some(Ending::Ok),
+                        false => {
+                            (phase.signals.error, phase.signals.has_unknown_status) =
+                                (ErrorKind::Unrecognized, true)
+                        }
+                    }
                 }
-                None if part == Part::Type && !self.has(Part::F) => phase.function = Some(text),
-                None if part == Part::Status && datum.word() == Some("") => {}
-                None => {
+                _ => {
                     return Err(format!("unknown type {}; expected invoke, ok, fail or info", quote(&text)));
                 }
             }
         }
         Ok(phase)
+    }
+
+    /// Returns true if the status of a record must also say whether it is an invocation.
+    fn is_type_of_events(&self, phase: &Phase<'_>) -> bool {
+        phase.is_invocation.is_none()
+            && ![Part::Start, Part::End, Part::Duration].iter().any(|part| self.has(*part))
+    }
+
+    /// Returns the status or the flag by which a record says that its operation did not simply complete.
+    pub(crate) fn status_text(&self, signals: Signals) -> String {
+        let is_telling =
+            |part: &Part| match self.peek(*part).and_then(Datum::scalar).map(|it| StatusWord::parse(&it)) {
+                Some(Some(StatusWord::Ended(Ending::Ok) | StatusWord::Return | StatusWord::Flag(_)))
+                | None => false,
+                Some(None) => *part == Part::Status && signals.has_unknown_status,
+                Some(Some(_)) => true,
+            };
+        let text = |part: Part| self.field(part).and_then(Field::text).unwrap_or_default();
+        if let Some(part) = [Part::Type, Part::Status, Part::Output].into_iter().find(is_telling) {
+            return text(part);
+        }
+        let flags = match () {
+            () if signals.is_unknown => &[Part::Unknown][..],
+            () if signals.success == Some(false) => &[Part::Success, Part::Status, Part::Output, Part::Type],
+            () => &[Part::Found],
+        };
+        let flag = flags.iter().find(|part| self.peek(**part).and_then(Datum::flag).is_some());
+        flag.and_then(|part| Some(format!("{}={}", self.field(*part)?.name, text(*part)))).unwrap_or_default()
     }
 
     /// Adds what the error and the flags of a completion say. Returns the text of the error.
@@ -249,9 +291,18 @@ impl<'r, 'a> View<'r, 'a> {
         signals: &mut Signals,
         signature: Signature,
     ) -> Result<Option<Arc<str>>, String> {
-        signals.success = self.take_if(Part::Success, Datum::flag).or(signals.success);
+        // A program may write all fields for every operation.
+        let is_unused = self.field(Part::Success).is_some_and(|field| match signature {
+            Signature::Query => {
+                ["swapped", "applied"].iter().any(|name| field.name.eq_ignore_ascii_case(name))
+            }
+            Signature::Store | Signature::Delete => field.name.eq_ignore_ascii_case("swapped"),
+            _ => false,
+        });
+        signals.success = self.take_if(Part::Success, Datum::flag).filter(|_| !is_unused).or(signals.success);
         if let (None, None, Some(field)) = (signals.stated, signals.success, self.field(Part::Success))
-            && let Some(text) = field.text()
+            && !is_unused
+            && let Some(text) = field.text().filter(|text| !text.is_empty())
         {
             return Err(format!("{} is {}; expected true or false", quote(&field.name), quote(&text)));
         }
@@ -260,10 +311,10 @@ impl<'r, 'a> View<'r, 'a> {
             signals.found = self.take_if(Part::Found, Datum::flag);
         }
         let Some(error) = self.peek(Part::Error) else { return Ok(None) };
-        signals.add_error(error);
-        if signals.stated == Some(Ending::Ok) {
+        let is_error = signals.add_error(error);
+        if signals.stated == Some(Ending::Ok) || !is_error {
             // The status counts, so an error that contradicts it is left over.
-            self.take_if(Part::Error, |_| (signals.error == ErrorKind::None).then_some(()));
+            self.take_if(Part::Error, |_| (!is_error).then_some(()));
             return Ok(None);
         }
         self.take(Part::Error);
@@ -274,8 +325,7 @@ impl<'r, 'a> View<'r, 'a> {
     pub(crate) fn argument(&self, function: &str, signature: Signature) -> Option<Value> {
         let value = |part: Part| self.take(part).map_or(Some(Value::Nil), Datum::to_value);
         if !self.has(Part::Expected) && !self.has(Part::New) {
-            return value(Part::Value)
-                .map(|value| if signature == Signature::Cas { split_swap(value) } else { value });
+            return value(Part::Value);
         }
         let first = |parts: &[Part]| {
             let filled = parts.iter().find(|part| self.peek(**part).is_some_and(|datum| !datum.is_zero()));
@@ -304,12 +354,12 @@ impl<'r, 'a> View<'r, 'a> {
     }
 }
 
-/// Converts the value of a compare-and-set that is written `1:2` or `1->2` to a pair.
-fn split_swap(value: Value) -> Value {
-    let Value::Text(text) = &value else { return value };
-    let parse = |text: &str| cell::parse(text.trim().into()).to_value().unwrap_or_default();
-    match text.split_once("->").or_else(|| text.split_once(':')) {
-        Some((old, new)) => Value::List([parse(old), parse(new)].into()),
-        None => value,
-    }
+/// Converts the value of a compare-and-set that is written `1:2` or `1->2` to a pair. If `keeps_texts` is true, digits stay texts.
+pub(crate) fn split_swap(text: &str, keeps_texts: bool) -> Option<Value> {
+    let parse = |text: &str| match cell::parse(text.trim().into()).to_value().unwrap_or_default() {
+        Value::Int(_) | Value::Literal(_) if keeps_texts => Value::text(text.trim()),
+        value => value,
+    };
+    let (old, new) = text.split_once("->").or_else(|| text.split_once(':'))?;
+    Some(Value::List([parse(old), parse(new)].into()))
 }

@@ -2,10 +2,11 @@
 
 use serde::Deserialize;
 
-use crate::format::assembly::sessions::{self, SessionStep, SessionTransaction};
+use crate::format::assembly::sessions;
 use crate::format::catalog::Format;
 use crate::format::error::FormatError;
 use crate::format::recording::Recording;
+use crate::format::session_table::{SessionSteps, SessionTransaction};
 use crate::format::source::{LineCounter, Source};
 use crate::format::syntax::json;
 use crate::value::Value;
@@ -60,16 +61,16 @@ enum TaggedEvent {
 }
 
 impl StoredEvent {
-    /// Returns the step, or `None` if it failed.
-    fn step(self) -> Option<SessionStep> {
+    /// Adds the step to a list, unless it failed.
+    fn add_to(self, steps: &mut SessionSteps) {
         let (is_write, key, value) = match self {
-            Self::Flat { success: false, .. } => return None,
+            Self::Flat { success: false, .. } => return,
             Self::Flat { write, variable, version, .. } => (write, variable, version),
             Self::Tagged(TaggedEvent::Read { variable, version }) => (false, variable, version),
             Self::Tagged(TaggedEvent::Write { variable, version }) => (true, variable, version),
             Self::Compact(kind, variable, version) => (kind == "w", variable, version),
         };
-        Some(SessionStep { is_write, key, value })
+        steps.push(is_write, &key, value);
     }
 }
 
@@ -87,18 +88,18 @@ pub(crate) fn read(source: Source<'_>) -> Result<Recording<'_>, FormatError> {
     // Each transaction has this field once.
     let (mut offsets, mut lines) =
         (memchr::memmem::find_iter(source.text.as_bytes(), r#""events""#), LineCounter::new(0));
+    let mut steps = SessionSteps::default();
     let mut transaction = |stored: StoredTransaction| {
         let offset = offsets.next().unwrap_or(source.text.len());
+        let first = steps.steps.len();
+        stored.events.into_iter().for_each(|event| event.add_to(&mut steps));
         SessionTransaction {
-            steps: stored.events.into_iter().filter_map(StoredEvent::step).collect(),
+            steps: first..steps.steps.len(),
             is_committed: stored.committed,
             line: lines.line(source.text, offset),
             offset,
         }
     };
-    let sessions = (0..)
-        .zip(sessions)
-        .map(|(client, all)| (client, all.into_iter().map(&mut transaction).collect()))
-        .collect();
-    sessions::recording(source, Format::DBCOP, sessions)
+    let sessions = sessions.into_iter().map(|all| all.into_iter().map(&mut transaction).collect()).collect();
+    sessions::recording(source, Format::DBCOP, sessions, steps)
 }

@@ -131,7 +131,13 @@ impl<'a> EdnRecords<'a> {
             }
         }
         self.parser.enter(1)?;
-        while !self.parser.leaves(b'}')? {
+        loop {
+            while let Some((name, datum, written)) = self.parser.usual_entry() {
+                record.push_plain(name, datum, written);
+            }
+            if self.parser.leaves(b'}')? {
+                return Ok(());
+            }
             let name = match self.parser.datum()? {
                 Datum::Keyword(name) => name[1..].into(),
                 other => other.scalar().unwrap_or_default(),
@@ -142,7 +148,6 @@ impl<'a> EdnRecords<'a> {
             let written = &self.source.text[start..self.parser.offset];
             record.fields.push(Field { scope: Scope::Top, name, datum, written, is_blank: false });
         }
-        Ok(())
     }
 
     fn tuple(&mut self, record: &mut Record<'a>) -> Result<(), EdnError> {

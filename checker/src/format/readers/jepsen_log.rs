@@ -1,18 +1,26 @@
 //! Reads events from Jepsen's text logs and from `history.txt`: process, `:invoke`, `:read`, value, and perhaps an
 //! error, separated by tabs or spaces.
 //!
-//! A line without an operation is left out if it has the header of a log message, continues such a message, or belongs to a
-//! stack trace. Any other line is an error.
+//! A line without an operation is left out if it has the header of a log message, continues such a message or an error, or belongs
+//! to a stack trace. Any other line is an error.
 
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::format::assembly::event_stream::EventStream;
 use crate::format::assembly::events::{self, EventType, Events, Process, RawEvent};
-use crate::format::assembly::{pairing, parts};
+use crate::format::assembly::pairing::{Matching, NO_COMPLETION};
+use crate::format::assembly::parts::{EventSink, Piece};
 use crate::format::catalog::Format;
+use crate::format::doubt::Refusal;
 use crate::format::error::{FormatError, quote};
-use crate::format::fields::outcome::first_word;
-use crate::format::functions::{is_nemesis, known_name};
+use crate::format::fields::columns::Columns;
+use crate::format::fields::completion::Completed;
+use crate::format::fields::outcome::Signals;
+use crate::format::fields::outcome_log::OutcomeLog;
+use crate::format::fields::words::{ErrorKind, first_word};
+use crate::format::functions::{Signature, is_nemesis, known_name};
+use crate::format::outcomes::OutcomeReading;
 use crate::format::recording::Recording;
 use crate::format::source::{Source, SourceLine};
 use crate::format::surroundings::Surroundings;
@@ -71,26 +79,43 @@ fn is_stack_trace(line: &str) -> bool {
         || (text.starts_with("java.") && text.contains("Exception"))
 }
 
-/// Reads a text log.
-pub(crate) fn read(source: Source<'_>) -> Result<Recording<'_>, FormatError> {
-    pairing::recording(
-        source,
-        Format::JEPSEN_LOG,
-        parts::read(source, false, &|part| read_events(source, part))?,
-    )
+impl Piece for OutcomeLog {
+    fn add_lines(&mut self, _: u64) {}
 }
 
-/// Reads the events of a part of a text log.
-fn read_events(source: Source<'_>, part: Range<usize>) -> Result<Events<'_>, FormatError> {
-    let events = Events::for_lines(source, &part);
-    let mut reader = LogReader { source, events, functions: HashMap::default(), may_continue: false };
+/// Reads a text log.
+pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<'a>, Refusal> {
+    let gives_up = given.outcomes(OutcomeReading::Indeterminate).any(|text| text == NO_COMPLETION);
+    let matching = if gives_up { Matching::Latest } else { Matching::Process };
+    let (logs, events) =
+        EventStream::read(source, false, matching, &|part, sink| read_events(source, given, part, sink))?;
+    let (mut recording, mut outcomes) = (events.finish(Format::JEPSEN_LOG)?, OutcomeLog::default());
+    logs.into_iter().for_each(|log| outcomes.merge(log));
+    outcomes.add_uncompleted(NO_COMPLETION, recording.remarks.uncompleted);
+    outcomes.finish(&mut recording.remarks);
+    Ok(recording)
+}
+
+/// Reads the events of a part of a text log, and returns their outcomes.
+fn read_events<'a>(
+    source: Source<'a>,
+    given: &Columns,
+    part: Range<usize>,
+    sink: &mut dyn EventSink<'a>,
+) -> Result<OutcomeLog, FormatError> {
+    let (events, outcomes, functions) = (Events::default(), OutcomeLog::default(), HashMap::default());
+    let mut reader = LogReader { source, given, outcomes, events, functions, may_continue: false };
     let mut lines = source.lines_within(part);
     while let Some(line) = lines.next()? {
         if !line.is_blank() {
             reader.read_line(line)?;
         }
+        if reader.events.is_full() {
+            sink.take(&mut reader.events);
+        }
     }
-    Ok(reader.events)
+    sink.take(&mut reader.events);
+    Ok(reader.outcomes)
 }
 
 /// Reads the faults of a text log. A log names no nodes.
@@ -109,17 +134,18 @@ pub(crate) fn read_surroundings(source: Source<'_>) -> Surroundings {
     found
 }
 
-struct LogReader<'a> {
+struct LogReader<'g, 'a> {
     source: Source<'a>,
+    given: &'g Columns,
+    outcomes: OutcomeLog,
     events: Events<'a>,
     /// For each recorded function, the name by which the models know it.
     functions: HashMap<&'a str, Arc<str>>,
-    /// True if the next line may belong to the message of the last one: that has a header, and is no operation or one with an
-    /// error.
+    /// True if the next line may belong to the last one, which is a log message, a fault, or an operation with an error.
     may_continue: bool,
 }
 
-impl<'a> LogReader<'a> {
+impl<'a> LogReader<'_, 'a> {
     /// Adds the event of a line, or counts the line if it is a fault or a log message.
     fn read_line(&mut self, line: SourceLine<'a>) -> Result<(), FormatError> {
         let mut before = None;
@@ -141,7 +167,7 @@ impl<'a> LogReader<'a> {
         };
         if is_nemesis(process_word) {
             self.events.fault_events += 1;
-            self.may_continue = header_end(line.text).is_some();
+            self.may_continue = true;
             return Ok(());
         }
         let Some(process) = process else {
@@ -156,17 +182,28 @@ impl<'a> LogReader<'a> {
             let message = "the name of the operation is missing; expected for example :read";
             return Err(self.source.error(line.offset_of(type_word), message));
         };
-        let known =
-            self.functions.entry(function_word).or_insert_with(|| known_name(&function_word[1..]).into());
-        let event = event(self.source, line, process, event_type, function_word)?;
-        self.events.add(Some(RawEvent { function: Some(Arc::clone(known)), ..event }));
-        self.may_continue = !event_type.needs_value() && header_end(line.text).is_some();
+        let name = &function_word[1..];
+        let known = || self.given.function(name).map_or_else(|| known_name(name).into(), Arc::from);
+        let function = Arc::clone(self.functions.entry(function_word).or_insert_with(known));
+        let (mut event, mut completed) = event(self.source, line, process, event_type, function_word)?;
+        self.may_continue =
+            completed.error.is_some() || (!event_type.needs_value() && header_end(line.text).is_some());
+        if event_type != EventType::Invoke {
+            completed.status = (!event_type.needs_value()).then(|| type_word[1..].into());
+            let called = (&*function, Signature::from_name(&function));
+            let outcome = completed.decide(called, None, event.offset, self.given, &mut self.outcomes);
+            (event.event_type, event.failure) =
+                (EventType::Complete(outcome.ending), completed.failure(outcome));
+        }
+        self.events.add(Some(RawEvent { function: Some(function), value: completed.output, ..event }));
         Ok(())
     }
 
     /// Returns true if a line belongs to the message that the last one began. Such a line has no header.
     fn continues_message(&self, line: SourceLine<'_>) -> bool {
-        self.may_continue && header_end(line.text).is_none()
+        // In `history.txt`, this is the beginning of an operation, even of a corrupt one.
+        let is_row = line.text.split_once('\t').is_some_and(|(first, _)| first.parse::<u64>().is_ok());
+        self.may_continue && header_end(line.text).is_none() && !is_row
     }
 
     /// Counts a log message, or returns an error if a line is neither that nor an operation.
@@ -190,13 +227,14 @@ impl<'a> LogReader<'a> {
 }
 
 /// Returns the event whose function is this word of a line, without that function. The value and the error message come after it.
+/// Returns also what the line says about the end of the operation.
 fn event<'a>(
     source: Source<'a>,
     line: SourceLine<'a>,
     process: u64,
     event_type: EventType,
     function: &'a str,
-) -> Result<RawEvent<'a>, FormatError> {
+) -> Result<(RawEvent<'a>, Completed), FormatError> {
     let offset = line.offset_of(function) + function.len();
     let rest = &line.text[offset - line.offset..];
     let text = rest.trim_start();
@@ -229,17 +267,25 @@ fn event<'a>(
         (false, Some(_)) => text,
         _ => "",
     };
-    Ok(RawEvent {
+    let stated = if let EventType::Complete(ending) = event_type { Some(ending) } else { None };
+    let kind = if error.is_empty() { ErrorKind::None } else { ErrorKind::from_text(error) };
+    let completed = Completed {
+        signals: Signals { stated, error: kind, names_mismatch: mismatch, ..Signals::default() },
+        output: datum.to_value(),
+        error: (!error.is_empty()).then(|| error.into()),
+        ..Completed::default()
+    };
+    let event = RawEvent {
         line: line.number,
         offset,
         time: None,
         process: Process::Number(process),
+        id: 0,
         event_type,
         function: None,
         key,
-        value: datum.to_value(),
-        mismatch,
-        actual: None,
-        error: (!error.is_empty()).then(|| error.into()),
-    })
+        value: None,
+        failure: None,
+    };
+    Ok((event, completed))
 }

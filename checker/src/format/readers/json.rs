@@ -7,15 +7,18 @@ use super::json_objects::{Arrangement, JsonObjects, wrapper_fields};
 use super::json_records::{Dialect, JsonRecords};
 use super::porcupine_events::{JoinedEvents, is_event};
 use crate::format::catalog::Format;
+use crate::format::doubt::Refusal;
 use crate::format::error::{FormatError, shortened};
 use crate::format::fields::columns::Columns;
 use crate::format::fields::names::{Part, Role, normalized};
 use crate::format::fields::record::{Field, Record, Records, Scope};
-use crate::format::fields::records::{self, Survey};
+use crate::format::fields::records::RecordFile;
+use crate::format::fields::survey::Survey;
 use crate::format::keys::pair;
 use crate::format::recording::Recording;
 use crate::format::source::Source;
 use crate::format::surroundings::Surroundings;
+use crate::format::syntax::cell;
 use crate::format::syntax::datum::Datum;
 use crate::hash::IndexMap;
 use crate::value::Value;
@@ -27,6 +30,8 @@ const NESTED: [(Scope, &[&str]); 2] = [
 ];
 /// The number of objects, and of bytes, in which these are looked for.
 const SEARCHED_MAX: (usize, usize) = (50, 1 << 16);
+/// The number of objects in which results of Rust are looked for.
+const RESULTS_SEARCHED_MAX: usize = 1_000;
 
 /// Returns true if a text begins with an object of JSON, perhaps in an array.
 pub(crate) fn recognizes(text: &str) -> bool {
@@ -124,12 +129,48 @@ fn nested_fields(mut records: JsonRecords<'_>, given: &Columns) -> (Vec<(String,
     (nested.filter(|_| has_input || !has_map_values).collect(), false)
 }
 
+/// Returns true if the first record has only strings, even for its start. Such a file was made from a table, and has no types.
+fn has_only_strings(mut records: JsonRecords<'_>, given: &Columns) -> bool {
+    let mut first = Record::default();
+    let is_start = |field: &Field<'_>| {
+        given.role(Scope::Top, &field.name).part() == Some(Part::Start)
+            && field.datum.word().and_then(cell::number).is_some()
+    };
+    records.next(&mut first) == Ok(true)
+        && first.fields.iter().all(|field| field.datum.word().is_some() || field.datum.is_nil())
+        && first.fields.iter().any(is_start)
+}
+
+/// Returns true if each output is a `Result` of Rust, which serde writes as `{"Ok": value}` or `{"Err": error}`. Go's `{"Ok": true}`
+/// looks the same, so one of them must have something else than a flag.
+fn has_rust_results(mut records: JsonRecords<'_>, nested: &[(String, Scope)]) -> bool {
+    let (mut record, mut has_value) = (Record::default(), false);
+    let is_output = |field: &&Field<'_>| {
+        nested.iter().any(|(name, scope)| *name == field.name && *scope == Scope::Output)
+    };
+    for _ in 0..RESULTS_SEARCHED_MAX {
+        if records.next(&mut record) != Ok(true) {
+            break;
+        }
+        for output in record.fields.iter().filter(is_output) {
+            let Datum::Map(Value::List(entries)) = &output.datum else { continue };
+            match (entries.len(), entries.first().and_then(pair)) {
+                (1, Some((Value::Text(name), content))) if matches!(&**name, "Ok" | "Err") => {
+                    has_value |= &**name == "Ok" && ![true, false].map(Value::boolean).contains(content);
+                }
+                _ => return false,
+            }
+        }
+    }
+    has_value
+}
+
 /// Reads a history in JSON. `format` is the one that the recording reports; without it, the fields decide.
 pub(crate) fn read<'a>(
     source: Source<'a>,
     format: Option<Format>,
     given: &Columns,
-) -> Result<Recording<'a>, FormatError> {
+) -> Result<Recording<'a>, Refusal> {
     let (arrangement, beside) = arrangement(source, given)?;
     let (nested, has_events) = nested_fields(plain_records(source, &arrangement), given);
     let format = format.unwrap_or_else(|| {
@@ -142,16 +183,19 @@ pub(crate) fn read<'a>(
             () => Format::JSON_LINES,
         }
     });
-    let dialect = Dialect {
-        has_cells: format == Format::JSON_TABLE && !nested.iter().any(|(_, scope)| *scope == Scope::Input),
-        nested,
-    };
+    let is_table = format == Format::JSON_TABLE && !nested.iter().any(|(_, scope)| *scope == Scope::Input);
+    let has_cells = given
+        .strings_are_cells()
+        .unwrap_or_else(|| is_table && has_only_strings(plain_records(source, &arrangement), given));
+    let has_rust_results =
+        !nested.is_empty() && has_rust_results(plain_records(source, &arrangement), &nested);
+    let dialect = Dialect { nested, has_cells, has_rust_results };
     let open = |part: Range<usize>| -> Box<dyn Records<'a> + 'a> {
         let records = JsonRecords::new(source, JsonObjects::new(source, &arrangement, part), dialect.clone());
         if has_events { Box::new(JoinedEvents::new(source, records)) } else { Box::new(records) }
     };
-    let mut recording =
-        records::read(source, format, given, has_events || arrangement != Arrangement::Lines, &open)?;
+    let is_whole = has_events || arrangement != Arrangement::Lines;
+    let mut recording = RecordFile { source, format, is_whole, has_cells, open: &open }.read(given)?;
     recording.remarks.unused_fields.extend(beside);
     Ok(recording)
 }

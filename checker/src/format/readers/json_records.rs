@@ -6,11 +6,12 @@ use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 
+use super::json_flat;
 use super::json_objects::JsonObjects;
 use crate::format::catalog::Format;
 use crate::format::error::FormatError;
 use crate::format::fields::record::{Record, Records, Scope};
-use crate::format::source::Source;
+use crate::format::source::{Source, SourceLine};
 use crate::format::syntax::cell;
 use crate::format::syntax::datum::Datum;
 use crate::format::syntax::json::{self, DatumSeed, JsonName};
@@ -23,6 +24,8 @@ pub(crate) struct Dialect {
     pub(crate) nested: Vec<(String, Scope)>,
     /// True if a string is read like the cell of a table, so that `"1"` is 1.
     pub(crate) has_cells: bool,
+    /// True if the field `Ok` of an output holds its value.
+    pub(crate) has_rust_results: bool,
 }
 
 /// The records of a part of a JSON text.
@@ -38,12 +41,10 @@ impl<'a> JsonRecords<'a> {
     pub(crate) fn new(source: Source<'a>, objects: JsonObjects<'a>, dialect: Dialect) -> Self {
         Self { source, objects, dialect, builder: ValueBuilder::default() }
     }
-}
 
-impl<'a> Records<'a> for JsonRecords<'a> {
-    fn next(&mut self, record: &mut Record<'a>) -> Result<bool, FormatError> {
-        let Some(object) = self.objects.next()? else { return Ok(false) };
-        record.begin(object.number, object.offset);
+    /// Replaces the fields of a record by those of any object.
+    fn parse(&mut self, object: SourceLine<'a>, record: &mut Record<'a>) -> Result<(), FormatError> {
+        record.fields.clear();
         let mut parser = serde_json::Deserializer::from_str(object.text);
         let fields = FieldsSeed {
             record,
@@ -51,16 +52,30 @@ impl<'a> Records<'a> for JsonRecords<'a> {
             nested: &self.dialect.nested,
             scope: Scope::Top,
         };
-        if let Err(error) = parser.deserialize_map(fields).and_then(|_| parser.end()) {
+        parser.deserialize_map(fields).and_then(|_| parser.end()).map_err(|error| {
             let ((offset, cause), example) = (json::cause(object.text, &error), Format::JSON_LINES.example());
-            return Err(self
-                .source
-                .error(object.offset + offset, format!("{cause}; expected an event like {example}")));
+            self.source.error(object.offset + offset, format!("{cause}; expected an event like {example}"))
+        })
+    }
+}
+
+impl<'a> Records<'a> for JsonRecords<'a> {
+    fn next(&mut self, record: &mut Record<'a>) -> Result<bool, FormatError> {
+        let Some(object) = self.objects.next()? else { return Ok(false) };
+        record.begin(object.number, object.offset);
+        if !self.dialect.nested.is_empty() || json_flat::read(object.text, record).is_none() {
+            self.parse(object, record)?;
         }
-        for field in record.fields.iter_mut().filter(|_| self.dialect.has_cells) {
-            if let Datum::Text(text) = &mut field.datum {
-                field.datum = cell::parse(std::mem::take(text));
+        if self.dialect.has_cells {
+            for field in &mut record.fields {
+                if let Datum::Text(text) = &mut field.datum {
+                    field.datum = cell::parse(std::mem::take(text));
+                }
             }
+        }
+        if self.dialect.has_rust_results {
+            let results = record.fields.iter_mut().filter(|field| field.scope == Scope::Output);
+            results.filter(|field| field.name == "Ok").for_each(|field| field.name = Cow::Borrowed("Value"));
         }
         Ok(true)
     }

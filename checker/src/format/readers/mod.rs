@@ -8,6 +8,7 @@ mod dbcop;
 mod edn;
 mod jepsen_log;
 mod json;
+mod json_flat;
 mod json_objects;
 mod json_records;
 mod porcupine_events;
@@ -16,9 +17,10 @@ mod spreadsheet;
 mod tsv;
 
 use super::catalog::Format;
+use super::doubt::Refusal;
 use super::error::FormatError;
 use super::fields::columns::Columns;
-use super::fields::records;
+use super::fields::records::{Opener, RecordFile};
 use super::recording::Recording;
 use super::source::{Source, beginning};
 use super::surroundings::Surroundings;
@@ -40,20 +42,22 @@ pub(crate) fn read<'a>(
     source: Source<'a>,
     format: Option<Format>,
     given: &Columns,
-) -> Result<Recording<'a>, FormatError> {
-    match format.map_or_else(|| detect(source, given), Ok)? {
-        it if it == Format::JEPSEN_EDN => {
-            records::read(source, it, given, edn::collection(source).is_some(), &|part| {
-                Box::new(EdnRecords::new(source, part))
-            })
+) -> Result<Recording<'a>, Refusal> {
+    let mut recording = match format.map_or_else(|| detect(source, given), Ok)? {
+        format if format == Format::JEPSEN_EDN => {
+            let is_whole = edn::collection(source).is_some();
+            let open: Opener<'_, 'a> = &|part| Box::new(EdnRecords::new(source, part));
+            RecordFile { source, format, is_whole, has_cells: false, open }.read(given)?
         }
-        it if it == Format::JEPSEN_LOG => jepsen_log::read(source),
-        it if it == Format::COMPACT_TSV => tsv::read(source),
-        it if it == Format::CSV => spreadsheet::read(source, given),
-        it if it == Format::DBCOP => dbcop::read(source),
-        it if it == Format::SESSION_TEXT => session_text::read(source),
-        _ => json::read(source, format, given),
-    }
+        it if it == Format::JEPSEN_LOG => jepsen_log::read(source, given)?,
+        it if it == Format::COMPACT_TSV => tsv::read(source)?,
+        it if it == Format::CSV => spreadsheet::read(source, given)?,
+        it if it == Format::DBCOP => dbcop::read(source)?,
+        it if it == Format::SESSION_TEXT => session_text::read(source)?,
+        _ => json::read(source, format, given)?,
+    };
+    recording.remarks.given = given.pairs();
+    Ok(recording)
 }
 
 /// Detects the format of a text by its content, or else by its name. All kinds of JSON but dbcop's count as JSON Lines.

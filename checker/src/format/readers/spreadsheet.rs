@@ -7,11 +7,12 @@ use std::borrow::Cow;
 use csv::{Reader, ReaderBuilder, StringRecord};
 
 use crate::format::catalog::Format;
+use crate::format::doubt::Refusal;
 use crate::format::error::{FormatError, quote};
 use crate::format::fields::columns::Columns;
 use crate::format::fields::names::Part;
 use crate::format::fields::record::{Field, Record, Records, Scope};
-use crate::format::fields::records;
+use crate::format::fields::records::{Opener, RecordFile};
 use crate::format::recording::Recording;
 use crate::format::source::{LineCounter, Source, beginning};
 use crate::format::syntax::cell;
@@ -73,11 +74,12 @@ pub(crate) fn recognizes(text: &str, given: &Columns) -> bool {
 }
 
 /// Reads a table.
-pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<'a>, FormatError> {
+pub(crate) fn read<'a>(source: Source<'a>, given: &Columns) -> Result<Recording<'a>, Refusal> {
     let header = Header::find(source.text, given);
     let header = header.unwrap_or(Header { offset: source.text.len(), delimiter: b',', parts: 0 });
+    let open: Opener<'_, 'a> = &|_| Box::new(TableRows::new(source, header));
     let mut recording =
-        records::read(source, Format::CSV, given, true, &|_| Box::new(TableRows::new(source, header)))?;
+        RecordFile { source, format: Format::CSV, is_whole: true, has_cells: true, open }.read(given)?;
     let is_title = |line: &&str| {
         line.contains(char::is_alphanumeric) && !line.starts_with('#') && !line.contains("sep=")
     };

@@ -19,7 +19,7 @@ pub(crate) fn parse(text: Cow<'_, str>) -> Datum<'_> {
     if let Some(number) = number(&text) {
         return Datum::Value(number);
     }
-    if ABSENT.into_iter().any(is) || NOT_AVAILABLE.contains(&text.as_ref()) {
+    if is_absent(&text) {
         return Datum::NIL;
     }
     if is("true") || is("false") {
@@ -34,8 +34,13 @@ pub(crate) fn parse(text: Cow<'_, str>) -> Datum<'_> {
     }
 }
 
-/// Parses a number. `007` and `1e5` are names rather than numbers, and a float would not keep a long fraction.
-fn number(text: &str) -> Option<Value> {
+/// Returns true for the texts that stand for an absent value.
+pub(crate) fn is_absent(text: &str) -> bool {
+    ABSENT.into_iter().any(|word| text.eq_ignore_ascii_case(word)) || NOT_AVAILABLE.contains(&text)
+}
+
+/// Parses a number. `007`, `2.10` and `1e5` are names rather than numbers, and a float would not keep a long fraction.
+pub(crate) fn number(text: &str) -> Option<Value> {
     /// The number of digits that a float always keeps.
     const DIGITS_MAX: usize = 15;
     let digits = text.strip_prefix('-').unwrap_or(text);
@@ -45,6 +50,9 @@ fn number(text: &str) -> Option<Value> {
     match text.split_once('.') {
         Some((whole, fraction)) if !fraction.is_empty() && fraction.bytes().all(|byte| byte == b'0') => {
             number(whole)
+        }
+        Some((whole, fraction)) if fraction.ends_with('0') || (whole.len() > 1 && whole.starts_with('0')) => {
+            None
         }
         Some(_) => {
             let number: f64 = text.parse().ok()?;

@@ -85,6 +85,29 @@ impl<'a> Datum<'a> {
     }
 }
 
+/// A datum that owns nothing, so that it is passed in registers.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum PlainDatum<'a> {
+    Nil,
+    Flag(bool),
+    Int(i64),
+    Text(&'a str),
+    Keyword(&'a str),
+}
+
+impl<'a> From<PlainDatum<'a>> for Datum<'a> {
+    #[inline]
+    fn from(plain: PlainDatum<'a>) -> Self {
+        match plain {
+            PlainDatum::Nil => Self::NIL,
+            PlainDatum::Flag(flag) => Self::Value(Value::boolean(flag)),
+            PlainDatum::Int(number) => Self::Value(Value::Int(number)),
+            PlainDatum::Text(text) => Self::Text(Cow::Borrowed(text)),
+            PlainDatum::Keyword(text) => Self::Keyword(text),
+        }
+    }
+}
+
 /// Returns true for nil, 0, false, an empty text and an empty list: Go writes them for the unused fields of a struct.
 pub(crate) fn is_zero(value: &Value) -> bool {
     match value {

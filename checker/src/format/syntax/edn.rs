@@ -10,7 +10,8 @@ use std::sync::Arc;
 use memchr::{memchr, memchr2};
 
 use super::brackets::DEPTH_MAX;
-use super::datum::Datum;
+use super::datum::{Datum, PlainDatum};
+use super::digits::leading_number;
 use super::values::ValueBuilder;
 use crate::value::Value;
 
@@ -40,8 +41,19 @@ pub(crate) struct EdnParser<'a> {
 }
 
 /// Returns true for the bytes that end a symbol, a keyword or a number.
+#[inline]
 fn ends_token(byte: u8) -> bool {
-    matches!(byte, 0..=b' ' | b',' | b';' | b'"' | b'(' | b')' | b'[' | b']' | b'{' | b'}')
+    /// A table needs no branch.
+    const ENDS: [bool; 256] = {
+        let (mut ends, mut byte) = ([false; 256], 0u8);
+        while byte < 128 {
+            ends[byte as usize] =
+                matches!(byte, 0..=b' ' | b',' | b';' | b'"' | b'(' | b')' | b'[' | b']' | b'{' | b'}');
+            byte += 1;
+        }
+        ends
+    };
+    ENDS[usize::from(byte)]
 }
 
 #[cold]
@@ -121,6 +133,35 @@ impl<'a> EdnParser<'a> {
         let length = rest.bytes().position(ends_token).unwrap_or(rest.len());
         self.offset += length;
         &rest[..length]
+    }
+
+    /// Takes the next entry of a map with its comma, if it is written in the usual way: a keyword, a space, and a keyword, a whole
+    /// number, nil or a plain string. Returns the name, the value, and the text of the value. This is faster than two forms.
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the entry stays in registers")]
+    pub(crate) fn usual_entry(&mut self) -> Option<(&'a str, PlainDatum<'a>, &'a str)> {
+        let rest = self.rest().strip_prefix(':')?;
+        let (name, rest) =
+            rest.split_at_checked(rest.bytes().position(ends_token).filter(|end| *end > 0)?)?;
+        let rest = rest.strip_prefix(' ')?;
+        let (length, datum) = match rest.as_bytes() {
+            [b':', word @ ..] => {
+                let length = 1 + word.iter().copied().position(ends_token).filter(|end| *end > 0)?;
+                (length, PlainDatum::Keyword(rest.get(..length)?))
+            }
+            [b'"', content @ ..] => {
+                let end = content.iter().position(|byte| matches!(byte, b'"' | b'\\'));
+                let end = end.filter(|end| content[*end] == b'"')?;
+                (end + 2, PlainDatum::Text(rest.get(1..end + 1)?))
+            }
+            [b'n', b'i', b'l', ..] => (3, PlainDatum::Nil),
+            digits => leading_number(digits).map(|(length, number)| (length, PlainDatum::Int(number)))?,
+        };
+        let (written, after) = rest.split_at_checked(length)?;
+        let after =
+            after.strip_prefix(", ").or(after.bytes().next().is_some_and(ends_token).then_some(after))?;
+        self.offset = self.text.len() - after.len();
+        Some((name, datum, written))
     }
 
     /// Parses the next form.
@@ -315,4 +356,36 @@ fn rare_number(token: &str) -> Option<Datum<'_>> {
         Value::number(number).filter(|_| is_kept)
     };
     Some(value.map_or(Datum::Text(plain.into()), Datum::Value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_usual_entry_is_read_like_two_forms() {
+        let signs = ["", " ", ",", "0", "9", "-", ".5", "N", "\"", "\\", ":", ";", "#_", "}", "[", "é", "x"];
+        let mut usual_count = 0;
+        for entry in [":a :ok, :z}", ":b \"x y\", :z}", ":c nil :z}", ":d 07}", ":e 9223372036854775807}"] {
+            for (at, sign) in (0..entry.len()).flat_map(|at| signs.map(|sign| (at, sign))) {
+                for text in [at, at + 1].map(|rest| format!("{}{sign}{}", &entry[..at], &entry[rest..])) {
+                    let [mut fast, mut full] = [(); 2].map(|()| EdnParser::new(&text, 0..text.len()));
+                    let Some((name, datum, written)) = fast.usual_entry() else {
+                        assert_eq!(fast.offset, 0, "{text}");
+                        continue;
+                    };
+                    let forms = format!("{:?} {:?}", full.datum().unwrap().word(), full.datum().unwrap());
+                    assert_eq!(format!("{:?} {:?}", Some(name), Datum::from(datum)), forms, "{text}");
+                    assert_eq!(written, &text[name.len() + 2..full.offset], "{text}");
+                    assert_eq!(
+                        (fast.skip_blanks(), fast.offset),
+                        (full.skip_blanks(), full.offset),
+                        "{text}"
+                    );
+                    usual_count += 1;
+                }
+            }
+        }
+        assert!(usual_count > 300, "only {usual_count} entries were usual");
+    }
 }

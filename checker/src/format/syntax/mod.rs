@@ -3,6 +3,7 @@
 pub(crate) mod brackets;
 pub(crate) mod cell;
 pub(crate) mod datum;
+pub(crate) mod digits;
 pub(crate) mod edn;
 pub(crate) mod json;
 pub(crate) mod times;

@@ -103,28 +103,46 @@ fn date(text: &str) -> Option<Moment> {
 }
 
 /// The conversion of all times of a file to whole stamps. It keeps their order; times that become equal count as concurrent.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StampScale {
     /// The time of stamp 0, and the time between two stamps, in billionths. `None` if all times are whole numbers.
     origin_and_step: Option<(u128, u128)>,
 }
 
-impl StampScale {
-    /// Returns the scale for some times. Whole numbers are their own stamps.
-    pub(crate) fn new(times: impl Iterator<Item = Moment> + Clone) -> Self {
-        if times.clone().all(|time| time.billionths == 0 && time.notation != Notation::Date) {
-            return Self { origin_and_step: None };
-        }
-        let origin = times.clone().map(|time| time.whole).min().unwrap_or(0);
-        let origin = u128::from(origin) * u128::from(BILLION);
-        let span = times.clone().map(Moment::exact).max().unwrap_or(0) - origin;
-        let mut step = if times.clone().all(|time| time.billionths == 0) { BILLION.into() } else { 1 };
+/// The range of some times, and the way in which they are written.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TimeSpan {
+    /// The whole parts of the earliest time and of the latest one.
+    range: Option<(u64, u64)>,
+    has_fractions: bool,
+    has_dates: bool,
+}
+
+impl TimeSpan {
+    /// Adds a time.
+    #[inline]
+    pub(crate) fn add(&mut self, time: Moment) {
+        let (earliest, latest) = self.range.unwrap_or((time.whole, time.whole));
+        self.range = Some((earliest.min(time.whole), latest.max(time.whole)));
+        self.has_fractions |= time.billionths != 0;
+        self.has_dates |= time.notation == Notation::Date;
+    }
+
+    /// Returns the scale for these times. Whole numbers are their own stamps.
+    pub(crate) fn scale(self) -> StampScale {
+        let Some((earliest, latest)) = self.range.filter(|_| self.has_fractions || self.has_dates) else {
+            return StampScale { origin_and_step: None };
+        };
+        let span = (u128::from(latest - earliest) + 1) * u128::from(BILLION);
+        let mut step = if self.has_fractions { 1 } else { BILLION.into() };
         while span / step >= u128::from(u64::MAX) {
             step *= 10;
         }
-        Self { origin_and_step: Some((origin, step)) }
+        StampScale { origin_and_step: Some((u128::from(earliest) * u128::from(BILLION), step)) }
     }
+}
 
+impl StampScale {
     /// Returns the stamp of one of the times.
     #[inline]
     pub(crate) fn stamp(self, time: Moment) -> u64 {

@@ -11,8 +11,8 @@
 use std::borrow::Cow;
 
 use super::{Counter, CounterAction, CounterOp, CounterRet};
-use crate::format::{FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording};
-use crate::history::{Completion, History};
+use crate::format::{Ending, FormatError, InvalidOperation, RawOperation, RecordedSpec, Recording};
+use crate::history::{Completion, History, OpId};
 use crate::model::{JudgeOptions, ModelDefinition, ModelHistory};
 use crate::models::KeyedAction;
 use crate::models::readings::{acknowledgement, assuming, convert, is_illegal, judged_at};
@@ -38,11 +38,13 @@ pub(crate) const COUNTER: ModelDefinition = ModelDefinition {
 
 type CounterHistory = History<CounterOp, CounterRet>;
 
-/// The specification of a counter whose additions return the sum.
+/// The specification of a counter whose additions return the sum, or that does not start at zero.
 #[derive(Clone, Copy, Debug)]
 struct ReturningCounter {
     /// True if an addition returns the sum before it, false if it returns the sum after it.
     returns_old_sum: bool,
+    /// The sum before the first operation.
+    start: i64,
 }
 
 impl Spec for ReturningCounter {
@@ -51,7 +53,7 @@ impl Spec for ReturningCounter {
     type State = i128;
 
     fn init(&self) -> i128 {
-        0
+        self.start.into()
     }
 
     fn step(&self, sum: &i128, op: &CounterOp, ret: Option<&CounterRet>) -> Option<i128> {
@@ -85,8 +87,13 @@ impl Pruning<Self> for ReturningCounter {
 
 /// Reads a recording as that of a counter whose additions return sums, if one of them does.
 fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHistory<'a>, FormatError> {
+    let start = given_start(recording, options)?;
     if !recording.operations().any(|raw| is_sum(&raw)) {
-        return Ok(judged_at(options.level, Counter, without_sums(recording)?));
+        let history = without_sums(recording)?;
+        return Ok(match start {
+            0 => judged_at(options.level, Counter, history),
+            _ => judged_at(options.level, ReturningCounter { returns_old_sum: false, start }, history),
+        });
     }
     let history = with_sums(recording)?;
     let sums = || {
@@ -95,9 +102,11 @@ fn read<'a>(recording: &Recording<'a>, options: &JudgeOptions) -> Result<ModelHi
             |(id, it)| if let Some(CounterRet::Sum(sum)) = it.ret() { Some((id, *sum)) } else { None },
         )
     };
-    let returns_old_sum = sums().any(|(_, sum)| sum == 0);
-    let (likely, other) =
-        (ReturningCounter { returns_old_sum }, ReturningCounter { returns_old_sum: !returns_old_sum });
+    let returns_old_sum = sums().any(|(_, sum)| sum == start);
+    let (likely, other) = (
+        ReturningCounter { returns_old_sum, start },
+        ReturningCounter { returns_old_sum: !returns_old_sum, start },
+    );
     let is_unlikely = is_illegal(&likely, &history);
     let spec = if is_unlikely && !is_illegal(&other, &history) { other } else { likely };
     // A statement of SQL returns the number of rows that it changed.
@@ -124,7 +133,8 @@ pub(crate) fn read_with_new_sums<'a>(
     if recording.operations().all(|raw| returned_number(&raw).is_none()) {
         return read(recording, options);
     }
-    Ok(judged_at(options.level, ReturningCounter { returns_old_sum: false }, with_sums(recording)?))
+    let start = given_start(recording, options)?;
+    Ok(judged_at(options.level, ReturningCounter { returns_old_sum: false, start }, with_sums(recording)?))
 }
 
 fn with_sums(recording: &Recording<'_>) -> Result<CounterHistory, FormatError> {
@@ -132,6 +142,42 @@ fn with_sums(recording: &Recording<'_>) -> Result<CounterHistory, FormatError> {
         Some(sum) => Ok((Counter::read(raw)?.0, Completion::Ok(CounterRet::Sum(sum)))),
         None => without_sum(raw),
     })
+}
+
+/// Returns the sum before the first operation: the given one, or zero.
+fn given_start(recording: &Recording<'_>, options: &JudgeOptions) -> Result<i64, FormatError> {
+    let Some(initial) = &options.initial else { return Ok(0) };
+    match initial.common {
+        Value::Int(start) if initial.keys.is_empty() => Ok(start),
+        _ if initial.is_absent() || recording.is_empty() => Ok(0),
+        _ => {
+            let message = "all counters start at the same whole number; give it as in --initial 100";
+            Err(recording.invalid(OpId(0), &InvalidOperation::invocation(message)))
+        }
+    }
+}
+
+/// Returns the other starts than zero that the first operation shows, if it returns a sum and a later one can confirm it.
+///
+/// An addition that was applied twice, or not at all, shows no other start. Nor does a read that overlaps another operation.
+pub(crate) fn shown_starts(recording: &Recording<'_>) -> Vec<i64> {
+    let shown = || {
+        let mut operations = recording.operations();
+        let (first, second) = (operations.next()?, operations.next()?);
+        let (op, completion) = Counter::read(&first).ok()?;
+        let (amount, sum) = match (op.action, completion) {
+            (CounterAction::Read, Completion::Ok(CounterRet::Sum(sum))) => {
+                (first.completed? < second.invoked).then_some((0, sum))?
+            }
+            (CounterAction::Add { amount }, _) if is_sum(&first) => (amount, returned_number(&first)?),
+            _ => return None,
+        };
+        let start = sum.checked_sub(amount).filter(|start| start.unsigned_abs() > amount.unsigned_abs())?;
+        let has_sum =
+            |raw: &RawOperation| raw.ending == Ending::Ok && (is_sum(raw) || &*raw.function == "read");
+        recording.operations().skip(1).any(|raw| has_sum(&raw)).then(|| vec![start, sum])
+    };
+    shown().unwrap_or_default()
 }
 
 /// Reads a recording whose additions return no sums.
@@ -182,6 +228,8 @@ impl RecordedSpec for Counter {
         let completion = raw.completed(|| match (&action, raw.output()?) {
             (CounterAction::Add { .. }, _) => Ok(CounterRet::Done),
             (CounterAction::Read, Value::Int(sum)) => Ok(CounterRet::Sum(*sum)),
+            // A store has no key for a counter until something is added.
+            (CounterAction::Read, Value::Nil) => Ok(CounterRet::Sum(0)),
             (CounterAction::Read, output) => Err(InvalidOperation::completion(format!(
                 "a read of a counter returns a whole number, not {output}"
             ))),

@@ -65,9 +65,11 @@ fn step_name(step: &Value) -> Option<&str> {
 
 fn read<'a>(recorded: &Recording<'a>, is_exactly_once: bool) -> Result<ModelHistory<'a>, FormatError> {
     let mut operations = Vec::with_capacity(recorded.len());
+    let returns_offsets = returns_offsets(recorded);
     for (index, raw) in recorded.operations().enumerate() {
         let rewinds = || recorded.has_flag(op_id(index), "seek-to-beginning?");
-        let steps = steps(&raw, rewinds).map_err(|invalid| recorded.invalid(op_id(index), &invalid))?;
+        let steps = steps(&raw, returns_offsets, rewinds)
+            .map_err(|invalid| recorded.invalid(op_id(index), &invalid))?;
         let returned = raw.completed.filter(|_| raw.ending != Ending::Info).unwrap_or(u64::MAX);
         let RawOperation { process, invoked, ending, .. } = *raw;
         let is_transaction = raw.function.as_ref() == TRANSACTION;
@@ -75,6 +77,21 @@ fn read<'a>(recorded: &Recording<'a>, is_exactly_once: bool) -> Result<ModelHist
     }
     forget_uncommitted_offsets(&mut operations);
     Ok(Arc::new(LogHistory { operations, is_exactly_once }))
+}
+
+/// Returns true if a send has completed with a number that is not its value. Then no send repeats its value.
+fn returns_offsets(recorded: &Recording<'_>) -> bool {
+    let plain = |value: &Value| pair(value).map_or(value, |(_, value)| value).clone();
+    let mut sends = recorded.operations().filter(|raw| &*raw.function == "send" && raw.ending == Ending::Ok);
+    sends.any(|raw| match (&raw.input, &raw.output) {
+        (Some(input), Some(output)) if raw.key.is_some() => {
+            matches!(output, Value::Int(_)) && output != input
+        }
+        (Some(input), Some(output)) => {
+            matches!(plain(output), Value::Int(_)) && plain(output) != plain(input)
+        }
+        _ => false,
+    })
 }
 
 /// Removes the offsets of sends that failed or are indeterminate. A transaction keeps them if a poll shows a record that only it can
@@ -113,7 +130,11 @@ fn forget_uncommitted_offsets(operations: &mut [LogOperation]) {
     }
 }
 
-fn steps(raw: &RawOperation, rewinds: impl FnOnce() -> bool) -> Result<Vec<LogStep>, InvalidOperation> {
+fn steps(
+    raw: &RawOperation,
+    returns_offsets: bool,
+    rewinds: impl FnOnce() -> bool,
+) -> Result<Vec<LogStep>, InvalidOperation> {
     let input = raw.input()?;
     let output = if raw.ending == Ending::Ok { Some(raw.output()?) } else { None };
     match raw.function.as_ref() {
@@ -143,13 +164,13 @@ fn steps(raw: &RawOperation, rewinds: impl FnOnce() -> bool) -> Result<Vec<LogSt
         };
     }
     match (raw.function.as_ref(), &raw.key) {
-        ("send", Some(key)) => Ok(vec![send(key, input, output)?]),
+        ("send", Some(key)) => Ok(vec![send(key, input, output, returns_offsets)?]),
         // The key and the value may be a pair.
         ("send", None) => {
             let (key, value) = pair(input).ok_or_else(|| expected_send(input))?;
             let key = key_of(key).ok_or_else(|| expected_send(input))?;
             let output = output.map(|output| pair(output).map_or(output, |(_, returned)| returned));
-            Ok(vec![send(&key, value, output)?])
+            Ok(vec![send(&key, value, output, returns_offsets)?])
         }
         ("poll", key) => Ok(vec![poll(key.as_ref(), output)?]),
         _ => Err(InvalidOperation::invocation(format!(
@@ -170,14 +191,20 @@ fn transaction_step(step: &Value, returned: Option<&Value>) -> Result<LogStep, I
     match items(step).as_slice() {
         [_, key, value] => {
             let key = key_of(key).ok_or_else(|| expected_send(step))?;
-            send(&key, value, returned.as_ref().and_then(|returned| returned.get(2)))
+            send(&key, value, returned.as_ref().and_then(|returned| returned.get(2)), false)
         }
         _ => poll(None, returned.as_ref().map(|returned| returned.get(1).unwrap_or(&Value::Nil))),
     }
 }
 
-/// Returns a send. Its output is the offset, the pair of offset and value, or the value alone.
-fn send(key: &Arc<str>, value: &Value, output: Option<&Value>) -> Result<LogStep, InvalidOperation> {
+/// Returns a send. Its output is the offset, the pair of offset and value, or the value alone. If `returns_offsets` is true, a number
+/// is the offset even if it equals the value.
+fn send(
+    key: &Arc<str>,
+    value: &Value,
+    output: Option<&Value>,
+    returns_offsets: bool,
+) -> Result<LogStep, InvalidOperation> {
     let offset = match output {
         Some(Value::List(items)) if items.len() == 2 && items[1] == *value => offset(&items[0]),
         Some(output @ Value::List(_)) if output != value => {
@@ -186,7 +213,7 @@ fn send(key: &Arc<str>, value: &Value, output: Option<&Value>) -> Result<LogStep
                 format!("the send of {value} returns {output}; expected its offset, or [offset {value}]");
             return Err(InvalidOperation::completion(message));
         }
-        Some(output) if output != value => offset(output),
+        Some(output) if returns_offsets || output != value => offset(output),
         _ => None,
     };
     Ok(LogStep::Send { key: Arc::clone(key), value: value.clone(), offset })

@@ -74,6 +74,8 @@ pub type MultiRegisterOp = Arc<[RegisterStep]>;
 pub struct MultiRegister {
     /// The name of each register's group. If this is empty, there is only one group.
     groups: HashMap<Arc<str>, Arc<str>>,
+    /// For each group, the values of its registers before the first operation, as far as they are not nil.
+    initial: HashMap<Arc<str>, BTreeMap<Arc<str>, Value>>,
 }
 
 impl MultiRegister {
@@ -97,7 +99,7 @@ impl MultiRegister {
         let roots: Vec<usize> = (0..parents.len()).map(|number| root(&mut parents, number)).collect();
         let keys: Vec<&Arc<str>> = parents.into_keys().collect();
         let group = |(key, root): (&&Arc<str>, usize)| (Arc::clone(key), Arc::clone(keys[root]));
-        Self { groups: keys.iter().zip(roots).map(group).collect() }
+        Self { groups: keys.iter().zip(roots).map(group).collect(), initial: HashMap::default() }
     }
 }
 
@@ -119,6 +121,11 @@ impl Spec for MultiRegister {
 
     fn init(&self) -> Self::State {
         BTreeMap::new()
+    }
+
+    fn init_for(&self, op: &MultiRegisterOp) -> Self::State {
+        let group = op.first().and_then(|step| self.groups.get(step.key()));
+        group.and_then(|group| self.initial.get(group)).cloned().unwrap_or_default()
     }
 
     fn step(

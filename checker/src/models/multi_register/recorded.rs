@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::{MultiRegister, MultiRegisterOp, RegisterStep};
 use crate::format::{InvalidOperation, RawOperation, RecordedSpec, key_of, pair};
-use crate::history::Completion;
-use crate::model::{ModelDefinition, read_linearizable};
+use crate::history::{Completion, History};
+use crate::model::{JudgeOptions, ModelDefinition, read_linearizable};
 use crate::transactions::recorded::has_step;
 use crate::value::Value;
 
@@ -15,11 +15,25 @@ pub(crate) const MULTI_REGISTER: ModelDefinition = ModelDefinition {
     description: "reads, writes and swaps of several registers at once, linearizable as one",
     functions: FUNCTIONS,
     recognizes: |usage| has_step(usage, "swap"),
-    read: |recorded, _| read_linearizable(recorded, MultiRegister::from_history),
+    read: |recorded, options| read_linearizable(recorded, |it| MultiRegister::recorded(it, options)),
 };
 
 /// The names that recorded operations on several registers have.
 pub(in crate::models) const FUNCTIONS: &[&str] = &["txn", "read", "write", "r", "w"];
+
+impl MultiRegister {
+    /// Returns the specification for a recorded history, with the initial values of the options.
+    pub(crate) fn recorded(history: &History<MultiRegisterOp, Arc<[Value]>>, options: &JudgeOptions) -> Self {
+        let (mut spec, given) = (Self::from_history(history), options.initial.clone().unwrap_or_default());
+        for (key, group) in spec.groups.iter().filter(|(key, _)| *given.get(key) != Value::Nil) {
+            spec.initial
+                .entry(Arc::clone(group))
+                .or_default()
+                .insert(Arc::clone(key), given.get(key).clone());
+        }
+        spec
+    }
+}
 
 impl RecordedSpec for MultiRegister {
     fn read(raw: &RawOperation) -> Result<(MultiRegisterOp, Completion<Arc<[Value]>>), InvalidOperation> {

@@ -18,13 +18,21 @@ const WIDTH: usize = 16;
 /// For each session of a group, the number of its transactions from which a path leads to a transaction.
 type Clock = [u32; WIDTH];
 
-/// A write of a key, by the place of its transaction in a session.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+/// A write of a key, by the place of its transaction in a chain.
+#[derive(Clone, Copy, Debug, Default)]
 struct KeyWrite {
-    chain: u32,
     /// The number of the transaction in its chain, from 1.
     number: u32,
     id: u32,
+}
+
+/// The writes of one key in one chain.
+#[derive(Clone, Copy, Debug)]
+struct ChainWrites {
+    chain: u32,
+    /// Their range among all writes.
+    start: u32,
+    end: u32,
 }
 
 /// The writes of all keys, and the places of all transactions.
@@ -39,8 +47,10 @@ struct Causality<'a, 'h> {
     chains: Vec<(u32, u32)>,
     /// The writes of each key, by chain and number.
     writes: Vec<KeyWrite>,
-    /// For each key and one more, the index of its first write in `writes`.
-    first_writes: Vec<u32>,
+    /// The chains that write each key, by key and chain.
+    writing_chains: Vec<ChainWrites>,
+    /// For each key and one more, the index of its first chain in `writing_chains`.
+    first_chains: Vec<usize>,
     /// For each chain, the places between which it matters.
     spans: Vec<(u32, u32)>,
 }
@@ -133,7 +143,7 @@ impl<'a, 'h> Causality<'a, 'h> {
                     if matches!(history.effect(*step), StepEffect::Write(_)) {
                         span.1 = span.1.max(last_reads[step.key as usize]);
                         first_writes[step.key as usize + 1] += 1;
-                        all.push((step.key, KeyWrite { chain, number, id }));
+                        all.push((step.key, KeyWrite { number, id }));
                     }
                 }
             }
@@ -147,7 +157,18 @@ impl<'a, 'h> Causality<'a, 'h> {
             writes[next[key as usize] as usize] = write;
             next[key as usize] += 1;
         }
-        Self { observations, sessions, order, places, chains, writes, first_writes, spans }
+        let (mut writing_chains, mut first_chains) = (Vec::<ChainWrites>::new(), vec![0]);
+        for (key, range) in first_writes.windows(2).enumerate() {
+            for at in range[0]..range[1] {
+                let chain = chains[writes[at as usize].id as usize].0;
+                match writing_chains[first_chains[key]..].last_mut() {
+                    Some(last) if last.chain == chain => last.end += 1,
+                    _ => writing_chains.push(ChainWrites { chain, start: at, end: at + 1 }),
+                }
+            }
+            first_chains.push(writing_chains.len());
+        }
+        Self { observations, sessions, order, places, chains, writes, writing_chains, first_chains, spans }
     }
 
     /// Adds the demands that come from a group of sessions, for the transactions at these places.
@@ -176,21 +197,15 @@ impl<'a, 'h> Causality<'a, 'h> {
                 }
             }
             for read in reads.iter().filter(|read| read.writer != id) {
-                let [first, end] =
-                    [read.key, read.key + 1].map(|key| self.first_writes[key as usize] as usize);
-                let mut writes = &self.writes[first..end];
-                writes = &writes[writes.partition_point(|write| write.chain < first_chain)..];
-                while let Some(write) = writes.first().filter(|write| write.chain < first_chain + width) {
-                    let (chain, number) = (write.chain, clock[(write.chain - first_chain) as usize]);
-                    let known =
-                        writes.partition_point(|write| (write.chain, write.number) <= (chain, number));
-                    if known > 0 {
-                        let latest = writes[known - 1];
-                        if !self.is_cause(latest, read.writer, &span, clocks, first_chain) {
-                            demands.add(id, *read, latest.id);
-                        }
+                // A write from which a path leads to the observed one is known to stand before it.
+                let place = (read.writer != NONE).then(|| self.places[read.writer as usize]);
+                let of_writer =
+                    place.filter(|place| *place >= span.start).map_or(&[0; WIDTH], |it| &clocks[it as usize]);
+                for writes in self.writing_chains(read.key, first_chain..first_chain + width) {
+                    let at = (writes.chain - first_chain) as usize;
+                    if let Some(latest) = self.last_write_between(*writes, of_writer[at], clock[at]) {
+                        demands.add(id, *read, latest);
                     }
-                    writes = &writes[writes.partition_point(|write| write.chain <= chain)..];
                 }
             }
             let (chain, number) = self.chains[id as usize];
@@ -201,20 +216,27 @@ impl<'a, 'h> Causality<'a, 'h> {
         }
     }
 
-    /// Returns true if a path leads from a write to a transaction, so that the order of the two is known.
-    fn is_cause(
+    /// Returns those of some chains that write a key.
+    fn writing_chains(&self, key: u32, chains: std::ops::Range<u32>) -> impl Iterator<Item = &ChainWrites> {
+        let all = &self.writing_chains[self.first_chains[key as usize]..self.first_chains[key as usize + 1]];
+        let before = all.partition_point(|writes| writes.chain < chains.start);
+        all[before..].iter().take_while(move |writes| writes.chain < chains.end)
+    }
+
+    /// Returns the transaction of the last of some writes whose number is above `after` and at most `until`.
+    #[inline]
+    fn last_write_between(
         &self,
-        write: KeyWrite,
-        of: u32,
-        span: &std::ops::Range<u32>,
-        clocks: &[Clock],
-        first_chain: u32,
-    ) -> bool {
-        of != NONE && {
-            let place = self.places[of as usize];
-            place >= span.start
-                && clocks[place as usize][(write.chain - first_chain) as usize] >= write.number
+        ChainWrites { start, end, .. }: ChainWrites,
+        after: u32,
+        until: u32,
+    ) -> Option<u32> {
+        if after >= until {
+            return None;
         }
+        let writes = &self.writes[start as usize..end as usize];
+        let known = &writes[..writes.partition_point(|write| write.number <= until)];
+        known.last().filter(|write| write.number > after).map(|write| write.id)
     }
 }
 

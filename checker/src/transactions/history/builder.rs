@@ -11,6 +11,7 @@ use crate::history::{Completion, Malformed, ProcessId};
 use crate::kv::InitialValues;
 use crate::sort::SharedSort;
 use crate::value::Value;
+use crate::value_numbers::ValueNumbers;
 
 /// The effect of a step that is being added to a history.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +28,8 @@ pub struct TransactionHistoryBuilder {
     history: TransactionHistory,
     /// The start and length of the longest observed list of each key, in the arena.
     longest: Vec<(u32, u32)>,
+    /// The values so far. The history gets them when it is built.
+    values: ValueNumbers,
     /// True if a step has written its initial value to a register.
     writes_initial_value: bool,
 }
@@ -43,9 +46,9 @@ impl TransactionHistoryBuilder {
             by_key: Vec::new(),
             arena: Vec::new(),
             keys: IndexSet::default(),
-            values: IndexSet::default(),
+            values: Vec::new(),
         };
-        Self { history, longest: Vec::new(), writes_initial_value: false }
+        Self { history, longest: Vec::new(), values: ValueNumbers::default(), writes_initial_value: false }
     }
 
     /// Sets the values of registers before the first transaction. Call it before any transaction is added.
@@ -89,6 +92,13 @@ impl TransactionHistoryBuilder {
     /// Returns the type of the objects that the transactions read and write.
     pub(in super::super) fn datatype(&self) -> Datatype {
         self.history.datatype
+    }
+
+    /// Makes room for this many further transactions and steps.
+    #[cfg(feature = "formats")]
+    pub(in super::super) fn reserve(&mut self, transactions: usize, steps: usize) {
+        self.history.transactions.reserve(transactions);
+        self.history.steps.reserve(steps);
     }
 
     /// Makes a transaction of the steps that were added since the last call.
@@ -149,6 +159,7 @@ impl TransactionHistoryBuilder {
             }
             *busy = if stored.returned == NEVER { stored.invoked } else { stored.returned };
         }
+        self.history.values = std::mem::take(&mut self.values).into_values();
         self.sort_long_transactions();
         self.number_written_initial_values()?;
         Ok(self.history)
@@ -196,30 +207,42 @@ impl TransactionHistoryBuilder {
         key: &str,
         input: StepInput<'_>,
     ) -> Result<(), TransactionHistoryError> {
+        let is_wrong = match input {
+            StepInput::Write(value) => *value == Value::Nil,
+            StepInput::Read(value) => value.is_some_and(|value| value.as_list().is_none()),
+        };
+        match (input, self.history.datatype) {
+            (StepInput::Write(value), Datatype::ListAppend) if is_wrong => {
+                Err(self.wrong_step(format!("write {key} {value}")))
+            }
+            (StepInput::Read(Some(value)), Datatype::ListAppend) if is_wrong => {
+                Err(self.wrong_step(format!("read {key} -> {value}")))
+            }
+            _ => self.intern_key(key).and_then(|key| self.push_step_on(key, input)),
+        }
+    }
+
+    /// Adds a step that fits the datatype, on the key with this number.
+    pub(in super::super) fn push_step_on(
+        &mut self,
+        key: u32,
+        input: StepInput<'_>,
+    ) -> Result<(), TransactionHistoryError> {
+        let is_initial = |value: &Value| value == self.history.initial.get(&self.history.keys[key as usize]);
         let step = match (input, self.history.datatype) {
-            (StepInput::Read(None), _) => StoredStep { key: self.intern_key(key)?, start: 0, len: UNKNOWN },
-            (StepInput::Write(value @ Value::Nil), Datatype::ListAppend) => {
-                return Err(self.wrong_step(format!("write {key} {value}")));
-            }
+            (StepInput::Read(None), _) => StoredStep { key, start: 0, len: UNKNOWN },
             (StepInput::Write(value), datatype) => {
-                self.writes_initial_value |=
-                    datatype == Datatype::Register && value == self.history.initial.get(key);
-                let (key, start) = (self.intern_key(key)?, self.intern_value(value)?);
-                StoredStep { key, start, len: WRITE }
+                self.writes_initial_value |= datatype == Datatype::Register && is_initial(value);
+                StoredStep { key, start: self.intern_value(value)?, len: WRITE }
             }
-            (StepInput::Read(Some(value)), Datatype::ListAppend) => match value.as_list() {
-                Some(elements) => {
-                    let key = self.intern_key(key)?;
-                    self.list_read(key, elements)?
-                }
-                None => return Err(self.wrong_step(format!("read {key} -> {value}"))),
-            },
-            (StepInput::Read(Some(value)), Datatype::Register) if value == self.history.initial.get(key) => {
-                StoredStep { key: self.intern_key(key)?, start: 0, len: 0 }
+            (StepInput::Read(Some(value)), Datatype::ListAppend) => {
+                self.list_read(key, value.as_list().expect("the step fits the datatype"))?
+            }
+            (StepInput::Read(Some(value)), Datatype::Register) if is_initial(value) => {
+                StoredStep { key, start: 0, len: 0 }
             }
             (StepInput::Read(Some(value)), Datatype::Register) => {
-                let (key, start) = (self.intern_key(key)?, number(self.history.arena.len())?);
-                let value = self.intern_value(value)?;
+                let (start, value) = (number(self.history.arena.len())?, self.intern_value(value)?);
                 self.history.arena.push(value);
                 StoredStep { key, start, len: 1 }
             }
@@ -259,7 +282,8 @@ impl TransactionHistoryBuilder {
         Ok(StoredStep { key, start, len })
     }
 
-    fn intern_key(&mut self, key: &str) -> Result<u32, TransactionHistoryError> {
+    /// Returns the number of a key.
+    pub(in super::super) fn intern_key(&mut self, key: &str) -> Result<u32, TransactionHistoryError> {
         if let Some(index) = self.history.keys.get_index_of(key) {
             return number(index);
         }
@@ -267,11 +291,10 @@ impl TransactionHistoryBuilder {
         number(self.history.keys.insert_full(Arc::from(key)).0)
     }
 
+    #[inline]
     fn intern_value(&mut self, value: &Value) -> Result<u32, TransactionHistoryError> {
-        if let Some(index) = self.history.values.get_index_of(value) {
-            return number(index);
-        }
-        number(self.history.values.insert_full(value.clone()).0)
+        number(self.values.values().len())?;
+        Ok(self.values.number(value))
     }
 }
 

@@ -3,6 +3,7 @@
 //! The order gives each key its versions. A read of a register names its version by the value, a read of a list by its last
 //! element. What is left is to compare places in the order: a read must not stand before a write that it must not miss.
 
+mod causes;
 mod demands;
 mod versions;
 
@@ -23,6 +24,20 @@ struct PlacedRead {
     last_place: u32,
 }
 
+/// The reads of all transactions.
+struct PlacedReads {
+    /// The reads of one transaction after those of the other.
+    all: Vec<PlacedRead>,
+    /// For each transaction and one more, the index of its first read.
+    firsts: Vec<usize>,
+}
+
+impl PlacedReads {
+    fn of(&self, id: u32) -> &[PlacedRead] {
+        &self.all[self.firsts[id as usize]..self.firsts[id as usize + 1]]
+    }
+}
+
 /// Verifies that an order of transactions is a commit order of a level. It must contain every committed transaction once, no
 /// aborted one, and each indeterminate one at most once. Of the bounds, only [`Bounds::should_stop`] counts.
 ///
@@ -37,29 +52,28 @@ pub fn commit_order(
     let stop = StopSignal::new(bounds);
     placed(history, order)?;
     let versions = Versions::new(history, level, order);
-    let mut reads: Vec<Vec<PlacedRead>> = Vec::with_capacity(history.len());
+    let mut reads = PlacedReads { all: Vec::with_capacity(history.steps.len() / 2), firsts: vec![0] };
     for id in 0..history.count() {
         if stop.is_set_after(1 + history.steps(id).len()) {
             return invalid(STOPPED.to_owned());
         }
-        let mut of_transaction = Vec::new();
         for at in history.step_range(id).filter(|_| history.is_committed(id)) {
             let step = history.steps[at];
             let StepEffect::Read(observed) = history.effect(step) else { continue };
             match versions.observed(id, at) {
-                Some(read) => of_transaction.push(read),
+                Some(read) => reads.all.push(read),
                 None => {
                     let (key, observed) = (history.key(step.key), history.observed_value(step.key, observed));
                     return invalid(format!("T{id} could not read {key} as {observed} there"));
                 }
             }
         }
-        reads.push(of_transaction);
+        reads.firsts.push(reads.all.len());
     }
     if level == IsolationLevel::ReadUncommitted {
         return Ok(());
     }
-    match demands::first_missed(history, level, &versions.places, &reads, &stop) {
+    match demands::first_missed(history, level, (order, &versions.into_places()), &reads, &stop) {
         _ if stop.is_set() => invalid(STOPPED.to_owned()),
         Some(id) => invalid(format!("T{id} misses a write there that {level} lets it not miss")),
         None => Ok(()),

@@ -228,10 +228,14 @@ impl<'a> DemandClaim<'a> {
         })
     }
 
-    /// Returns true if a read observed the version that `writer` left: the last value that is not the reader's own.
+    /// Returns true if a read observed the version that `writer` left. Of a list, that is the last element that is not the reader's
+    /// own. A register with the value that the reader wrote last has the reader's version, even if others write that value too.
     fn observes_version(&self, reader: u32, (key, at, observed): (u32, usize, &[u32]), writer: u32) -> bool {
         let own = self.written_before(reader, key, at);
         let is_list = self.history.datatype() == Datatype::ListAppend;
+        if !is_list && own.last().is_some_and(|own| observed == [*own]) {
+            return writer == reader;
+        }
         let last = observed.iter().rev().find(|value| !is_list || !own.contains(value));
         last.is_some_and(|last| self.only_writer(key, *last) == Some(writer))
     }

@@ -52,8 +52,8 @@ pub(crate) struct CheckCommand {
     #[arg(long, value_name = "NAME", default_value = "auto", value_parser = format)]
     format: OrAuto<Format>,
     /// Say which field of a CSV, JSON or EDN file holds which part of an operation, such as process=client,f=op,start=t0; parts: process, type, status, f, key, value,
-    /// expected, new, output, actual, error, success, found, unknown, time, start, end, duration. Also write=1 for an operation
-    /// with another name, and ignore=FIELD
+    /// expected, new, output, actual, error, success, found, unknown, version, id, time, start, end, duration. Also write=1 for an
+    /// operation with another name, absent=TEXT, failed=TEXT or indeterminate=TEXT for the meaning of an error, and ignore=FIELD
     #[arg(long, value_name = "PART=COLUMN,…", value_parser = columns)]
     map: Option<Columns>,
     /// The data type to check against, such as register or queue, or auto; `squall list models` shows all models

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use squall_checker::format::Recording;
+use squall_checker::format::{OutcomeCount, Recording};
 use squall_checker::judge::{LikelyInitial, RecordingVerdict};
 use squall_checker::verdict::PartitionOutcome;
 use squall_checker::{OpId, Value, Verdict};
@@ -23,6 +23,8 @@ const KEYS_MAX: usize = 10;
 const KEYS_VERBOSE_MAX: usize = 100;
 /// The largest number of unused fields that are printed.
 const FIELDS_MAX: usize = 20;
+/// The largest number of errors, statuses and flags that are printed.
+const OUTCOMES_MAX: usize = 20;
 /// The largest number of characters of a key that are printed.
 const KEY_CHARS_MAX: usize = 40;
 
@@ -41,11 +43,9 @@ impl CheckedHistory<'_> {
     pub(super) fn text(&self, explain: bool, verbose: bool) -> String {
         let (recorded, judged) = (self.recorded, self.judged);
         let outcome = &judged.outcome;
-        let mut sizes = vec![
-            pluralize(judged.operations.total() as u64, "operation"),
-            pluralize(outcome.partitions.len() as u64, "key"),
-            format!("format {}", recorded.format()),
-        ];
+        let mut sizes = vec![pluralize(judged.operations.total() as u64, "operation")];
+        sizes.push(pluralize(judged.history.key_count().unwrap_or(outcome.partitions.len()) as u64, "key"));
+        sizes.push(format!("format {}", recorded.format()));
         sizes.extend(self.compression.map(|compression| compression.name().to_owned()));
         sizes.push(format!("model {}{}", judged.model, if judged.model_guessed { ", guessed" } else { "" }));
         if recorded.fault_events() > 0 {
@@ -65,6 +65,9 @@ impl CheckedHistory<'_> {
             text += "\n  assumed: only the order of each session counts, because no times are recorded";
         }
         text += &remarks(recorded);
+        for question in recorded.open_questions().filter(|_| outcome.verdict != Verdict::Unknown) {
+            text += &format!("\n  open: {question}; the verdict does not depend on it");
+        }
         if let Some(initial) = &judged.initial {
             text += &initial_value(initial);
         }
@@ -124,6 +127,8 @@ impl CheckedHistory<'_> {
             assumed_initial: self.judged.initial.as_ref().filter(|it| it.is_assumed).map(|it| &it.value),
             assumptions: self.recorded.assumptions(),
             unused_fields: self.recorded.unused_fields(),
+            outcome_texts: self.recorded.outcomes(),
+            open_questions: self.recorded.open_questions().collect(),
         }
     }
 }
@@ -138,6 +143,13 @@ pub(super) fn remarks(recorded: &Recording<'_>) -> String {
     }
     if unused.len() > FIELDS_MAX {
         text += &format!(" and {} more", unused.len() - FIELDS_MAX);
+    }
+    let outcomes = recorded.outcomes();
+    for OutcomeCount { text: words, count, reading, .. } in outcomes.iter().take(OUTCOMES_MAX) {
+        text += &format!("\n  read as {reading}: `{words}` ({})", pluralize(*count as u64, "operation"));
+    }
+    if outcomes.len() > OUTCOMES_MAX {
+        text += &format!("\n  and {} more outcomes, which --json lists", outcomes.len() - OUTCOMES_MAX);
     }
     text
 }
@@ -216,6 +228,12 @@ pub(super) struct CheckJson<'a> {
     /// The fields of the file that the verdict does not cover.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     unused_fields: &'a [String],
+    /// The errors, statuses and flags of the file, and how each was read.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    outcome_texts: &'a [OutcomeCount],
+    /// What the file leaves open.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    open_questions: Vec<&'a str>,
 }
 
 #[derive(Serialize)]

@@ -2,24 +2,24 @@
 //! must not miss.
 //!
 //! For most levels, a *floor* per key says which place a version must at least have. It rises as a process, or a transaction,
-//! observes and writes. For causality, one session after the other is followed through the order.
+//! observes and writes. Causality is in `causes`.
 
 use super::super::super::history::{StepEffect, TransactionHistory};
-use super::PlacedRead;
-use crate::hash::HashMap;
+use super::{PlacedRead, PlacedReads, causes};
+use crate::hash::IndexMap;
+use crate::history::OpId;
 use crate::isolation::IsolationLevel;
-use crate::sort::SharedSort;
 use crate::verdict::StopSignal;
 
 /// The history, its order, and what was read.
-struct PlacedHistory<'a> {
-    history: &'a TransactionHistory,
+pub(super) struct PlacedHistory<'a> {
+    pub(super) history: &'a TransactionHistory,
     level: IsolationLevel,
     /// For each transaction, its place in the order, from 1; 0 if it is not there.
-    places: &'a [u32],
-    reads: &'a [Vec<PlacedRead>],
+    pub(super) places: &'a [u32],
+    pub(super) reads: &'a PlacedReads,
     /// The transactions in the order.
-    order: Vec<u32>,
+    pub(super) order: Vec<u32>,
 }
 
 /// For each key, the place that a version must at least have for the transaction that is being checked.
@@ -50,94 +50,113 @@ impl Floors {
     }
 }
 
+/// The highest places of the versions of one key that a process has read and has written.
+#[derive(Clone, Copy, Default)]
+struct ProcessFloors {
+    /// The number of that process, from 1.
+    process: u32,
+    read: u32,
+    written: u32,
+}
+
+impl ProcessFloors {
+    /// Forgets the floors of any other process, and returns those of this one.
+    fn of_process(&mut self, process: u32) -> &mut Self {
+        if self.process != process {
+            *self = Self { process, read: 0, written: 0 };
+        }
+        self
+    }
+}
+
 /// Returns a transaction that missed a write which it must not miss, or that stands at a wrong place.
 pub(super) fn first_missed(
     history: &TransactionHistory,
     level: IsolationLevel,
-    places: &[u32],
-    reads: &[Vec<PlacedRead>],
+    (order, places): (&[OpId], &[u32]),
+    reads: &PlacedReads,
     stop: &StopSignal<'_>,
 ) -> Option<u32> {
-    let mut order: Vec<u32> = (0..history.count()).filter(|id| places[*id as usize] != 0).collect();
-    order.sort_shared_by_key(|id| places[*id as usize]);
+    let order = order.iter().map(|id| id.0).collect();
     let placed = PlacedHistory { history, level, places, reads, order };
     let by_process = placed.first_missed_of_process();
     let by_transaction = || {
         let mut floors =
             Floors { by_key: vec![(0, 0); history.keys.len()], versions: vec![(0, 0); history.keys.len()] };
-        let several = placed.order.iter().copied().filter(|id| placed.reads[*id as usize].len() > 1);
+        let several = placed.order.iter().copied().filter(|id| placed.reads.of(*id).len() > 1);
         several
             .filter(|_| {
                 level.implies(IsolationLevel::BiswasEneaReadCommitted) || level == IsolationLevel::ReadAtomic
             })
             .find(|id| {
-                !stop.is_set_after(placed.reads[*id as usize].len())
-                    && placed.misses_observed(*id, &mut floors)
+                !stop.is_set_after(placed.reads.of(*id).len()) && placed.misses_observed(*id, &mut floors)
             })
     };
     by_process.or_else(by_transaction).or_else(|| {
         let is_causal = level == IsolationLevel::Causal;
-        is_causal.then(|| placed.first_missed_cause(stop)).flatten()
+        is_causal.then(|| causes::first_missed(&placed, stop)).flatten()
     })
 }
 
 impl PlacedHistory<'_> {
-    fn written_keys(&self, id: u32) -> impl Iterator<Item = u32> {
+    pub(super) fn written_keys(&self, id: u32) -> impl Iterator<Item = u32> {
         let writes = self.history.steps(id).iter();
         writes.filter(|step| matches!(self.history.effect(**step), StepEffect::Write(_))).map(|step| step.key)
     }
 
     /// Follows each process through its transactions, and returns the first one that breaks a rule about processes.
     fn first_missed_of_process(&self) -> Option<u32> {
+        let mut processes: IndexMap<u64, Vec<u32>> = IndexMap::default();
+        for id in (0..self.history.count()).filter(|id| self.places[*id as usize] != 0) {
+            processes.entry(self.history.stored(id).process).or_default().push(id);
+        }
+        let mut floors = vec![ProcessFloors::default(); self.history.keys.len()];
+        let sessions = (1..).zip(processes.values());
+        sessions.filter_map(|(number, session)| self.first_missed_in(session, number, &mut floors)).min()
+    }
+
+    /// Returns the first transaction of the process with this number that breaks a rule about processes.
+    fn first_missed_in(&self, session: &[u32], number: u32, floors: &mut [ProcessFloors]) -> Option<u32> {
         use IsolationLevel as Level;
         let keeps_all = self.level.implies(Level::BiswasEneaReadCommitted);
-        let (mut latest, mut observed) = (HashMap::<u64, u32>::default(), HashMap::<u64, u32>::default());
-        let (mut read_floors, mut write_floors) =
-            (HashMap::<(u64, u32), u32>::default(), HashMap::<(u64, u32), u32>::default());
-        for id in (0..self.history.count()).filter(|id| self.places[*id as usize] != 0) {
-            let (process, place) = (self.history.stored(id).process, self.places[id as usize]);
-            let writes = self.written_keys(id).next().is_some();
-            let keeps_order = keeps_all || (self.level == Level::MonotonicWrites && writes);
-            let is_committed = self.history.is_committed(id);
-            if keeps_order && place < latest.get(&process).copied().unwrap_or(0) {
-                return Some(id);
+        let (keeps_reads, keeps_writes) =
+            (self.level.implies(Level::MonotonicReads), self.level.implies(Level::ReadYourWrites));
+        // The places of the last transaction that keeps its order, and of the highest version that was observed.
+        let (mut latest, mut observed) = (0, 0);
+        session.iter().copied().find(|id| {
+            let (place, is_committed) = (self.places[*id as usize], self.history.is_committed(*id));
+            let writes = || self.written_keys(*id).next().is_some();
+            let keeps_order = keeps_all || (self.level == Level::MonotonicWrites && writes());
+            let follows_reads = self.level == Level::WritesFollowReads && writes();
+            if (keeps_order && place < latest) || (follows_reads && place <= observed) {
+                return true;
             }
             if keeps_order && is_committed {
-                latest.insert(process, place);
+                latest = place;
             }
-            let follows_reads = self.level == Level::WritesFollowReads && writes;
-            if follows_reads && place <= observed.get(&process).copied().unwrap_or(0) {
-                return Some(id);
-            }
-            for read in &self.reads[id as usize] {
-                let highest = observed.entry(process).or_default();
-                *highest = if read.place == place { *highest } else { (*highest).max(read.place) };
-                let (of_reads, of_writes) = (
-                    read_floors.entry((process, read.key)).or_default(),
-                    write_floors.get(&(process, read.key)),
-                );
-                let misses_read = self.level.implies(Level::MonotonicReads) && read.last_place < *of_reads;
-                let misses_write = self.level.implies(Level::ReadYourWrites)
-                    && of_writes.is_some_and(|floor| read.last_place < *floor);
-                if misses_read || misses_write {
-                    return Some(id);
+            for read in self.reads.of(*id) {
+                observed = if read.place == place { observed } else { observed.max(read.place) };
+                if keeps_reads || keeps_writes {
+                    let floors = floors[read.key as usize].of_process(number);
+                    if (keeps_reads && read.last_place < floors.read) || read.last_place < floors.written {
+                        return true;
+                    }
+                    floors.read = floors.read.max(read.last_place);
                 }
-                *of_reads = (*of_reads).max(read.last_place);
             }
-            for key in self.written_keys(id).filter(|_| self.level.implies(Level::ReadYourWrites)) {
-                let floor = write_floors.entry((process, key)).or_default();
-                if place < *floor {
-                    return Some(id);
-                }
-                *floor = if is_committed { place } else { *floor };
-            }
-        }
-        None
+            keeps_writes
+                && self.written_keys(*id).any(|key| {
+                    let floors = floors[key as usize].of_process(number);
+                    let is_too_early = place < floors.written;
+                    floors.written = if is_committed { place } else { floors.written };
+                    is_too_early
+                })
+        })
     }
 
     /// Returns true if a transaction misses a write of another one that it observed, in an earlier step or in any.
     fn misses_observed(&self, id: u32, floors: &mut Floors) -> bool {
-        let reads = &self.reads[id as usize];
+        let reads = self.reads.of(id);
         let is_atomic = self.level.implies(IsolationLevel::ReadAtomic);
         let own = self.places[id as usize];
         // Transactions with more steps than this one has reads. They are looked up, not visited.
@@ -172,80 +191,4 @@ impl PlacedHistory<'_> {
         let mut steps = self.history.steps_on(id, key, 0..usize::MAX);
         steps.any(|at| matches!(self.history.effect(self.history.steps[at]), StepEffect::Write(_)))
     }
-
-    /// Follows one session after the other through the order: which of its transactions led to each transaction, and whether a
-    /// read missed their writes. An indeterminate transaction is a session of its own, because nothing has to follow it.
-    fn first_missed_cause(&self, stop: &StopSignal<'_>) -> Option<u32> {
-        let mut sessions: HashMap<(u64, u32), Vec<u32>> = HashMap::default();
-        // For each place, that of the last committed transaction that the same process had issued before.
-        let mut previous = vec![0usize; self.order.len() + 1];
-        let mut latest: HashMap<u64, usize> = HashMap::default();
-        let mut last_reads = vec![0usize; self.history.keys.len()];
-        for id in (0..self.history.count()).filter(|id| self.places[*id as usize] != 0) {
-            let (process, place) = (self.history.stored(id).process, self.places[id as usize]);
-            previous[place as usize] = latest.get(&process).copied().unwrap_or(0);
-            let is_committed = self.history.is_committed(id);
-            if is_committed {
-                latest.insert(process, place as usize);
-            }
-            sessions.entry((process, if is_committed { u32::MAX } else { id })).or_default().push(place);
-            for read in &self.reads[id as usize] {
-                let last = &mut last_reads[read.key as usize];
-                *last = (*last).max(place as usize);
-            }
-        }
-        let mut known = vec![0u32; self.order.len() + 1];
-        sessions
-            .into_values()
-            .filter_map(|session| {
-                let mut writes: HashMap<u32, Vec<u32>> = HashMap::default();
-                let mut end = 0;
-                for place in &session {
-                    for key in self.written_keys(self.order[*place as usize - 1]) {
-                        writes.entry(key).or_default().push(*place);
-                        end = end.max(last_reads[key as usize]);
-                    }
-                }
-                self.follow_session(&session, &writes, &previous, (end, &mut known), stop)
-            })
-            .min()
-    }
-
-    /// Returns the first transaction that misses a write of a session. `known` has one number per place: the place of the
-    /// last transaction of the session that led there.
-    fn follow_session(
-        &self,
-        session: &[u32],
-        writes: &HashMap<u32, Vec<u32>>,
-        previous: &[usize],
-        (end, known): (usize, &mut [u32]),
-        stop: &StopSignal<'_>,
-    ) -> Option<u32> {
-        let start = session[0] as usize;
-        let mut members = session.iter().peekable();
-        for place in start..=end {
-            let id = self.order[place - 1];
-            let reads = &self.reads[id as usize];
-            if stop.is_set_after(1 + reads.len()) {
-                return None;
-            }
-            let causes = reads.iter().map(|read| read.place as usize).chain([previous[place]]);
-            let led = causes.filter(|cause| *cause >= start && *cause < place).map(|cause| known[cause]);
-            let led = led.max().unwrap_or(0);
-            for read in reads.iter().filter(|_| led > 0) {
-                let written = writes.get(&read.key).map_or(&[][..], Vec::as_slice);
-                let latest = written[..written.partition_point(|write| *write <= led)].last();
-                if latest.is_some_and(|latest| read.place < *latest) {
-                    return Some(id);
-                }
-            }
-            let is_member = members.next_if(|member| **member as usize == place).is_some();
-            known[place] = if is_member { session_place(place) } else { led };
-        }
-        None
-    }
-}
-
-fn session_place(place: usize) -> u32 {
-    u32::try_from(place).expect("places fit into 32 bits")
 }

@@ -1,6 +1,7 @@
 //! The versions that a commit order gives to each key, and the version that a read observed.
 
 use super::super::super::history::{Datatype, StepEffect, TransactionHistory};
+use super::super::super::write_map::WriteMap;
 use super::PlacedRead;
 use crate::hash::HashMap;
 use crate::history::OpId;
@@ -22,9 +23,9 @@ pub(super) struct Versions<'h> {
     history: &'h TransactionHistory,
     level: IsolationLevel,
     /// For each transaction, its place in the order, from 1; 0 if it is not there.
-    pub(super) places: Vec<u32>,
+    places: Vec<u32>,
     /// For each key and value, the write of it.
-    written: HashMap<(u32, u32), WrittenValue>,
+    written: WriteMap<WrittenValue>,
     /// For each key, the elements of its list in the order, each with the place of its transaction.
     lists: Vec<Vec<(u32, u32)>>,
 }
@@ -35,7 +36,7 @@ impl<'h> Versions<'h> {
         for (place, OpId(id)) in (1..).zip(order) {
             places[*id as usize] = place;
         }
-        let mut written: HashMap<(u32, u32), WrittenValue> = HashMap::default();
+        let mut written = WriteMap::new(history);
         for id in 0..history.count() {
             for at in history.step_range(id) {
                 let StepEffect::Write(value) = history.effect(history.steps[at]) else { continue };
@@ -43,12 +44,15 @@ impl<'h> Versions<'h> {
                 let later = history.steps_on(id, key, at + 1..usize::MAX);
                 let is_write = |at: usize| matches!(history.effect(history.steps[at]), StepEffect::Write(_));
                 let is_last = !later.into_iter().any(is_write);
-                let write = written.entry((key, value));
-                let write = write.or_insert(WrittenValue {
-                    place: 0,
-                    is_last,
-                    writes: u32::from(history.initial_state(key) == [value]),
-                });
+                let write = written.get_or_insert(
+                    key,
+                    value,
+                    WrittenValue {
+                        place: 0,
+                        is_last,
+                        writes: u32::from(history.initial_state(key) == [value]),
+                    },
+                );
                 write.writes += u32::from(!history.is_aborted(id));
                 if places[id as usize] != 0 {
                     (write.place, write.is_last) = (places[id as usize], is_last);
@@ -64,6 +68,11 @@ impl<'h> Versions<'h> {
             }
         }
         Self { history, level, places, written, lists }
+    }
+
+    /// Returns for each transaction its place in the order, from 1; 0 if it is not there.
+    pub(super) fn into_places(self) -> Vec<u32> {
+        self.places
     }
 
     /// Returns the version that a read observed. `None` if the reader could not observe it at its place in the order.
@@ -106,7 +115,7 @@ impl<'h> Versions<'h> {
         if self.level == IsolationLevel::ReadUncommitted && self.history.initial_state(key) == observed {
             return Some((0, 0));
         }
-        let write = self.written.get(&(key, *value))?;
+        let write = self.written.get(key, *value)?;
         let is_allowed = match () {
             () if write.place == place => own.contains(value),
             () if self.level == IsolationLevel::ReadUncommitted => true,
@@ -139,7 +148,7 @@ impl<'h> Versions<'h> {
         let is_possible = |element: &u32| {
             let count = counts.entry(*element).or_default();
             *count += 1;
-            let write = self.written.get(&(key, *element));
+            let write = self.written.get(key, *element);
             write.is_some_and(|write| {
                 *count <= write.writes.max(1) && (write.place != place || own.contains(element))
             })
@@ -148,7 +157,9 @@ impl<'h> Versions<'h> {
             return false;
         }
         let mut list = self.lists[key as usize].iter().map(|(element, _)| element);
-        let mut committed = observed.iter().filter(|element| self.written[&(key, **element)].place != 0);
+        let mut committed = observed
+            .iter()
+            .filter(|element| self.written.get(key, **element).is_some_and(|write| write.place != 0));
         committed.all(|element| list.next() == Some(element))
     }
 }

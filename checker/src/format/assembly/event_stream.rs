@@ -1,0 +1,89 @@
+//! Turns the events of a file into a recording while they are read, so that they are never all in memory.
+
+use super::event_survey::{EventForm, EventSurvey};
+use super::events::Events;
+use super::pairing::{Matching, Pairing};
+use super::parts::{self, EventSink, PartReader, Piece};
+use crate::format::catalog::Format;
+use crate::format::doubt::Refusal;
+use crate::format::error::FormatError;
+use crate::format::recording::Recording;
+use crate::format::source::Source;
+
+/// The events of a file so far.
+pub(crate) struct EventStream<'a> {
+    source: Source<'a>,
+    matching: Matching,
+    survey: EventSurvey,
+    /// True if an earlier pass over all events has found their form.
+    knows_form: bool,
+    state: StreamState<'a>,
+}
+
+enum StreamState<'a> {
+    /// There has been no event yet.
+    Empty,
+    Pairing(Box<Pairing<'a>>),
+    /// Events of this form cannot be paired.
+    Refused(EventForm, Refusal),
+    /// Later events have another form than the first ones.
+    Contradicted,
+}
+
+impl<'a> EventSink<'a> for EventStream<'a> {
+    fn take(&mut self, events: &mut Events<'a>) {
+        if !self.knows_form {
+            events.events.iter().for_each(|event| self.survey.add(event));
+        }
+        if matches!(self.state, StreamState::Empty) {
+            self.state = self.begin(self.survey.form());
+        }
+        if let StreamState::Pairing(pairing) = &mut self.state {
+            if !self.knows_form && pairing.form != self.survey.form() {
+                self.state = StreamState::Contradicted;
+            } else if let Err(refusal) = pairing.add(events) {
+                self.state = StreamState::Refused(pairing.form.clone(), refusal);
+            }
+        }
+        events.clear();
+    }
+}
+
+impl<'a> EventStream<'a> {
+    /// Reads the events of a source. Returns also what else the reader has found in each part.
+    pub(crate) fn read<P: Piece>(
+        source: Source<'a>,
+        is_whole: bool,
+        matching: Matching,
+        read: PartReader<'_, 'a, P>,
+    ) -> Result<(Vec<P>, Self), FormatError> {
+        let empty = || {
+            let survey = EventSurvey::default();
+            Self { source, matching, survey, knows_form: false, state: StreamState::Empty }
+        };
+        let (pieces, first) = parts::read(source, is_whole, read, &empty)?;
+        let form = first.survey.form();
+        match &first.state {
+            StreamState::Pairing(_) => return Ok((pieces, first)),
+            StreamState::Refused(assumed, _) if *assumed == form => return Ok((pieces, first)),
+            StreamState::Empty | StreamState::Refused(..) | StreamState::Contradicted => drop(pieces),
+        }
+        let informed = || Self { knows_form: true, state: empty().begin(form.clone()), ..empty() };
+        let (pieces, second) = parts::read(source, is_whole, read, &informed)?;
+        Ok((pieces, Self { survey: first.survey, ..second }))
+    }
+
+    fn begin(&self, form: EventForm) -> StreamState<'a> {
+        StreamState::Pairing(Box::new(Pairing::new(self.source, self.matching, form)))
+    }
+
+    /// Returns the recording of all events.
+    pub(crate) fn finish(self, format: Format) -> Result<Recording<'a>, Refusal> {
+        self.survey.check(self.source)?;
+        match self.state {
+            StreamState::Pairing(pairing) => pairing.finish(format),
+            StreamState::Refused(_, refusal) => Err(refusal),
+            StreamState::Empty | StreamState::Contradicted => unreachable!("the second pass knows the form"),
+        }
+    }
+}

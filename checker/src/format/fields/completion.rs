@@ -1,0 +1,291 @@
+//! Reads what a record says about the end of its operation: the result, the error and the flags.
+
+use std::sync::Arc;
+
+use super::columns::Columns;
+use super::conventions::{Conventions, Evidence};
+use super::names::Part;
+use super::outcome::{Outcome, Signals};
+use super::outcome_log::{Ended, OutcomeLog};
+use super::record::Scope;
+use super::results::{is_unanswered, take_acknowledgement};
+use super::view::View;
+use super::words::{ErrorKind, StatusWord};
+use super::write_results::RecordedResult;
+use crate::format::functions::Signature;
+use crate::format::outcomes::{OutcomeReading, WriteResult};
+use crate::format::raw::{Ending, FailureDetails};
+use crate::format::syntax::cell;
+use crate::format::syntax::datum::{Datum, is_zero};
+use crate::value::Value;
+
+/// The end of an operation as its record has it.
+#[derive(Debug, Default)]
+pub(crate) struct Completed {
+    pub(crate) signals: Signals,
+    pub(crate) output: Option<Value>,
+    /// What a write or a delete returned.
+    pub(crate) result: Option<RecordedResult>,
+    /// The value that a failed compare-and-set saw.
+    pub(crate) actual: Option<Value>,
+    pub(crate) error: Option<Arc<str>>,
+    /// The status or the flag as it is written, unless the operation simply completed.
+    pub(crate) status: Option<Box<str>>,
+}
+
+impl Completed {
+    /// Decides how the operation ended, and counts that in a log.
+    #[inline]
+    pub(crate) fn decide(
+        &mut self,
+        (function, signature): (&str, Signature),
+        key: Option<&str>,
+        offset: usize,
+        given: &Columns,
+        log: &mut OutcomeLog,
+    ) -> Outcome {
+        let (signals, is_query) = (self.signals, signature == Signature::Query);
+        if signals.is_plain() {
+            log.has_completed = true;
+            log.has_nil_reads |= is_query && self.output == Some(Value::Nil);
+            return Outcome::new(OutcomeReading::Completed, signature);
+        }
+        let (error, status) = (self.error.as_deref(), self.status.as_deref().unwrap_or_default());
+        let outcome = log.read(&Ended { signals, signature, function, key, error, status, offset }, given);
+        if outcome.is_absent {
+            self.output = Some(Value::Nil);
+        }
+        outcome
+    }
+
+    /// Takes the details of a failed or indeterminate end.
+    #[inline]
+    pub(crate) fn failure(&mut self, outcome: Outcome) -> Option<Box<FailureDetails>> {
+        let Outcome { ending, mismatch, .. } = outcome;
+        (ending != Ending::Ok && (mismatch || self.error.is_some())).then(|| {
+            Box::new(FailureDetails {
+                mismatch,
+                actual: self.actual.take().filter(|_| mismatch),
+                error: self.error.take(),
+            })
+        })
+    }
+}
+
+/// Reads the end of the operation of one record.
+pub(crate) struct CompletionReader<'c, 'a> {
+    pub(crate) view: &'c View<'c, 'a>,
+    /// The name of the operation. A completion may lack it.
+    pub(crate) function: Option<&'c Arc<str>>,
+    pub(crate) signature: Signature,
+    pub(crate) given: &'c Columns,
+    pub(crate) conventions: &'c Conventions,
+    pub(crate) evidence: &'c mut Evidence,
+    pub(crate) is_nested: bool,
+    pub(crate) is_json: bool,
+}
+
+impl CompletionReader<'_, '_> {
+    /// Reads an event that completes an operation. The result may be in a field of its own, while `value` repeats the invocation.
+    #[inline]
+    pub(crate) fn event(mut self, mut signals: Signals, value: Option<Value>) -> Result<Completed, String> {
+        let (view, is_query) = (self.view, self.signature == Signature::Query);
+        let error = view.add_signals(&mut signals, self.signature)?;
+        let actual =
+            view.field(Part::Actual).and_then(|_| view.take(Part::Actual).unwrap_or(&Datum::NIL).to_value());
+        let mut completed = Completed { signals, output: value, error, actual, ..Completed::default() };
+        if view.has(Part::Output) && self.is_send() && !matches!(completed.output, Some(Value::List(_))) {
+            completed.output = Some(Value::Nil);
+        }
+        if let Some(result) = view.peek(Part::Output) {
+            let is_status = result.word().and_then(StatusWord::parse).is_some();
+            let is_answered =
+                is_query && completed.output.as_ref().is_some_and(|it| !is_zero(it) && !is_unanswered(it));
+            let is_object = matches!(result, Datum::Map(_) | Datum::Unsupported);
+            match self.signature {
+                Signature::Store | Signature::Cas | Signature::Delete if !is_object => {
+                    let argument = completed.output.clone();
+                    self.result_of_write(argument.as_ref(), &mut completed);
+                }
+                Signature::Store | Signature::Cas | Signature::Delete => {}
+                _ if is_status && (is_answered || !is_query) => {
+                    take_acknowledgement(view, None, &mut completed.signals);
+                }
+                _ if is_answered || (view.has(Part::Value) && is_object && !is_query) => {
+                    view.take_if(Part::Output, |result| {
+                        (result.to_value() == completed.output).then_some(())
+                    });
+                }
+                _ => completed.output = view.take(Part::Output).and(result.to_value()),
+            }
+        }
+        Ok(self.finish(completed))
+    }
+
+    /// Reads a whole operation with this argument.
+    pub(crate) fn operation(
+        mut self,
+        mut signals: Signals,
+        input: Option<&Value>,
+    ) -> Result<Completed, String> {
+        let view = self.view;
+        let error = view.add_signals(&mut signals, self.signature)?;
+        // Unlike Jepsen, many programs that write rows say `fail` after a timeout too.
+        signals.is_vague |= signals.stated == Some(Ending::Fail) && signals.error == ErrorKind::Transient;
+        let mut completed = Completed { signals, output: Some(Value::Nil), error, ..Completed::default() };
+        // A table may have one column for the argument and the result.
+        let read_value = input.filter(|_| self.signature == Signature::Query && !self.is_nested);
+        match (self.signature, view.peek(Part::Output)) {
+            (_, Some(_)) if self.result_means("ignore") => drop(view.take(Part::Output)),
+            (Signature::Store | Signature::Cas | Signature::Delete, Some(_)) => {
+                self.result_of_write(input, &mut completed)
+            }
+            (Signature::Update | Signature::Lock, Some(result))
+                if result.word().and_then(StatusWord::parse).is_some() =>
+            {
+                take_acknowledgement(view, None, &mut completed.signals);
+            }
+            (_, Some(result)) => {
+                completed.output = view.take(Part::Output).and(result.to_value());
+                let field = view.field(Part::Output).filter(|field| field.scope == Scope::Top);
+                let beside =
+                    read_value.filter(|value| !is_zero(value) && completed.output.as_ref() != Some(value));
+                match field.zip(beside) {
+                    Some((_, value)) if result.word() == Some("") => completed.output = Some(value.clone()),
+                    Some((field, _)) => self.evidence.add_result_beside_value(field, view.record.offset),
+                    None => {}
+                }
+            }
+            (Signature::Query, None) if !self.is_nested => completed.output = input.cloned(),
+            // The number that a send returns is its offset.
+            (Signature::Other, None) if self.is_send() && !matches!(input, Some(Value::List(_))) => {}
+            (Signature::Other, None) => completed.output = input.cloned(),
+            (_, None) => {}
+        }
+        completed.actual = completed.actual.take().or(view.actual());
+        Ok(self.finish(completed))
+    }
+
+    fn is_send(&self) -> bool {
+        self.function.is_some_and(|function| &**function == "send")
+    }
+
+    fn result_means(&self, meaning: &str) -> bool {
+        self.function.is_some_and(|function| self.given.result_means(meaning, function))
+    }
+
+    /// Reads the field for results of an operation that changes a key.
+    fn result_of_write(&mut self, argument: Option<&Value>, completed: &mut Completed) {
+        let view = self.view;
+        let value = view.peek(Part::Output).and_then(Datum::to_value);
+        let is_flag = matches!(value, Some(Value::Int(0 | 1) | Value::Literal(_)))
+            && self.signature == Signature::Delete;
+        if is_flag && self.result_means("success") {
+            completed.signals.success = view.take_if(Part::Output, Datum::flag).or(completed.signals.success);
+            return;
+        }
+        let is_echo = value.as_ref() == argument;
+        if let Some(value) = value.clone().filter(|_| !is_echo) {
+            self.evidence.add_result_of_write(value);
+        }
+        let has_meaning = is_flag || ["version", "previous"].iter().any(|meaning| self.result_means(meaning));
+        let is_understood = !has_meaning && take_acknowledgement(view, argument, &mut completed.signals);
+        if is_understood && !is_echo {
+            return;
+        }
+        view.take(Part::Output);
+        if !is_understood && completed.signals.outcome(self.signature).mismatch {
+            completed.actual = value;
+        } else if !self.result_means("ignore") {
+            completed.result = value.map(RecordedResult::Unnamed);
+        }
+    }
+
+    /// Adds what the habits of the recorder mean for the record, and the results in fields of their own.
+    #[inline]
+    fn finish(&mut self, mut completed: Completed) -> Completed {
+        if let (Signature::Query, Some(Value::Text(text)), true) =
+            (self.signature, &completed.output, self.is_json || self.view.has(Part::Output))
+        {
+            let text = Arc::clone(text);
+            self.read_text(&text, &mut completed);
+        }
+        if completed.signals.is_plain() {
+            self.read_flag(&mut completed);
+        }
+        if self.view.has(Part::Version) || self.view.has(Part::Found) {
+            completed.result = self.named_result().or(completed.result);
+        }
+        if !completed.signals.is_plain() && completed.status.is_none() {
+            completed.status = Some(self.view.status_text(completed.signals).into());
+        }
+        completed
+    }
+
+    /// Reads the text that a read returned, which may be a word for its outcome.
+    fn read_text(&mut self, text: &Arc<str>, completed: &mut Completed) {
+        let is_removal = self.function.is_some_and(|function| matches!(&**function, "dequeue" | "pop"));
+        if text.is_empty() && is_removal && !self.is_nested {
+            completed.output = Some(Value::Nil);
+        }
+        self.evidence.add_read(text);
+        if !self.conventions.outcome_words.contains(text) || !completed.signals.is_plain() {
+            return;
+        }
+        (completed.output, completed.status) = (Some(Value::Nil), Some(text.as_ref().into()));
+        completed.signals.stated = None;
+        match StatusWord::parse(text).filter(|_| !cell::is_absent(text)) {
+            Some(word) => completed.signals.add_status(word),
+            None => completed.signals.error = ErrorKind::Absent,
+        }
+    }
+
+    /// Notes the flag of success of an operation that seems to have completed, or that it lacks the flag.
+    #[inline]
+    fn read_flag(&mut self, completed: &mut Completed) {
+        let may_lack_flag = match self.signature {
+            Signature::Cas | Signature::Lock => true,
+            _ => completed.signals.stated.is_none(),
+        };
+        let Some(function) = self.function.filter(|_| may_lack_flag) else { return };
+        let field = [Part::Success, Part::Output]
+            .into_iter()
+            .find_map(|part| self.view.peek(part).and(self.view.field(part)));
+        let flag = field.filter(|_| completed.signals.success.is_some()).map_or("", |field| &field.name);
+        // A read with a value has succeeded, and a result such as OK stands for the flag.
+        let has_result = match self.signature {
+            Signature::Query => completed.output.as_ref().is_some_and(|output| !is_zero(output)),
+            _ => field.is_some_and(|field| !field.datum.is_zero()),
+        };
+        if flag.is_empty() && (has_result || completed.signals.success.is_some()) {
+            return;
+        }
+        self.evidence.add_flag(function, flag);
+        if let Some(omitted) = self.conventions.omitted_flags.get(function).filter(|omitted| *omitted != flag)
+        {
+            completed.signals.lacks_flag = true;
+            completed.status = Some(format!("without {omitted}").into());
+        }
+    }
+
+    /// Returns the result of a write or a delete that a field of its own has.
+    fn named_result(&self) -> Option<RecordedResult> {
+        let view = self.view;
+        match self.signature {
+            Signature::Delete => view
+                .take_if(Part::Found, Datum::flag)
+                .map(|found| RecordedResult::Named(WriteResult::Existed(found))),
+            Signature::Store | Signature::Cas => {
+                // Go writes zero for a version that it does not have.
+                let version =
+                    view.take_if(Part::Version, |datum| datum.scalar()?.parse().ok().filter(|it| *it != 0))?;
+                let field = view.field(Part::Version)?;
+                Some(match field.scope == Scope::Output || self.given.names(Part::Version) {
+                    true => RecordedResult::Named(WriteResult::Version(version)),
+                    false => RecordedResult::Version(version, field.name.as_ref().into()),
+                })
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! Counts the errors, statuses and flags of a file with the way in which each was read, and raises a doubt about those that have
+//! several plausible readings.
+
+use std::borrow::Cow;
+
+use super::columns::Columns;
+use super::outcome::{Ground, Outcome, Plausible, Signals};
+use super::words::{ErrorKind, matches, pattern};
+use crate::format::doubt::{Choice, Doubt, MapPairs, Strictness};
+use crate::format::error::shortened;
+use crate::format::functions::Signature;
+use crate::format::outcomes::OutcomeCount;
+use crate::format::outcomes::OutcomeReading::{self, Absent, Completed, Failed, Indeterminate, Mismatch};
+use crate::format::recording::Remarks;
+use crate::hash::{HashSet, IndexMap, IndexSet};
+use crate::sort::SharedSort;
+
+/// The largest number of different texts. Beyond it, texts with the same beginning are counted together.
+const TEXTS_MAX: usize = 100;
+/// The lengths of these beginnings, in characters.
+const BEGINNINGS: [usize; 4] = [24, 8, 1, 0];
+
+/// An operation that did not simply complete.
+pub(crate) struct Ended<'e> {
+    pub(crate) signals: Signals,
+    pub(crate) signature: Signature,
+    pub(crate) function: &'e str,
+    pub(crate) key: Option<&'e str>,
+    pub(crate) error: Option<&'e str>,
+    /// The status or the flag as it is written, such as `failed` or `swapped=false`.
+    pub(crate) status: &'e str,
+    pub(crate) offset: usize,
+}
+
+/// The words with which some operations ended, and their readings.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Wording {
+    text: String,
+    signature: Signature,
+    plausible: Plausible,
+}
+
+/// The outcomes of some operations.
+#[derive(Debug, Default)]
+pub(crate) struct OutcomeLog {
+    /// The number of operations with each wording, and the byte offset of the first.
+    counts: IndexMap<Wording, (usize, usize)>,
+    /// True if an operation has simply completed.
+    pub(crate) has_completed: bool,
+    /// True if a read has completed with nil.
+    pub(crate) has_nil_reads: bool,
+}
+
+impl OutcomeLog {
+    /// Decides how an operation ended, and counts it.
+    pub(crate) fn read(&mut self, ended: &Ended<'_>, given: &Columns) -> Outcome {
+        let Ended { signals, signature, .. } = *ended;
+        // A false flag or a failure means something else for each function.
+        let is_denial = signals.error == ErrorKind::None
+            && (signals.is_vague || signals.lacks_flag || signals.success == Some(false));
+        let written = match ended.error {
+            Some(error) => Cow::Borrowed(error),
+            None if is_denial => Cow::Owned(format!("{} {}", ended.function, ended.status)),
+            None => Cow::Borrowed(ended.status),
+        };
+        let text = pattern(&written, ended.key.filter(|_| ended.error.is_some()));
+        // A text may be given several meanings, each for the operations that can have it.
+        let meanings = match signature {
+            Signature::Query => [Absent, Completed, Indeterminate, Failed, Mismatch],
+            Signature::Cas => [Mismatch, Completed, Indeterminate, Failed, Absent],
+            _ => [Completed, Indeterminate, Failed, Mismatch, Absent],
+        };
+        let is_given = |reading: &OutcomeReading| {
+            given.outcomes(*reading).any(|given| given == text || (given != "*" && matches(given, &written)))
+        };
+        let plausible =
+            meanings.into_iter().find(is_given).map_or_else(|| signals.plausible(signature), Plausible::only);
+        self.add(Wording { text, signature, plausible }, (1, ended.offset));
+        Outcome::new(plausible.usual, signature)
+    }
+
+    /// Counts operations that have no completion, so that they are indeterminate.
+    pub(crate) fn add_uncompleted(&mut self, text: &str, count: usize) {
+        let (signature, plausible) = (Signature::Other, Plausible::only(Indeterminate));
+        if count > 0 {
+            self.add(Wording { text: text.to_owned(), signature, plausible }, (count, usize::MAX));
+        }
+    }
+
+    fn add(&mut self, wording: Wording, (count, offset): (usize, usize)) {
+        self.counts.entry(wording).or_insert((0, offset)).0 += count;
+    }
+
+    /// Adds the log of a later part of the file.
+    pub(crate) fn merge(&mut self, later: Self) {
+        self.has_completed |= later.has_completed;
+        self.has_nil_reads |= later.has_nil_reads;
+        later.counts.into_iter().for_each(|(wording, count)| self.add(wording, count));
+    }
+
+    /// Puts the counts and the doubts into the remarks of a recording.
+    pub(crate) fn finish(mut self, remarks: &mut Remarks) {
+        self.rule_out();
+        for chars in BEGINNINGS {
+            if self.counts.len() > TEXTS_MAX {
+                for (mut wording, count) in std::mem::take(&mut self.counts) {
+                    if let Some((end, _)) = wording.text.char_indices().nth(chars) {
+                        wording.text.replace_range(end.., if chars == 0 { "**" } else { "*" });
+                    }
+                    self.add(wording, count);
+                }
+            }
+        }
+        let mut listed: IndexMap<(&str, OutcomeReading), usize> = IndexMap::default();
+        for (Wording { text, signature, plausible }, (count, _)) in &self.counts {
+            let is_failure = plausible.usual == Absent && *signature != Signature::Query;
+            *listed.entry((text, if is_failure { Failed } else { plausible.usual })).or_default() += count;
+        }
+        let listed = listed.into_iter().map(|((text, reading), count)| OutcomeCount {
+            text: text.to_owned(),
+            count,
+            reading,
+        });
+        remarks.outcomes = listed.collect();
+        remarks.outcomes.sort_shared_by_key(|outcome| usize::MAX - outcome.count);
+        remarks.doubts.extend(self.doubts_about_statuses().into_iter().chain(self.doubt_about_errors()));
+    }
+
+    /// Drops the readings against which the rest of the file speaks.
+    fn rule_out(&mut self) {
+        let has = |is: &dyn Fn(&Wording) -> bool| self.counts.keys().any(is);
+        let shows_absence = self.has_nil_reads || has(&|it| it.plausible == Plausible::only(Absent));
+        let shows_mismatch =
+            has(&|it| it.plausible.usual == Mismatch && it.plausible.ground != Ground::Ignorance);
+        let denies_writes =
+            has(&|it| it.signature != Signature::Cas && it.plausible.ground == Ground::Denial);
+        // A write finds no key absent. An error without words, such as Go's `{}`, may be another one each time.
+        let is_of_write =
+            |it: &&Wording| it.signature == Signature::Store && it.text.contains(char::is_alphabetic);
+        let of_writes: HashSet<String> =
+            self.counts.keys().filter(is_of_write).map(|it| it.text.clone()).collect();
+        for (mut wording, count) in std::mem::take(&mut self.counts) {
+            let is_certain = match (wording.plausible.ground, wording.signature) {
+                (Ground::Ignorance, _) if of_writes.contains(&wording.text) => true,
+                (Ground::Ignorance, Signature::Query) => shows_absence,
+                (Ground::Ignorance, _) => shows_mismatch,
+                // If only compare-and-sets have a false flag, it says whether they swapped.
+                (Ground::Denial, Signature::Cas) => wording.plausible.usual == Mismatch && !denies_writes,
+                _ => false,
+            };
+            if is_certain {
+                wording.plausible = Plausible::only(wording.plausible.usual);
+            }
+            self.add(wording, count);
+        }
+    }
+
+    /// Returns the pairs that give each of these texts the reading that `choose` picks, for all operations that have it.
+    fn pairs(&self, texts: &IndexSet<&str>, choose: &dyn Fn(Plausible) -> OutcomeReading) -> MapPairs {
+        let wordings = self.counts.keys().filter(|wording| texts.contains(wording.text.as_str()));
+        let pairs: IndexSet<_> = wordings.map(|it| (choose(it.plausible).name(), it.text.clone())).collect();
+        pairs.into_iter().collect()
+    }
+
+    /// Returns a doubt for each status that is not known.
+    fn doubts_about_statuses(&self) -> Vec<Doubt> {
+        let mut offsets: IndexMap<&str, usize> = IndexMap::default();
+        for (wording, (_, offset)) in
+            self.counts.iter().filter(|(it, _)| it.plausible.ground == Ground::UnknownStatus)
+        {
+            offsets.entry(&wording.text).or_insert(*offset);
+        }
+        let doubt = |(index, (text, offset)): (usize, (&str, usize))| {
+            let pairs = |choose: &dyn Fn(Plausible) -> OutcomeReading| {
+                self.pairs(&[text].into_iter().collect(), choose)
+            };
+            let choices = vec![
+                Choice::new(pairs(&|_| Indeterminate)),
+                Choice::new(pairs(&|_| Completed)),
+                Choice { pairs: pairs(&|it| it.strictest), strictness: Strictness::Stricter },
+            ];
+            let question = format!("the status `{text}` is not known");
+            // Something must mean success, and the first operations of a test usually succeed.
+            Doubt {
+                likely: usize::from(!self.has_completed && index == 0),
+                ..Doubt::new(offset, question, choices)
+            }
+        };
+        offsets.into_iter().enumerate().map(doubt).collect()
+    }
+
+    /// Returns one doubt for all other wordings with several readings.
+    fn doubt_about_errors(&self) -> Option<Doubt> {
+        let is_open = |it: &Plausible| it.laxest != it.strictest && it.ground != Ground::UnknownStatus;
+        let open: Vec<_> = self.counts.iter().filter(|(wording, _)| is_open(&wording.plausible)).collect();
+        let (first, (_, offset)) = *open.iter().min_by_key(|(_, (_, offset))| *offset)?;
+        let texts: IndexSet<&str> = open.iter().map(|(wording, _)| wording.text.as_str()).collect();
+        let mut choices = vec![Choice::new(self.pairs(&texts, &|it| it.usual))];
+        for (pairs, strictness) in [
+            (self.pairs(&texts, &|it| it.laxest), Strictness::Laxer),
+            (self.pairs(&texts, &|it| it.strictest), Strictness::Stricter),
+        ] {
+            choices.extend((pairs != choices[0].pairs).then_some(Choice { pairs, strictness }));
+        }
+        let others = match texts.len() - 1 {
+            0 => String::new(),
+            1 => ", and another outcome is as unclear".to_owned(),
+            others => format!(", and {others} other outcomes are as unclear"),
+        };
+        let Plausible { laxest, strictest, .. } = first.plausible;
+        let question = format!("`{}` may mean {strictest} or {laxest}{others}", shortened(&first.text, 100));
+        // A write that is said to have failed, and is then read, has most likely timed out.
+        let is_denial = open.iter().all(|(wording, _)| wording.plausible.ground == Ground::Denial);
+        (choices.len() > 1)
+            .then(|| Doubt { likely: usize::from(is_denial), ..Doubt::new(*offset, question, choices) })
+    }
+}

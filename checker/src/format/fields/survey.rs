@@ -1,0 +1,202 @@
+//! Looks at the first records of a file: how they are laid out, and which fields may hold a part that no name shows.
+
+use super::columns::Columns;
+use super::names::{Part, Role};
+use super::record::{Record, Records, Scope};
+use super::view::FieldNames;
+use super::words::StatusWord;
+use crate::format::doubt::{MapPairs, Refusal};
+use crate::format::error::{FormatError, quote, shortened};
+use crate::format::functions::{Signature, known_name};
+use crate::format::source::Source;
+use crate::format::syntax::times::Moment;
+use crate::sort::SharedSort;
+
+/// The number of records, and of bytes, from which the layout is found.
+const SAMPLE_MAX: (usize, usize) = (200, 1 << 16);
+/// The number of fields whose contents are looked at.
+const FIELDS_MAX: usize = 32;
+
+/// A summary of the first records of a file.
+#[derive(Default)]
+pub(crate) struct Survey<'a> {
+    pub(crate) names: FieldNames<'a>,
+    /// The set of the parts that have a field.
+    parts: u32,
+    pub(crate) has_invocations: bool,
+    /// The byte offset of the first record. `None` if there is none.
+    pub(crate) offset: Option<usize>,
+    /// The contents of each field, by its number.
+    contents: Vec<Contents>,
+}
+
+/// What a field holds in the first records.
+#[derive(Default)]
+struct Contents {
+    /// Its time in each record, in billionths.
+    times: Vec<Option<u128>>,
+    has_function: bool,
+    has_status: bool,
+    has_word: bool,
+}
+
+impl<'a> Survey<'a> {
+    /// Surveys the first records. It ends at an error, which the mapping reports.
+    pub(crate) fn new(records: &mut dyn Records<'a>, given: &Columns) -> Self {
+        let (mut survey, mut record) = (Self::default(), Record::default());
+        for index in 0..SAMPLE_MAX.0 {
+            let is_early = survey.offset.is_none_or(|first| record.offset < first + SAMPLE_MAX.1);
+            if !is_early || records.next(&mut record) != Ok(true) {
+                break;
+            }
+            let Ok(view) = survey.names.view(&record, given) else { break };
+            survey.offset.get_or_insert(record.offset);
+            survey.parts |= view.shape.parts;
+            survey.has_invocations |= view.phase().is_ok_and(|phase| phase.is_invocation == Some(true));
+            let fields = view.shape.numbers.iter().zip(&record.fields).enumerate();
+            for (position, (number, field)) in fields.filter(|(_, (number, _))| **number < FIELDS_MAX) {
+                let is_unknown = view.shape.unknown.contains(&position);
+                survey.contents.resize_with(survey.contents.len().max(number + 1), Contents::default);
+                let contents = &mut survey.contents[*number];
+                contents.times.resize(index, None);
+                contents.times.push(
+                    Moment::parse(&field.datum).map(Moment::exact).filter(|time| *time > 0 || index == 0),
+                );
+                if let Some(word) = field.datum.word().filter(|_| is_unknown) {
+                    contents.has_word = true;
+                    contents.has_function |= Signature::from_name(&known_name(word)) != Signature::Other;
+                    contents.has_status |= StatusWord::parse(word).is_some();
+                }
+            }
+        }
+        survey
+    }
+
+    /// Returns true if a record has an object for its input.
+    pub(crate) fn is_nested(&self) -> bool {
+        self.names.all().iter().any(|(scope, _)| *scope == Scope::Input)
+    }
+
+    /// Returns true if a field holds a part.
+    pub(crate) fn has(&self, part: Part) -> bool {
+        self.parts & part.bit() != 0
+    }
+
+    /// Returns true if a record is a whole operation.
+    pub(crate) fn has_intervals(&self) -> bool {
+        let is_timed = [Part::Start, Part::End].into_iter().any(|part| self.has(part));
+        !self.has_invocations && (is_timed || self.has(Part::Duration))
+    }
+
+    /// Returns true if there is no record.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.offset.is_none()
+    }
+
+    /// Returns true if a field has exactly this name.
+    pub(crate) fn has_name(&self, name: &str) -> bool {
+        self.names.all().contains(&(Scope::Top, name))
+    }
+
+    /// Returns the refusal for a part that every history needs, if it has no field.
+    pub(crate) fn missing_part(
+        &self,
+        source: Source<'_>,
+        given: &Columns,
+        is_table: bool,
+    ) -> Option<Refusal> {
+        let has_type = self.has(Part::Type) || self.has(Part::Status);
+        // Transactions need no name.
+        let has_name = self.has(Part::F)
+            || (self.has(Part::Type) && (!is_table || self.has_intervals() || self.has(Part::Status)));
+        let has_start = self.has(Part::Start) || (self.has(Part::Time) && self.has(Part::End));
+        let (what, example, remedies) = match () {
+            () if !has_name && (is_table || !has_type) => {
+                let mut remedies = self.fields_with("f", |it| it.has_function);
+                if remedies.is_empty() {
+                    remedies = self.fields_with("f", |it| it.has_word && !it.has_status);
+                }
+                ("f, the name of the operation", "f=FIELD", remedies)
+            }
+            () if self.has_intervals() && !has_start => {
+                ("start, the time of the call", "start=FIELD", self.times())
+            }
+            () if !self.has_intervals() && !has_type => {
+                let remedies = [self.times(), self.fields_with("type", |it| it.has_status)].concat();
+                ("type, or for start and end", "start=FIELD,end=FIELD", remedies)
+            }
+            () => return None,
+        };
+        self.offset?;
+        Some(
+            self.no_field(source, what, &given.flag_with(example))
+                .with_remedies("to use the likely one", remedies),
+        )
+    }
+
+    /// Returns the refusal for a part without a field. `flag` shows how to name one.
+    pub(crate) fn no_field(&self, source: Source<'_>, what: &str, flag: &str) -> Refusal {
+        let cause = format!("no field is known for {what}; the fields are {}", listed(&self.names.all()));
+        Refusal::from(source.error(self.offset.unwrap_or(0), cause)).with_advice(format!("name it: {flag}"))
+    }
+
+    fn name(&self, number: usize) -> String {
+        let (scope, name) = self.names.all()[number];
+        scope.qualified(name)
+    }
+
+    fn fields_with(&self, part: &'static str, fits: impl Fn(&Contents) -> bool) -> Vec<MapPairs> {
+        let numbers = (0..self.contents.len()).filter(|number| fits(&self.contents[*number]));
+        numbers.map(|number| vec![(part, self.name(number))]).collect()
+    }
+
+    /// Returns the pairs for the two fields that are most like a start and an end: the second is never before the first, and
+    /// close behind it. Only these are proposed, because wider intervals would make more histories valid.
+    pub(crate) fn times(&self) -> Vec<MapPairs> {
+        let may_be = |part: Part| {
+            let fits = move |number: &usize| match self.names.roles[*number] {
+                Role::Holds { part: held, .. } if self.has(part) => held == part,
+                // `from` and `to` usually hold the values of a compare-and-set.
+                Role::Holds { part: held, .. } => matches!(held, Part::Time | Part::Expected | Part::New),
+                Role::Unknown => !self.has(part),
+                Role::Harmless => false,
+            };
+            (0..self.contents.len()).filter(fits)
+        };
+        let mut pairs = Vec::new();
+        for (start, end) in
+            may_be(Part::Start).flat_map(|start| may_be(Part::End).map(move |end| (start, end)))
+        {
+            let both = self.contents[start].times.iter().zip(&self.contents[end].times);
+            let both: Vec<(u128, u128)> = both.filter_map(|(start, end)| start.zip(*end)).collect();
+            let (gaps, ends) =
+                both.iter().fold((0, 0), |sum, it| (sum.0 + it.1.saturating_sub(it.0), sum.1 + it.1));
+            if gaps > 0 && both.iter().all(|(start, end)| start <= end) {
+                pairs.push((u64::try_from(gaps * 1_000_000 / ends).unwrap_or(u64::MAX), start, end));
+            }
+        }
+        pairs.sort_shared_by_key(|(gap, ..)| *gap);
+        let named = |(_, start, end): &(u64, usize, usize)| {
+            let parts =
+                [(Part::Start, *start), (Part::End, *end)].into_iter().filter(|(part, _)| !self.has(*part));
+            parts.map(|(part, number)| (part.name(), self.name(number))).collect()
+        };
+        pairs.first().map(named).into_iter().collect()
+    }
+}
+
+fn listed(fields: &[(Scope, &str)]) -> String {
+    let names: Vec<String> = fields.iter().map(|(scope, name)| scope.qualified(name)).collect();
+    shortened(&names.join(", "), 200)
+}
+
+/// Returns the error for a name in `--map` that no field has.
+pub(crate) fn misnamed(source: Source<'_>, given: &Columns, fields: &[(Scope, &str)]) -> Option<FormatError> {
+    let (part, name) = given.missing(fields).filter(|_| !fields.is_empty())?;
+    let message = format!(
+        "no field is named {}, which {part} should be; the fields are {}",
+        quote(name),
+        listed(fields)
+    );
+    Some(source.error(0, message))
+}

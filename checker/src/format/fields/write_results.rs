@@ -1,0 +1,254 @@
+//! Finds out what the results of writes and deletes mean, and keeps them for the models that check them.
+//!
+//! ```text
+//! put x oak -> 7       the version of x            delete x -> true     x existed, or the delete succeeded
+//! put x elm -> oak     the value before
+//! ```
+//!
+//! The name of a field may settle that. Otherwise the meaning is a doubt, and a verdict must also hold without it.
+
+use std::sync::Arc;
+
+use super::columns::Columns;
+use crate::format::doubt::{Choice, Doubt, MapPairs, Refusal, Strictness};
+use crate::format::error::quote;
+use crate::format::functions::Signature;
+use crate::format::keys::pair;
+use crate::format::outcomes::WriteResult;
+use crate::format::raw::{Ending, RawOperation};
+use crate::format::recording::Recording;
+use crate::format::syntax::datum::is_zero;
+use crate::hash::{HashMap, HashSet, IndexMap};
+use crate::kv::access::ValueRef;
+use crate::sort::SharedSort;
+use crate::value::Value;
+
+/// The functions of the models that check such results.
+const KEY_VALUE: [&str; 9] = ["read", "get", "r", "write", "put", "w", "cas", "append", "delete"];
+
+/// A result of a write or a delete, as its record has it.
+#[derive(Clone, Debug)]
+pub(crate) enum RecordedResult {
+    /// The content of the field for results.
+    Unnamed(Value),
+    /// The content of a field whose name says what it is.
+    Named(WriteResult),
+    /// A version in the field with this name, which may also be one that the client chose.
+    Version(i64, Arc<str>),
+}
+
+/// The results of a file, by the byte offsets of their records.
+pub(crate) type RecordedResults = HashMap<usize, RecordedResult>;
+
+/// The completed operations of one function, each with its offset, and its result or nil.
+type Completions = Vec<(usize, RawOperation, Value)>;
+
+/// Interprets the results of a recording's writes and deletes.
+pub(crate) fn interpret(
+    recording: &mut Recording<'_>,
+    mut recorded: RecordedResults,
+    given: &Columns,
+) -> Result<(), Refusal> {
+    let table = Arc::clone(recording.table().expect("records become a table"));
+    let names = table.function_names().clone();
+    // A versioned put names the version that it replaces, and its model reads the result.
+    let is_versioned = |raw: RawOperation| {
+        matches!(&*raw.function, "put" | "write")
+            && matches!(raw.input.as_ref().and_then(pair), Some((_, Value::Int(_))))
+    };
+    let has_model = names.iter().all(|name| KEY_VALUE.contains(&name.as_ref()));
+    let writes: Vec<bool> = names.iter().map(|name| returns_nothing(name)).collect();
+    let is_result = |index: &usize| {
+        let output = table.output(*index);
+        output != Some(ValueRef::Nil) && output != table.input(*index) && table.ending(*index) == Ending::Ok
+    };
+    let in_values = (0..table.len()).filter(|index| writes[table.function(*index)]).filter(is_result);
+    let in_values: Vec<usize> = in_values.collect();
+    let moves =
+        has_model && !in_values.is_empty() && !in_values.iter().any(|at| is_versioned(table.get(*at)));
+    drop(table);
+    if moves {
+        move_from_values(recording, &mut recorded, given);
+    }
+    if names.iter().any(|name| given.result_means("ignore", name)) {
+        recording.change_operations(&mut |raw| {
+            given.result_means("ignore", &raw.function) && raw.output.replace(Value::Nil) != Some(Value::Nil)
+        });
+    }
+    if recorded.is_empty() {
+        return Ok(());
+    }
+    let mut results = interpret_named(recording, &recorded, has_model);
+    for (function, completions) in unnamed(recording, &recorded) {
+        results.extend(interpret_unnamed(recording, &function, &completions, has_model, given)?);
+    }
+    results.sort_shared_by_key(|(offset, _)| *offset);
+    recording.remarks.write_results = results.into();
+    Ok(())
+}
+
+fn returns_nothing(function: &str) -> bool {
+    matches!(Signature::from_name(function), Signature::Store | Signature::Cas | Signature::Delete)
+}
+
+/// Returns the completed writes and deletes, each with the offset of its completion.
+fn completed_writes<'r>(recording: &'r Recording<'_>) -> impl Iterator<Item = (usize, RawOperation)> + 'r {
+    let completed =
+        recording.operations().filter(|raw| raw.ending == Ending::Ok && returns_nothing(&raw.function));
+    completed.filter_map(|raw| Some((raw.completion?.offset, raw.into_owned())))
+}
+
+/// Takes the results out of the values of completions, for the functions of which most have one. A single write that completes
+/// with another value has got a wrong reply.
+fn move_from_values(recording: &mut Recording<'_>, recorded: &mut RecordedResults, given: &Columns) {
+    let has_result = |raw: &RawOperation| {
+        raw.output.as_ref().is_some_and(|it| *it != Value::Nil) && raw.output != raw.input
+    };
+    // For each function, the number of completions that repeat their invocation, and of those with a result.
+    let mut counts: HashMap<Arc<str>, (usize, usize)> = HashMap::default();
+    for (_, raw) in completed_writes(recording) {
+        let (repeating, with_result) = counts.entry(Arc::clone(&raw.function)).or_default();
+        *repeating += usize::from(raw.output == raw.input);
+        *with_result += usize::from(has_result(&raw));
+    }
+    counts.retain(|function, (repeating, with_result)| {
+        let is_given = ["version", "previous"].iter().any(|meaning| given.result_means(meaning, function));
+        is_given || &**function == "delete" || *with_result > (*repeating).max(1)
+    });
+    recording.change_operations(&mut |raw| {
+        let place = raw.completion.filter(|_| raw.ending == Ending::Ok && counts.contains_key(&raw.function));
+        let (Some(place), Some(result)) = (place, &mut raw.output) else { return false };
+        let result = std::mem::take(result);
+        if given.result_means("success", &raw.function) {
+            raw.ending = if result != Value::Nil && is_zero(&result) { Ending::Fail } else { Ending::Ok };
+        } else if result != Value::Nil && !given.result_means("ignore", &raw.function) {
+            recorded.entry(place.offset).or_insert(RecordedResult::Unnamed(result));
+        }
+        true
+    });
+}
+
+/// Returns the results in fields with a name that says what they are.
+fn interpret_named(
+    recording: &mut Recording<'_>,
+    recorded: &RecordedResults,
+    has_model: bool,
+) -> Vec<(usize, WriteResult)> {
+    let (mut results, mut unclear) = (Vec::new(), None);
+    for (offset, _) in completed_writes(recording).filter(|_| has_model) {
+        match recorded.get(&offset) {
+            Some(RecordedResult::Named(result)) => results.push((offset, result.clone())),
+            Some(RecordedResult::Version(version, name)) => {
+                results.push((offset, WriteResult::Version(*version)));
+                unclear.get_or_insert((offset, name));
+            }
+            Some(RecordedResult::Unnamed(_)) | None => {}
+        }
+    }
+    if let Some((offset, name)) = unclear {
+        let question = format!("the field {} may hold the version that a write returned", quote(name));
+        let ignored = Choice { pairs: vec![("ignore", name.to_string())], strictness: Strictness::Laxer };
+        let choices = vec![Choice::new(vec![("version", name.to_string())]), ignored];
+        recording.remarks.doubts.push(Doubt::new(offset, question, choices));
+    }
+    results
+}
+
+/// Returns the completions of each function that has a result other than its argument.
+fn unnamed(recording: &Recording<'_>, recorded: &RecordedResults) -> IndexMap<Arc<str>, Completions> {
+    let mut functions: IndexMap<Arc<str>, Completions> = IndexMap::default();
+    for (offset, raw) in completed_writes(recording) {
+        let result = match recorded.get(&offset) {
+            Some(RecordedResult::Unnamed(result)) => result.clone(),
+            Some(RecordedResult::Named(_) | RecordedResult::Version(..)) => continue,
+            None => Value::Nil,
+        };
+        functions.entry(Arc::clone(&raw.function)).or_default().push((offset, raw, result));
+    }
+    functions.retain(|_, completions| completions.iter().any(|(_, raw, result)| is_news(raw, result)));
+    functions
+}
+
+fn is_news(raw: &RawOperation, result: &Value) -> bool {
+    *result != Value::Nil && Some(result) != raw.input.as_ref()
+}
+
+/// Returns the results of one function under the meaning that is given, or under the first that fits them.
+fn interpret_unnamed(
+    recording: &mut Recording<'_>,
+    function: &str,
+    completions: &Completions,
+    has_model: bool,
+    given: &Columns,
+) -> Result<Vec<(usize, WriteResult)>, Refusal> {
+    let pairs = |meaning: &'static str| -> MapPairs { vec![(meaning, format!("result-of-{function}"))] };
+    let (offset, _, first) =
+        completions.iter().find(|(_, raw, it)| is_news(raw, it)).expect("one has a result");
+    let returns = format!("the {function} returns {}", quote(&first.to_string()));
+    let is_given = ["found", "version", "previous"].into_iter().find(|it| given.result_means(it, function));
+    let meanings = is_given.map_or_else(|| fitting_meanings(recording, function, completions), |it| vec![it]);
+    let Some(meaning) = meanings.first().copied().filter(|_| has_model) else {
+        let error = recording.source.error(*offset, format!("{returns}, which no built-in model checks"));
+        return Err(Refusal::from(error).with_remedies("to judge without it", [pairs("ignore")]));
+    };
+    if is_given.is_none() {
+        let words = |meaning: &&str| match *meaning {
+            "found" => "whether the key existed",
+            "version" => "the version of the key",
+            _ => "the value before it",
+        };
+        let question = format!(
+            "{returns}, which may be {}",
+            meanings.iter().map(words).collect::<Vec<_>>().join(", or ")
+        );
+        let mut choices: Vec<Choice> = meanings.iter().map(|meaning| Choice::new(pairs(meaning))).collect();
+        choices.push(match meaning {
+            "found" => Choice::new(pairs("success")),
+            _ => Choice { pairs: pairs("ignore"), strictness: Strictness::Laxer },
+        });
+        // SQL returns the number of rows that it changed.
+        let is_constant = completions.len() > 2 && completions.iter().all(|(.., result)| result == first);
+        let likely = if is_constant { choices.len() - 1 } else { 0 };
+        recording.remarks.doubts.push(Doubt { likely, ..Doubt::new(*offset, question, choices) });
+    }
+    let result = |(offset, _, result): &(usize, RawOperation, Value)| match (meaning, result) {
+        ("previous", _) => Some((*offset, WriteResult::Previous(result.clone()))),
+        ("version", Value::Int(version)) => Some((*offset, WriteResult::Version(*version))),
+        ("found", Value::Int(_) | Value::Literal(_)) => {
+            Some((*offset, WriteResult::Existed(!is_zero(result))))
+        }
+        _ => None,
+    };
+    Ok(completions.iter().filter_map(result).collect())
+}
+
+/// Returns the words of `--map` for what the results of a function may be.
+fn fitting_meanings(
+    recording: &Recording<'_>,
+    function: &str,
+    completions: &Completions,
+) -> Vec<&'static str> {
+    let results = || completions.iter().map(|(.., result)| result);
+    let is_flag =
+        |result: &Value| is_zero(result) || *result == Value::Int(1) || *result == Value::boolean(true);
+    if function == "delete" && results().all(is_flag) {
+        return vec!["found"];
+    }
+    let writes = recording.operations().filter(|raw| returns_nothing(&raw.function));
+    let new_value = |raw: &RawOperation| match (&*raw.function, raw.input.as_ref().and_then(pair)) {
+        ("cas", Some((_, new))) => Some(new.clone()),
+        _ => raw.input.clone(),
+    };
+    let written: HashSet<_> = writes.map(|raw| (raw.key.clone(), new_value(&raw))).collect();
+    let was_written = |(_, raw, result): &&(usize, RawOperation, Value)| {
+        *result == Value::Nil || written.contains(&(raw.key.clone(), Some(result.clone())))
+    };
+    let are_versions = function != "delete" && results().all(|result| matches!(result, Value::Int(_)));
+    // The first write of a key finds nothing there, so it has no number to return.
+    let are_values = !are_versions && 2 * completions.iter().filter(was_written).count() > completions.len();
+    [("version", are_versions), ("previous", are_values)]
+        .into_iter()
+        .filter(|it| it.1)
+        .map(|it| it.0)
+        .collect()
+}

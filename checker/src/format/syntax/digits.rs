@@ -1,0 +1,15 @@
+//! Reads the digits at the beginning of a text in one pass.
+
+/// The number of digits that always fit into 64 bits.
+const DIGITS_MAX: usize = 19;
+
+/// Returns the number of digits with which a text begins, and their value. `None` if there are none, or if it has more than 63 bits.
+#[inline]
+pub(crate) fn leading_number(text: &[u8]) -> Option<(usize, i64)> {
+    let (mut length, mut number) = (0, 0u64);
+    while let Some(digit @ b'0'..=b'9') = text.get(length) {
+        number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
+        length += 1;
+    }
+    Some((length, i64::try_from(number).ok()?)).filter(|_| (1..=DIGITS_MAX).contains(&length))
+}

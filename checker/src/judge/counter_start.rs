@@ -1,0 +1,32 @@
+//! A counter starts at zero unless the user says otherwise. If its first sum shows another start, the verdict must not depend on it.
+
+use super::judge_one_reading;
+use crate::format::{FormatError, InvalidOperation, Recording};
+use crate::history::OpId;
+use crate::model::JudgeOptions;
+use crate::models::counter::recorded::shown_starts;
+use crate::transactions::ConsistencyLevel;
+use crate::value::Value;
+use crate::verdict::{Bounds, Verdict};
+
+/// Returns the refusal of a history that is invalid from zero on, if it is valid from the start that it shows.
+pub(super) fn ambiguity(
+    recording: &Recording<'_>,
+    options: &JudgeOptions,
+    level: ConsistencyLevel,
+    bounds: &Bounds<'_>,
+) -> Option<FormatError> {
+    if options.initial.is_some() || recording.initial().is_some() {
+        return None;
+    }
+    let start = shown_starts(recording).into_iter().find(|start| {
+        let options = JudgeOptions { initial: Some(Value::Int(*start).into()), ..options.clone() };
+        judge_one_reading(recording, &options, level, bounds)
+            .is_ok_and(|it| it.outcome.verdict == Verdict::Valid)
+    })?;
+    let message = format!(
+        "the counter may have started at {start}, and the verdict depends on it; with --initial={start} the history is valid; \
+         with --initial=0 the history is invalid"
+    );
+    Some(recording.invalid(OpId(0), &InvalidOperation::completion(message)))
+}

@@ -1,0 +1,92 @@
+//! Proposes remedies for a recording that is read, but that no model can judge.
+
+use std::sync::Arc;
+
+use super::JudgeError;
+use crate::format::{
+    Ending, Format, FormatError, MapPairs, RawOperation, Recording, Refusal, Signature, known_name, pair,
+};
+use crate::model::{JudgeOptions, UsedFunctions};
+use crate::registry::{is_known_function, nearest_function};
+use crate::value::Value;
+
+/// The functions that `--map` can give another name, for operations that take a value and for those that take none.
+const FUNCTIONS: [&[&str]; 2] = [
+    &["write", "enqueue", "add", "append", "push", "cas"],
+    &["read", "dequeue", "pop", "delete", "increment", "decrement", "acquire", "release"],
+];
+/// Parts of names that suggest a function, beside its own name and its synonyms.
+const HINTS: [(&str, &str); 8] = [
+    ("get", "read"),
+    ("select", "read"),
+    ("query", "read"),
+    ("put", "write"),
+    ("update", "write"),
+    ("upsert", "write"),
+    ("swap", "cas"),
+    ("incr", "increment"),
+];
+
+/// The purpose of `--map strings=cells`.
+const AS_CELLS: &str = "to read strings as numbers and lists";
+
+/// Returns the refusal for an error of a model, or the error if no map can help.
+pub(super) fn refusal(
+    recording: &Recording<'_>,
+    options: &JudgeOptions,
+    error: JudgeError,
+) -> Result<Refusal, JudgeError> {
+    if let Some(refusal) = recording.refusal_of_fields() {
+        return Ok(refusal);
+    }
+    let JudgeError::Format(error) = error else { return Err(error) };
+    let strings = (recording.format() == Format::JSON_TABLE).then(|| vec![("strings", "cells".to_owned())]);
+    let used = UsedFunctions::new(recording);
+    let all_known = used.functions.keys().all(|name| is_known_function(name));
+    if options.model.is_none() && used.detect_model().is_none() {
+        return Ok(used
+            .undetected()
+            .with_remedies("to give it its likely meaning", meanings(&used))
+            .with_remedies(AS_CELLS, strings.filter(|_| all_known)));
+    }
+    let result =
+        function_with_result(recording, &error).map(|name| vec![("ignore", format!("result-of-{name}"))]);
+    Ok(Refusal::from(error)
+        .with_remedies(AS_CELLS, strings)
+        .with_remedies("to judge without such results", result))
+}
+
+/// Returns the function of the operation that completes in the line of an error, if it changes something and has a result.
+fn function_with_result(recording: &Recording<'_>, error: &FormatError) -> Option<Arc<str>> {
+    let has_result = |raw: &RawOperation| {
+        let changes = !matches!(Signature::from_name(&raw.function), Signature::Query | Signature::Other);
+        changes && raw.ending == Ending::Ok && raw.output != Some(Value::Nil) && raw.output != raw.input
+    };
+    let is_there = |raw: &RawOperation| raw.completion.is_some_and(|place| place.line() == error.line);
+    recording.operations().find(|raw| is_there(raw) && has_result(raw)).map(|raw| Arc::clone(&raw.function))
+}
+
+/// Returns the functions that the first unknown name may stand for: those that the name suggests, or else those that fit its values.
+fn meanings(used: &UsedFunctions<'_, '_>) -> Vec<MapPairs> {
+    let unknown = used.functions.iter().filter(|(name, _)| !is_known_function(name));
+    let Some((name, _)) = unknown.min_by_key(|(_, id)| **id) else { return Vec::new() };
+    let can_be_given = |function: &&str| FUNCTIONS.concat().contains(function);
+    let words = name.split(|c: char| !c.is_alphanumeric()).map(|word| known_name(word).into_owned());
+    let words: Vec<String> = words.collect();
+    let named =
+        FUNCTIONS.concat().into_iter().filter(|it| name.contains(it) || words.iter().any(|word| word == it));
+    let hinted = HINTS.into_iter().filter(|(part, _)| name.contains(part)).map(|(_, function)| function);
+    let mut functions: Vec<&str> =
+        nearest_function(name).filter(can_be_given).into_iter().chain(named).chain(hinted).collect();
+    if functions.is_empty() {
+        let inputs =
+            || used.recording.operations().filter(|raw| raw.function == *name).map(|raw| raw.input.clone());
+        let takes_value = inputs().all(|input| input != Some(Value::Nil));
+        let takes_pair = inputs().all(|input| input.as_ref().and_then(pair).is_some());
+        functions.extend(takes_pair.then_some("cas"));
+        functions.extend(FUNCTIONS[usize::from(!takes_value)]);
+        // A table may have one column for the argument and the result.
+        functions.extend(FUNCTIONS[1].iter().take(3).filter(|_| takes_value));
+    }
+    functions.into_iter().map(|function| vec![(function, name.to_string())]).collect()
+}

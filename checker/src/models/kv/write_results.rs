@@ -1,0 +1,187 @@
+//! Checks a key-value store whose writes and deletes return something: whether the key existed, its last value, or a version.
+//!
+//! ```text
+//! put x 1       delete x -> found       delete x -> found          the second delete cannot find the key
+//! put x 1 -> version 7                  put x 2 -> version 7       two values have one version
+//! ```
+//!
+//! A version may count the writes of the key, or those of the whole store. In both cases each new value has a higher one than the
+//! value before it, and a deleted key may begin again.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use crate::format::{Ending, Recording, WriteResult};
+use crate::history::{Completion, History, OpId, Operation};
+use crate::isolation::IsolationLevel;
+use crate::judged_history::JudgedHistory;
+use crate::kv::{KvOp, KvRet, KvSpec};
+use crate::model::ModelHistory;
+use crate::models::readings::judged_at;
+use crate::render::Lane;
+use crate::spec::{Call, Effect, Pruning, Spec};
+use crate::value::Value;
+use crate::verdict::{Bounds, CheckOutcome, Verdict};
+use crate::verify::NotProven;
+
+/// The specification of such a store.
+#[derive(Debug)]
+struct ReturningStore(KvSpec);
+
+type ReturningRet = (KvRet, Option<WriteResult>);
+
+/// The value of a key, and the last version that a write has returned since the key exists.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct VersionedValue {
+    value: Value,
+    version: Option<i64>,
+}
+
+impl Spec for ReturningStore {
+    type Op = KvOp;
+    type Ret = ReturningRet;
+    type State = VersionedValue;
+
+    fn init(&self) -> VersionedValue {
+        VersionedValue { value: self.0.init(), version: None }
+    }
+
+    fn init_for(&self, op: &KvOp) -> VersionedValue {
+        VersionedValue { value: self.0.init_for(op), version: None }
+    }
+
+    fn step(&self, state: &VersionedValue, op: &KvOp, ret: Option<&ReturningRet>) -> Option<VersionedValue> {
+        let value = self.0.step(&state.value, op, ret.map(|(ret, _)| ret))?;
+        let mut version = state.version.filter(|_| !matches!(op, KvOp::Delete { .. }));
+        let is_legal = match ret.and_then(|(_, result)| result.as_ref()) {
+            None => true,
+            Some(WriteResult::Existed(existed)) => *existed == (state.value != Value::Nil),
+            Some(WriteResult::Previous(previous)) => self.0.same(&state.value, previous),
+            // Some stores keep the version if the value stays the same.
+            Some(WriteResult::Version(new)) => {
+                version.replace(*new).is_none_or(|last| *new > last || (*new == last && value == state.value))
+            }
+        };
+        is_legal.then_some(VersionedValue { value, version })
+    }
+
+    fn partition<'a>(&self, op: &'a KvOp) -> Option<Cow<'a, str>> {
+        self.0.partition(op)
+    }
+
+    fn describe(&self, op: &KvOp, ret: Option<&ReturningRet>) -> String {
+        let words = self.0.describe(op, ret.map(|(ret, _)| ret));
+        match ret.and_then(|(_, result)| result.as_ref()) {
+            None => words,
+            Some(WriteResult::Existed(true)) => format!("{words} -> found"),
+            Some(WriteResult::Existed(false)) => format!("{words} -> not found"),
+            Some(WriteResult::Previous(previous)) => format!("{words} -> was {previous}"),
+            Some(WriteResult::Version(version)) => format!("{words} -> version {version}"),
+        }
+    }
+
+    fn describe_state(&self, VersionedValue { value, version }: &VersionedValue) -> String {
+        version.map_or_else(|| value.to_string(), |version| format!("{value} at version {version}"))
+    }
+
+    fn pruning(&self) -> &impl Pruning<Self> {
+        self
+    }
+}
+
+/// What an operation needs of the value in a plain store, it needs here too.
+impl Pruning<Self> for ReturningStore {
+    fn is_read_only(&self, op: &KvOp, ret: Option<&ReturningRet>) -> bool {
+        self.0.is_read_only(op, ret.map(|(ret, _)| ret))
+    }
+
+    fn is_interchangeable(&self, one: Call<'_, Self>, other: Call<'_, Self>) -> bool {
+        one == other
+    }
+
+    fn needed_effect(
+        &self,
+        state: &VersionedValue,
+        (op, (ret, _)): (&KvOp, &ReturningRet),
+    ) -> Option<Effect> {
+        self.0.needed_effect(&state.value, (op, ret))
+    }
+
+    fn possible_effect(
+        &self,
+        (op, ret): Call<'_, Self>,
+        (goal, (goal_ret, _)): (&KvOp, &ReturningRet),
+    ) -> Effect {
+        self.0.possible_effect((op, ret.map(|(ret, _)| ret)), (goal, goal_ret))
+    }
+
+    fn state_bytes(&self, state: &VersionedValue) -> usize {
+        self.0.state_bytes(&state.value)
+    }
+}
+
+/// A history with the results of its writes, and the same history without them. That one is checked first: it is faster to
+/// decide, and its violations have better explanations.
+#[derive(Debug)]
+struct HistoryWithResults<'a> {
+    plain: ModelHistory<'a>,
+    full: ModelHistory<'a>,
+}
+
+/// Adds the results of a recording's writes to its operations. `plain` judges these operations with the specification.
+pub(super) fn with_results<'a>(
+    recording: &Recording<'_>,
+    (spec, history): (KvSpec, &History<KvOp, KvRet>),
+    plain: ModelHistory<'a>,
+) -> ModelHistory<'a> {
+    let results = &recording.remarks.write_results;
+    let result = |id: OpId| {
+        let offset = recording.operation(id).completion?.offset;
+        results.binary_search_by_key(&offset, |(offset, _)| *offset).ok().map(|at| results[at].1.clone())
+    };
+    let operations = history.iter().map(|(id, operation)| {
+        let Operation { process, op, invoked, returned, completion } = operation.clone();
+        let completion = match completion {
+            Completion::Ok(ret) => Completion::Ok((ret, result(id))),
+            Completion::Fail => Completion::Fail,
+            Completion::Info => Completion::Info,
+        };
+        Operation { process, op, invoked, returned, completion }
+    });
+    let full = History::from_sorted(operations.collect());
+    let full = judged_at(IsolationLevel::StrictSerializable, ReturningStore(spec), full);
+    Arc::new(HistoryWithResults { plain, full })
+}
+
+impl JudgedHistory for HistoryWithResults<'_> {
+    fn len(&self) -> usize {
+        self.full.len()
+    }
+
+    fn check(&self, bounds: &Bounds<'_>) -> CheckOutcome {
+        let plain = self.plain.check(bounds);
+        if plain.verdict == Verdict::Invalid { plain } else { self.full.check(bounds) }
+    }
+
+    fn describe(&self, id: OpId) -> String {
+        self.full.describe(id)
+    }
+
+    fn ending(&self, id: OpId) -> Ending {
+        self.full.ending(id)
+    }
+
+    fn lane(&self, id: OpId) -> Lane {
+        self.full.lane(id)
+    }
+
+    /// A violation without the results is one with them too.
+    fn verify(&self, outcome: &CheckOutcome, bounds: &Bounds<'_>) -> Result<(), NotProven> {
+        match outcome.verdict {
+            Verdict::Invalid => {
+                self.plain.verify(outcome, bounds).or_else(|_| self.full.verify(outcome, bounds))
+            }
+            _ => self.full.verify(outcome, bounds),
+        }
+    }
+}
