@@ -114,11 +114,11 @@ pub(crate) struct Events<'a> {
 const BATCH: usize = 1 << 11;
 
 impl<'a> Events<'a> {
-    /// Returns an empty list with room for the events of this many lines.
-    pub(crate) fn with_room(lines: usize) -> Self {
+    /// Makes room for the events of this many lines.
+    pub(crate) fn make_room(&mut self, lines: usize) {
         /// A part with more lines has blank ones, which need no room.
         const ROOM_MAX: usize = 1 << 15;
-        Self { events: Vec::with_capacity(lines.min(ROOM_MAX)), ..Self::default() }
+        self.events.reserve_exact(lines.min(ROOM_MAX));
     }
 
     /// Adds the event of a client, or counts the event of a fault if there is none.

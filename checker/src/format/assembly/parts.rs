@@ -5,6 +5,7 @@
 //! after any error the whole source is read again in one piece, which also finds the first error.
 
 use std::ops::Range;
+use std::sync::Mutex;
 
 use memchr::{memchr_iter, memrchr};
 
@@ -82,14 +83,18 @@ fn read_in_parallel<'a, P: Piece>(
     sink: &mut dyn EventSink<'a>,
 ) -> Result<Vec<P>, FormatError> {
     let (mut pieces, mut lines_before) = (Vec::new(), 0);
+    // The lists keep their room from part to part, because the system zeroes fresh memory.
+    let lists: Vec<Mutex<Events<'a>>> = (0..threads).map(|_| Mutex::default()).collect();
+    let list = |number: usize| lists[number].lock().expect("a panic of a reader ends the reading");
     for parts in split_lines(text, usize::MAX).chunks(threads) {
         let results = parallel::map_range(parts.len(), threads, |number| {
             let lines = memchr_iter(b'\n', &text.as_bytes()[parts[number].clone()]).count();
-            let mut events = Events::with_room(lines);
-            read(parts[number].clone(), &mut events).map(|piece| (piece, events, lines as u64))
+            let mut events = list(number);
+            events.make_room(lines);
+            read(parts[number].clone(), &mut *events).map(|piece| (piece, lines as u64))
         });
-        for result in results {
-            let (mut piece, mut events, lines) = result?;
+        for (number, result) in results.into_iter().enumerate() {
+            let ((mut piece, lines), mut events) = (result?, list(number));
             piece.add_lines(lines_before);
             events.events.iter_mut().for_each(|event| event.line += lines_before);
             sink.take(&mut events);

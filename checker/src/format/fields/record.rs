@@ -40,6 +40,9 @@ pub(crate) struct Field<'a> {
 }
 
 impl Field<'_> {
+    const NIL: Self =
+        Self { scope: Scope::Top, name: Cow::Borrowed(""), datum: Datum::NIL, written: "", is_blank: false };
+
     /// Returns the content as a text for people. `None` if it is nil.
     pub(crate) fn text(&self) -> Option<String> {
         Some(match (self.datum.scalar(), self.datum.to_value()) {
@@ -78,9 +81,12 @@ impl<'a> Record<'a> {
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "the arguments stay in registers")]
     pub(crate) fn push_plain(&mut self, name: &'a str, datum: PlainDatum<'a>, written: &'a str) {
-        let field =
-            || Field { scope: Scope::Top, name: name.into(), datum: datum.into(), written, is_blank: false };
-        self.fields.extend(std::iter::once_with(field));
+        self.fields.push(Field::NIL);
+        let field = self.fields.last_mut().expect("it was just added");
+        // Neither of the replaced values owns anything.
+        std::mem::forget(std::mem::replace(&mut field.name, name.into()));
+        std::mem::forget(std::mem::replace(&mut field.datum, datum.into()));
+        field.written = written;
     }
 
     /// Returns the text of the field with exactly this name.
