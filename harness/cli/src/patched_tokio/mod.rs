@@ -11,6 +11,7 @@ use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use serde_json::json;
 use siphasher::sip::SipHasher13;
 
 use squall_pipeline::store::{SourceFiles, StoreError, read_sources, write_sources};
@@ -150,6 +151,43 @@ struct Dependency {
     req: String,
     features: Vec<String>,
     path: Option<PathBuf>,
+    /// The place from which it comes, such as `git+https://host/squall?tag=v1`.
+    source: Option<String>,
+    /// The index of its registry, unless that is the default one.
+    registry: Option<String>,
+}
+
+impl Dependency {
+    /// Returns its line in a manifest.
+    fn line(&self) -> String {
+        let mut keys = vec![("version", json!(self.req)), ("features", json!(self.features))];
+        keys.extend(self.path.iter().map(|path| ("path", json!(path))));
+        keys.extend(self.registry.iter().map(|index| ("registry-index", json!(index))));
+        if let Some(git) = self.source.as_ref().and_then(|source| source.strip_prefix("git+")) {
+            let git = git.split_once('#').map_or(git, |(wanted, _commit)| wanted);
+            let (url, query) = git.split_once('?').unwrap_or((git, ""));
+            keys.push(("git", json!(url)));
+            keys.extend(query.split_once('=').map(|(kind, name)| (kind, json!(without_escapes(name)))));
+        }
+        let keys: Vec<String> = keys.iter().map(|(key, value)| format!("{key} = {value}")).collect();
+        format!("{} = {{ {} }}\n", self.name, keys.join(", "))
+    }
+}
+
+/// Decodes a name in the query of a URL: `fix%2Fdisk` is `fix/disk`.
+fn without_escapes(name: &str) -> String {
+    let mut parts = name.split('%');
+    let mut bytes = Vec::from(parts.next().unwrap_or_default());
+    for part in parts {
+        match part
+            .split_at_checked(2)
+            .and_then(|(code, rest)| Some((u8::from_str_radix(code, 16).ok()?, rest)))
+        {
+            Some((byte, rest)) => bytes.extend([byte].into_iter().chain(rest.bytes())),
+            None => bytes.extend(format!("%{part}").bytes()),
+        }
+    }
+    String::from_utf8_lossy(&bytes).into()
 }
 
 impl Project {
@@ -198,12 +236,7 @@ impl Package {
     /// Returns a manifest with the same name, version and dependencies, which belongs to no workspace.
     fn plain_manifest(&self) -> String {
         let Self { name, version, dependencies, .. } = self;
-        let line = |Dependency { name, req, features, path }: &Dependency| {
-            let path =
-                path.as_ref().map(|path| format!(", path = {}", serde_json::json!(path))).unwrap_or_default();
-            format!("{name} = {{ version = {req:?}, features = {features:?}{path} }}\n")
-        };
-        let lines: String = dependencies.iter().map(line).collect();
+        let lines: String = dependencies.iter().map(Dependency::line).collect();
         format!(
             "[package]\nname = {name:?}\nversion = {version:?}\nedition = \"2021\"\n[workspace]\n[dependencies]\n{lines}"
         )
@@ -287,6 +320,25 @@ mod tests {
         let patched = patched_tokio("", sources("tokio"), &sources("squall-host")).expect("a known tokio");
         for (file, _, replacement) in SKIPPING.into_iter().chain(IN_PLACE) {
             assert!(patched[Path::new(file)].contains(replacement), "{file} lacks {replacement}");
+        }
+    }
+
+    #[test]
+    fn a_dependency_keeps_its_source() {
+        for (key, source, expected) in [
+            ("source", "registry+https://github.com/rust-lang/crates.io-index", ""),
+            ("source", "git+file:///squall", r#", git = "file:///squall""#),
+            (
+                "source",
+                "git+ssh://host/squall?branch=fix%2Fdisk#12ab",
+                r#", git = "ssh://host/squall", branch = "fix/disk""#,
+            ),
+            ("registry", "sparse+https://own/", r#", registry-index = "sparse+https://own/""#),
+            ("path", "/squall", r#", path = "/squall""#),
+        ] {
+            let described = json!({"name": "a", "req": "^1", "features": [], key: source});
+            let line = serde_json::from_value::<Dependency>(described).expect("a dependency").line();
+            assert_eq!(line, format!("a = {{ version = \"^1\", features = []{expected} }}\n"));
         }
     }
 
