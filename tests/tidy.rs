@@ -205,6 +205,7 @@ fn only_the_store_writes_files() {
     let data = [
         "examples/systems/",
         "harness/conductor/",
+        "harness/engine/src/trial/own_process.rs",
         "harness/programs/src/servers/machine.rs",
         "harness/programs/src/servers/setup.rs",
         "harness/programs/src/running/assertion_file.rs",

@@ -11,7 +11,7 @@ use squall::prelude::*;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{Served, Servers, assert_valid, doubt, servers, shown};
+use super::{Served, Servers, assert_valid, doubt, is_alone, servers, shown};
 
 #[test]
 fn a_file_that_was_opened_outside_the_node_is_an_escape() {
@@ -55,7 +55,7 @@ fn a_data_file_from_a_real_run_is_an_escape() {
 }
 
 #[test]
-fn a_thread_local_variable_is_an_escape_if_the_system_has_checks_of_its_own() {
+fn nodes_share_the_thread_of_checks_that_may_read_their_thread_local_variables() {
     thread_local!(static LEADERS: Cell<u32> = const { Cell::new(0) });
     struct Probed(bool);
     impl System for Probed {
@@ -75,8 +75,12 @@ fn a_thread_local_variable_is_an_escape_if_the_system_has_checks_of_its_own() {
     }
     let probed = |leads| trial(move || Probed(leads), workloads::none()).nemesis("none").duration_ms(100);
     let outcome = probed(true).run();
-    assert!(doubt(&outcome).starts_with("n1 leaves the simulation: it uses the thread-local variable all::"));
-    assert!(doubt(&outcome).contains("::LEADERS, of which `probe`"), "{:?}", outcome.remarks);
+    assert_eq!(outcome.violations[0].message, "two leaders");
+    assert!(
+        outcome.remarks.iter().any(|remark| remark.contains("so they run on one thread")),
+        "{:?}",
+        outcome.remarks
+    );
     assert_valid(&probed(true).allow_escape("thread-local").run());
     assert_valid(&probed(false).run());
     assert_valid(&servers(1, async |_| Ok(LEADERS.set(1))).run());
@@ -122,6 +126,9 @@ fn a_thread_of_the_constructor_is_an_escape() {
 #[test]
 fn a_pool_in_a_static_variable_is_named() {
     static POOL: Mutex<Option<mpsc::Sender<()>>> = Mutex::new(None);
+    if !is_alone() {
+        return;
+    }
     let trial = servers(1, async |_| {
         let start = || {
             let (jobs, queue) = mpsc::channel();

@@ -3,7 +3,10 @@
 #![expect(clippy::unit_arg, reason = "servers of one line end with `Ok(call())`")]
 
 mod escapes;
+mod exits;
 mod parity;
+mod processes;
+mod races;
 mod storage;
 mod threads;
 
@@ -42,6 +45,22 @@ where
         .nemesis("none")
         .duration_ms(300)
         .seeds(0..2)
+}
+
+/// Returns true if the current test has a program to itself. Otherwise runs it so, and asserts that it passes.
+///
+/// A test needs that if it leaves a static thread behind, because later trials of the program then doubt every hang.
+fn is_alone() -> bool {
+    if std::env::var_os("SQUALL_TEST_ALONE").is_some() {
+        return true;
+    }
+    let thread = std::thread::current();
+    let output = crate::common::command::run_test(thread.name().expect("a name"), "SQUALL_TEST_ALONE", "1");
+    assert!(
+        output.status.success() && crate::common::command::stdout(&output).contains("1 passed"),
+        "{output:?}"
+    );
+    false
 }
 
 /// Returns the reason why a run is unknown.

@@ -16,7 +16,11 @@ const MS: Duration = Duration::from_millis(1);
 
 #[test]
 fn a_panic_in_blocking_work_counts() {
-    let outcome = servers(1, async |_| Ok(drop(spawn_blocking(|| panic!("a broken invariant"))))).run();
+    let work = || {
+        std::thread::sleep(5 * MS);
+        panic!("a broken invariant")
+    };
+    let outcome = servers(1, async move |_| Ok(drop(spawn_blocking(work)))).run();
     assert_eq!(outcome.verdict, Verdict::Invalid);
     assert!(outcome.violations[0].message.starts_with("n1 panicked"), "{:?}", outcome.violations);
 }

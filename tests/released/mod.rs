@@ -302,6 +302,7 @@ fn assert_prints(program: &str, arguments: &str, expected: &str) {
 
 #[test]
 fn rust_programs_compile_and_run() {
+    assert_prints("3ce1c2e-thread_locals", "", "two leaders");
     // The examples of later releases are the same.
     for release in &RELEASES[..2] {
         for (example, arguments, expected) in [

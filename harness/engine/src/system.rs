@@ -97,6 +97,12 @@ pub(crate) fn check<S: System>(check: impl FnOnce() -> Result<(), Violation>) ->
     result
 }
 
+/// Returns true if a system has a `probe` or a `settled` of its own. This calls both.
+pub(crate) fn has_checks<S: System>(system: &S) -> bool {
+    let is_default = |_: Result<(), Violation>| WAS_DEFAULT.take();
+    !(is_default(system.probe()) && is_default(system.settled()))
+}
+
 /// A distributed system that Squall can test. The [crate documentation](crate) has an example.
 ///
 /// Every run creates a new instance, so that runs share no state. A crash of a node drops the future that

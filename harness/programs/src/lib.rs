@@ -12,6 +12,7 @@ mod cluster;
 mod maelstrom;
 mod network;
 mod running;
+
 mod servers;
 
 use std::fmt;
@@ -44,6 +45,8 @@ use running::standing::Stage;
 pub use running::standing::{Standing, standings};
 use servers::packed::{AnyClients, NewClients, Packed};
 use servers::readiness::Readiness;
+#[doc(hidden)]
+pub use servers::rust_system::{ProcessSystem, WITHOUT_CHECKS};
 use servers::server_node::ServerNode;
 use servers::server_run::ServerRun;
 use servers::setup::Setup;

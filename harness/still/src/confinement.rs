@@ -1,7 +1,13 @@
-//! The rules of a confined run, and the two ways in which it ends early.
+//! The rules of a confined run, and the ways in which it or one of its nodes ends early.
 
+use std::fmt::{self, Display, Formatter};
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::time::Duration;
+
+/// The remedy for everything that only a process of its own gives a node.
+pub const OWN_PROCESSES: &str =
+    "add .as_processes() to the trial, which gives each node a process of its own";
 
 /// The rules of a confined run.
 #[derive(Clone, Debug)]
@@ -15,6 +21,9 @@ pub struct Confinement {
     pub stall_max: Duration,
     /// True if a thread remembers the place from which it got its work. That costs time.
     pub records_places: bool,
+    /// True if the seed may interrupt a thread at a call that does not wait.
+    #[doc(hidden)]
+    pub preempts: bool,
     /// Returns the index of the node whose software runs. A signal handler calls it, so it must neither allocate nor lock.
     pub node: fn() -> Option<usize>,
     /// Returns a function that gives the state of the current thread to a new thread, which calls it.
@@ -28,6 +37,8 @@ impl Default for Confinement {
             working_directory: std::env::current_dir().unwrap_or_default(),
             stall_max: Duration::MAX,
             records_places: false,
+            preempts: false,
+
             node: || None,
             inherit: || Box::new(|| {}),
         }
@@ -46,6 +57,9 @@ pub struct Escape {
     pub place: String,
     /// The things that help, in sentences without the last full stop.
     pub remedy: String,
+    /// True if the node has only used a thread-local variable, so that it can run on the thread of the run.
+    #[doc(hidden)]
+    pub is_of_thread_local: bool,
 }
 
 /// The place at which a run has stopped to make progress.
@@ -54,6 +68,52 @@ pub struct Escape {
 pub struct Stall {
     /// The index of the node, if it is known.
     pub node: Option<usize>,
+    /// The place in the user's code; empty if it is unknown.
+    pub place: String,
+    /// The call with which software on the thread of the run has tried to end the program there, if it has.
+    #[doc(hidden)]
+    pub termination: Option<Termination>,
+}
+
+/// A call that ends a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Termination {
+    /// `exit`. Its status is not kept: the standard library hides it when two runs call the function at once.
+    Exit,
+    /// `abort`, or a failed assertion in C.
+    Abort,
+}
+
+impl Display for Termination {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Exit => f.write_str("exit"),
+            Self::Abort => f.write_str("abort"),
+        }
+    }
+}
+
+/// The end of a node by its own call.
+pub struct NodeExit {
+    /// The call.
+    pub termination: Termination,
+    /// Its place in the user's code. The text is empty if that is unknown.
+    pub place: Rc<dyn Display>,
+}
+
+impl fmt::Debug for NodeExit {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeExit").field("termination", &self.termination).finish_non_exhaustive()
+    }
+}
+
+/// The wait of a thread for a lock.
+#[derive(Clone, Debug)]
+pub struct LockWait {
+    /// The index of the thread's host.
+    pub host: usize,
+    /// The time of the run at which the wait began.
+    pub since: Duration,
     /// The place in the user's code; empty if it is unknown.
     pub place: String,
 }

@@ -91,11 +91,14 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 pub use confinement::{Confinement, Escape, Stall};
+#[doc(hidden)]
+pub use confinement::{LockWait, NodeExit, OWN_PROCESSES, Termination};
 pub use not_simulated::NotSimulated;
 pub use platform::COVERAGE;
 #[doc(hidden)]
 pub use platform::confined::{
-    Process, beat, confine, escape, is_confined, notice_thread_locals, place, watch,
+    Process, StaticVariables, beat, confine, escape, has_met_static_thread, interrupt_allocations,
+    is_confined, lock_waits, notice_thread_locals, place, watch,
 };
 pub use simulated::EPOCH_S;
 

@@ -5,7 +5,7 @@ use std::panic::resume_unwind;
 use std::rc::Rc;
 use std::thread;
 
-use crate::confinement::{Confinement, Escape, Stall};
+use crate::confinement::{Confinement, Escape, LockWait, NodeExit, Stall};
 
 /// Calls `act` on a new thread with a stack of this size.
 ///
@@ -42,6 +42,35 @@ pub fn escape() -> Option<Escape> {
     None
 }
 
+/// Returns false: no thread is watched.
+pub fn has_met_static_thread() -> bool {
+    false
+}
+
+/// Does nothing.
+pub fn interrupt_allocations(_: fn() -> u64) {}
+
+/// Returns no waits: no thread is watched.
+pub fn lock_waits() -> Vec<LockWait> {
+    Vec::new()
+}
+
+/// The values of static variables, which this platform does not read.
+#[derive(Debug)]
+pub struct StaticVariables(());
+
+impl StaticVariables {
+    /// Copies nothing.
+    pub fn now() -> Self {
+        Self(())
+    }
+
+    /// Returns no names.
+    pub fn changed(&self, _: &[&str]) -> Vec<String> {
+        Vec::new()
+    }
+}
+
 /// Returns an unknown place.
 pub fn place() -> Rc<dyn Display> {
     Rc::new("")
@@ -62,4 +91,9 @@ impl Process {
 
     /// Does nothing.
     pub fn write_back(&self) {}
+
+    /// Returns `None`.
+    pub fn take_exit(&self) -> Option<NodeExit> {
+        None
+    }
 }

@@ -60,19 +60,18 @@ impl Links for PerfectLinks {
     }
 }
 
+fn one_host() -> Hosts {
+    let (links, draw) = (Box::new(PerfectLinks), Box::new(|_, _| 0));
+    Hosts::new(HostsConfig { names: vec!["n1".into()], key: 1, links, draw, sync_ms: (1, 1) })
+}
+
 /// Calls a function as the software of a node, and returns its result; `None` if it has not ended in 100 simulated milliseconds.
 fn in_node<T: Send + 'static>(software: fn() -> T) -> Result<Option<T>, Stall> {
     let mut rules = Confinement::default();
     rules.stall_max = Duration::from_secs(2);
     confine(rules, STACK_BYTES, || {
         let _run = Run::enter(1);
-        let mut hosts = Hosts::new(HostsConfig {
-            names: vec!["n1".into()],
-            key: 1,
-            links: Box::new(PerfectLinks),
-            draw: Box::new(|_, _| 0),
-            sync_ms: (1, 1),
-        });
+        let mut hosts = one_host();
         let result = Rc::new(Cell::new(None));
         let reported = Rc::clone(&result);
         let mut process = Process::start(0, 0, Box::new(move || reported.set(Some(software()))));
@@ -187,4 +186,101 @@ fn a_thread_is_frozen_within_the_allocator_without_entering_it_again() {
     let place = in_node(allocate).expect_err("a stall").place;
     assert!(place.contains("confined"), "{place}");
     assert!(!WAS_ENTERED_TWICE.load(Relaxed));
+}
+
+const PAGE: usize = 4_096;
+
+/// Creates a durable file of four pages, and maps some of them for all to see.
+fn map(name: &str, first: usize, pages: usize, access: i32) -> *mut u8 {
+    let file =
+        File::options().read(true).write(true).create(true).truncate(false).open(name).expect("a file");
+    file.set_len(4 * PAGE as u64).and_then(|()| file.sync_all()).expect("a sync");
+    let offset = i64::try_from(first * PAGE).expect("a small file");
+    // SAFETY: the kernel chooses a free address.
+    unsafe {
+        libc::mmap(std::ptr::null_mut(), pages * PAGE, access, libc::MAP_SHARED, file.as_raw_fd(), offset)
+            .cast()
+    }
+}
+
+/// Lets software run, and takes the power away. Returns the first byte of each page of the file `/data/a` after that.
+fn after_power_loss(software: fn()) -> Vec<u8> {
+    let run = || {
+        let (_run, mut hosts) = (Run::enter(1), one_host());
+        hosts.add("n1", Box::new(|| Box::pin(async { Ok(()) })));
+        let mut run = |main: Box<dyn FnOnce()>, from_ms: u64| {
+            let mut process = Process::start(0, from_ms, main);
+            for now_ms in from_ms..from_ms + 50 {
+                hosts.begin_step(now_ms);
+                process.run(now_ms);
+            }
+            process.write_back();
+            hosts.stop(0, Some(squall_host::Loss::Unsynced));
+            hosts.start(0, from_ms + 50);
+        };
+        run(Box::new(software), 0);
+        let bytes = Rc::new(Cell::new(Vec::new()));
+        let read = Rc::clone(&bytes);
+        run(Box::new(move || read.set(std::fs::read("/data/a").expect("the file"))), 50);
+        bytes.take().into_iter().step_by(PAGE).collect()
+    };
+    confine(Confinement::default(), STACK_BYTES, run).expect("no stall")
+}
+
+#[test]
+fn msync_covers_what_the_kernel_maps_in_its_range() {
+    const WRITABLE: i32 = libc::PROT_READ | libc::PROT_WRITE;
+    /// Fills pages of a mapping, and syncs some of them.
+    ///
+    /// # Safety
+    ///
+    /// The pages must be mapped for writing.
+    unsafe fn store(start: *mut u8, pages: usize, synced: std::ops::Range<usize>) {
+        // SAFETY: the caller promises the pages.
+        unsafe {
+            start.write_bytes(7, pages * PAGE);
+            assert_eq!(
+                libc::msync(start.add(synced.start * PAGE).cast(), synced.len() * PAGE - 1, libc::MS_SYNC),
+                0
+            );
+        }
+    }
+    // SAFETY: each of the cases stores only in what it has mapped.
+    let cases: [(fn(), [u8; 4]); 4] = unsafe {
+        [
+            (|| store(map("/data/a", 1, 3, WRITABLE), 3, 1..2), [0, 0, 7, 0]),
+            (
+                || {
+                    let start = map("/data/a", 0, 2, libc::PROT_READ);
+                    libc::mprotect(start.cast(), 2 * PAGE, WRITABLE);
+                    store(start, 2, 0..2);
+                },
+                [7, 7, 0, 0],
+            ),
+            (
+                || {
+                    let start = libc::mremap(
+                        map("/data/a", 0, 1, WRITABLE).cast(),
+                        PAGE,
+                        4 * PAGE,
+                        libc::MREMAP_MAYMOVE,
+                    );
+                    store(start.cast(), 4, 2..4);
+                },
+                [0, 0, 7, 7],
+            ),
+            (
+                || {
+                    // The address then shows another file than before.
+                    let (start, used) = (map("/data/a", 0, 1, WRITABLE), map("/data/z", 0, 1, WRITABLE));
+                    libc::mremap(start.cast(), PAGE, PAGE, libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED, used);
+                    store(used, 1, 0..1);
+                },
+                [7, 0, 0, 0],
+            ),
+        ]
+    };
+    for (software, expected) in cases {
+        assert_eq!(after_power_loss(software), expected);
+    }
 }

@@ -29,6 +29,7 @@ mod of_3ce1c2e {
     pub mod documents;
     pub mod objects;
     pub mod simulate;
+    pub mod thread_locals;
     pub mod transactions;
     pub mod two_copies;
     pub mod unknown_rate;
@@ -49,6 +50,7 @@ fn main() {
         "3ce1c2e-documents" => of_3ce1c2e::documents::main(),
         "3ce1c2e-objects" => of_3ce1c2e::objects::main().expect("it runs"),
         "3ce1c2e-simulate" => of_3ce1c2e::simulate::main(),
+        "3ce1c2e-thread_locals" => of_3ce1c2e::thread_locals::main(),
         "3ce1c2e-transactions" => of_3ce1c2e::transactions::main(),
         "3ce1c2e-two_copies" => of_3ce1c2e::two_copies::main(),
         "3ce1c2e-unknown_rate" => of_3ce1c2e::unknown_rate::main(),

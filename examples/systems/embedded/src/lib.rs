@@ -1,4 +1,4 @@
-//! A server of lists that keeps them in an embedded store, redb or SQLite, behind `spawn_blocking`. It knows nothing of Squall.
+//! A server of lists that keeps them in an embedded store, redb, SQLite or sled, behind `spawn_blocking`. It knows nothing of Squall.
 
 use std::error::Error;
 use std::io;
@@ -76,6 +76,31 @@ impl Store for Sqlite {
         let statement =
             "INSERT INTO lists VALUES (?1, ?2) ON CONFLICT DO UPDATE SET list = list || ' ' || ?2";
         self.0.prepare_cached(statement)?.execute([key, element])?;
+        Ok(())
+    }
+}
+
+pub struct Sled {
+    db: sled::Db,
+    is_durable: bool,
+}
+
+impl Store for Sled {
+    fn open(is_durable: bool) -> Result<Self> {
+        let db = sled::open("lists.sled")?;
+        db.flush()?;
+        Ok(Self { db, is_durable })
+    }
+
+    fn get(&self, key: &str) -> Result<String> {
+        Ok(String::from_utf8(self.db.get(key)?.unwrap_or_default().to_vec())?)
+    }
+
+    fn append(&self, key: &str, element: &str) -> Result<()> {
+        self.db.insert(key, format!("{} {element}", self.get(key)?).as_bytes())?;
+        if self.is_durable {
+            self.db.flush()?;
+        }
         Ok(())
     }
 }

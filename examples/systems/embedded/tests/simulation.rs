@@ -1,10 +1,10 @@
-//! redb and SQLite behind `spawn_blocking`; `cargo test` is enough. With the planted bug, a commit does not wait for the disk.
+//! redb, SQLite and sled behind `spawn_blocking`; `cargo test` is enough. With the planted bug, a commit does not wait for the disk.
 
 use std::error::Error;
 use std::marker::PhantomData;
 use std::rc::Rc;
 
-use embedded_store::{Redb, Sqlite, Store, ask, serve};
+use embedded_store::{Redb, Sled, Sqlite, Store, ask, serve};
 use squall::SystemUnderTest;
 use squall::prelude::*;
 use squall::workloads::{KeyValue, append};
@@ -68,4 +68,16 @@ fn sqlite_survives_crashes() {
 #[should_panic(expected = "of lists.sqlite-wal, made in")]
 fn sqlite_must_be_durable() {
     lists::<Sqlite>().bug("not-durable").seeds(0..10).assert_valid();
+}
+
+/// sled keeps its threads in static variables, so each node needs a process of its own.
+#[test]
+fn sled_survives_crashes() {
+    lists::<Sled>().as_processes().seeds(0..4).assert_valid();
+}
+
+#[test]
+#[should_panic(expected = "had been acknowledged")]
+fn sled_must_be_flushed() {
+    lists::<Sled>().as_processes().bug("not-durable").seeds(0..10).assert_valid();
 }

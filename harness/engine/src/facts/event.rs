@@ -50,6 +50,11 @@ pub enum Happening {
     },
     /// A thread of a program syncs a file, or stalls.
     Wait(Wait),
+    /// So many threads of a Rust system wait for locks at a place in its code, until the end of the run.
+    LockWait {
+        threads: usize,
+        place: String,
+    },
     /// A fault has let a call of a program fail.
     DiskError(DiskError),
     /// A fault has corrupted the disk of a program.
@@ -106,6 +111,7 @@ impl Happening {
             Self::Wait(Wait { reason: WaitReason::Sync { .. }, .. }) => "sync",
             Self::Wait(Wait { reason: WaitReason::Stall { .. }, .. }) => "stall",
             Self::DiskError(_) | Self::DiskDamage { .. } | Self::Output { .. } | Self::Log { .. } => "log",
+            Self::LockWait { .. } => "blocked",
             Self::Show { .. } => "show",
             Self::Reported { .. } => "reported",
         }
@@ -121,6 +127,12 @@ impl Happening {
             Self::Lost(loss) if loss.text().is_empty() => loss.to_string(),
             Self::Lost(loss) => format!("{loss}: {}", loss.text()),
             Self::Wait(wait) => wait.to_string(),
+            Self::LockWait { threads, place } => {
+                let who =
+                    if *threads == 1 { "a thread waits".into() } else { format!("{threads} threads wait") };
+                let place = if place.is_empty() { "an unknown place" } else { place };
+                format!("{who} in {place} for a lock, until the end of the run")
+            }
             Self::DiskError(error) => format!("INFO disk: {error}"),
             Self::DiskDamage { description } => format!("INFO disk: {description}"),
             Self::Output { program, stream: Stream::Stdout, line, .. } => {

@@ -31,6 +31,8 @@ pub enum Finding {
 pub enum GapCause {
     /// A node has left the simulation.
     Escape,
+    /// A node has a thread-local variable, and a check of the system may read another copy of it.
+    ThreadLocal,
     /// The test is set up wrongly.
     Setup,
     /// The software uses the sockets of turmoil in another simulator.

@@ -1,4 +1,4 @@
-//! Records panics of the software under test.
+//! Records panics of the software under test, and its calls of `exit` and `abort`.
 //!
 //! A simulator ignores the panic of a spawned task, so that a run with a panic could end as valid. A panic hook
 //! therefore records every panic of a thread that runs a simulation, with its source location.
@@ -11,13 +11,25 @@ use std::sync::Once;
 
 use squall_checker::Violation;
 use squall_model::node::Micros;
+use squall_still::NodeExit;
 
 use super::node_log::NodeLog;
 use crate::facts::Finding;
 use crate::facts::GapCause;
 
+/// The kind of the violation of a node that has ended its process.
+const EXIT: &str = "exit";
+
 /// Texts of panics that show a mistake in the setup, each with its remedy.
-const HINTS: [(&str, GapCause, &str); 3] = [
+const HINTS: [(&str, GapCause, &str); 7] = [
+    (
+        "Cannot start a runtime from within a runtime",
+        GapCause::Setup,
+        " Call a function with #[tokio::main] behind spawn_blocking, or on a thread of its own.",
+    ),
+    ("global default trace dispatcher has already been set", GapCause::Setup, SETS_STATIC),
+    ("SetGlobalDefaultError", GapCause::Setup, SETS_STATIC),
+    ("SetLoggerError", GapCause::Setup, SETS_STATIC),
     (
         "IO is disabled",
         GapCause::Setup,
@@ -31,6 +43,10 @@ const HINTS: [(&str, GapCause, &str); 3] = [
     ),
     ("scoped thread local", GapCause::NeedsTurmoil, NEEDS_TURMOIL),
 ];
+
+/// The advice after a panic at which a library sets a static variable again.
+const SETS_STATIC: &str = ". All nodes and runs share static variables. Leave that call out in tests, or add .as_processes() to the trial, \
+    which gives each node a process of its own.";
 
 /// The advice after the panic of a socket of turmoil in another simulator.
 pub const NEEDS_TURMOIL: &str =
@@ -51,11 +67,13 @@ pub(crate) struct Panic {
     text: String,
     /// The mistake in the setup that the panic shows, if it does.
     mistake: Option<GapCause>,
+    /// The call with which the software has ended its process, if that has happened in place of a panic.
+    exit: Option<NodeExit>,
 }
 
 impl From<String> for Panic {
     fn from(text: String) -> Self {
-        Self { server: None, place: None, text, mistake: None }
+        Self { server: None, place: None, text, mistake: None, exit: None }
     }
 }
 
@@ -69,8 +87,19 @@ impl From<&PanicHookInfo<'_>> for Panic {
         }
         let place =
             info.location().map(|at| format!("{}:{}", from_its_package(at.file()).display(), at.line()));
-        Self { server: NodeLog::selected(), place, text, mistake: hint.map(|(_, cause, _)| *cause) }
+        Self {
+            server: NodeLog::selected(),
+            place,
+            text,
+            mistake: hint.map(|(_, cause, _)| *cause),
+            exit: None,
+        }
     }
+}
+
+/// Returns the words that name a place in the user's code after a sentence, if it is known.
+pub(crate) fn in_place(place: &str) -> String {
+    if place.is_empty() { String::new() } else { format!(", in {place}") }
 }
 
 /// Shortens the absolute path of a library's file, so that it is the same on every machine: `raft-0.7.0/src/raft.rs`.
@@ -84,8 +113,20 @@ impl Panic {
     /// Returns the violation, or the mistake in the setup. The kind of a violation names the place, so that shrinking does not slip
     /// from one panic to another.
     pub(crate) fn into_finding(self, servers: &[String], now: Micros) -> Finding {
-        let Self { server, place, text, mistake } = self;
+        let Self { server, place, text, mistake, exit } = self;
         let (ms, node) = (now.0 / 1_000, server.map_or("the software", |server| &servers[server]));
+        if let Some(NodeExit { termination, place }) = exit {
+            let message = format!("{node} called {termination} at {ms} ms{}", in_place(&place.to_string()));
+            return match server {
+                Some(_) => {
+                    Finding::Violation { violation: Box::new(Violation::new("panic", EXIT, message)), server }
+                }
+                None => Finding::Gap {
+                    cause: GapCause::Setup,
+                    words: format!("error in the setup: {message}, in a client"),
+                },
+            };
+        }
         let (kind, message) = match place {
             Some(place) => {
                 (format!("panic-at-{place}"), format!("{node} panicked at {ms} ms, in {place}: {text}"))
@@ -126,6 +167,12 @@ impl PanicRecorder {
     pub(crate) fn share() -> impl FnOnce() {
         let panics = PANICS.with_borrow(Clone::clone);
         move || PANICS.set(panics)
+    }
+
+    /// Records that the running node has ended its process.
+    pub(crate) fn note_exit(exit: NodeExit) {
+        let exit = Panic { server: NodeLog::selected(), exit: Some(exit), ..String::new().into() };
+        with_panics(|panics| panics.push(exit));
     }
 
     /// Returns the number of panics since the last call of [`take`](Self::take).

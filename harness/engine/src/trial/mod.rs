@@ -11,6 +11,8 @@ mod judge;
 mod mode;
 mod operations;
 mod options;
+#[doc(hidden)]
+pub mod own_process;
 mod phase;
 pub mod plan;
 mod planted_bug;
@@ -54,6 +56,7 @@ pub use {
     mode::{ModeTraits, SystemMode},
     result::{FaultEpisode, RunResult},
     rules::{Activity, TrialRules},
+    run::ONE_THREAD,
     settings::{RunSettings, SwitchedBug, SystemRules},
     spec::{InvalidStep, RunSpec, SCHEMA_LATEST, SeedSettings},
 };

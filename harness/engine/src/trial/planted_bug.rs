@@ -1,6 +1,7 @@
 //! The bugs that a user has planted in a Rust system, and that the plan of a run switches on.
 
 use std::cell::RefCell;
+use std::sync::OnceLock;
 
 use super::settings::SwitchedBug;
 
@@ -9,10 +10,15 @@ thread_local! {
     static OWN_BUGS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
+/// The bugs that are switched on in a process which is a node.
+static BUGS_OF_PROCESS: OnceLock<Vec<String>> = OnceLock::new();
+
 /// Returns true if the current run switches on the bug with this name. Use it to plant a bug in your own system, and to see that
 /// your trial finds it. Outside of runs it returns false.
 pub fn has_bug(name: &str) -> bool {
-    OWN_BUGS.with_borrow(|bugs| bugs.iter().any(|bug| bug == name))
+    OWN_BUGS.with_borrow(|bugs| {
+        bugs.iter().chain(BUGS_OF_PROCESS.get().into_iter().flatten()).any(|bug| bug == name)
+    })
 }
 
 /// Switches on bugs of the user's system that runs on this thread.
@@ -24,4 +30,9 @@ pub(super) fn switch_on(bugs: &[SwitchedBug]) {
 pub(super) fn share_bugs() -> impl FnOnce() {
     let bugs = OWN_BUGS.with_borrow(Clone::clone);
     move || OWN_BUGS.set(bugs)
+}
+
+/// Switches on bugs for all threads of a process that is a node.
+pub(super) fn switch_on_everywhere(bugs: &[String]) {
+    BUGS_OF_PROCESS.get_or_init(|| bugs.into());
 }

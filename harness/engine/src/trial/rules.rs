@@ -14,6 +14,8 @@ use squall_checker::verdict::Progress;
 pub struct TrialRules {
     /// The names of the escapes that are allowed.
     pub allowed_escapes: Vec<String>,
+    /// True if nodes, clients and checks run on one thread, so that they share thread-local variables.
+    pub has_one_thread: bool,
     /// True if disks keep only what POSIX promises.
     pub has_strict_disks: bool,
     /// The simulated time in which the system must answer for the first time, in milliseconds.
@@ -42,6 +44,7 @@ impl Default for TrialRules {
     fn default() -> Self {
         Self {
             allowed_escapes: Vec::new(),
+            has_one_thread: false,
             has_strict_disks: false,
             start_ms: SystemRules::START_MS,
             final_reads_ms: SystemRules::FINAL_READS_MS,

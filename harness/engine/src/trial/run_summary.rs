@@ -143,6 +143,7 @@ pub fn failed_check(workload: &WorkloadChoice, violation: &squall_checker::Viola
         "monitor" => " breaks an invariant".into(),
         "recovery" | "availability" | "start" => " gets no answer".into(),
         "settled" => " leaves the replicas different".into(),
+        "panic" if violation.kind == "exit" => " makes a node exit".into(),
         "panic" => " causes a panic".into(),
         _ => format!(" fails the check {check}"),
     }

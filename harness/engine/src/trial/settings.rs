@@ -88,7 +88,8 @@ pub struct SystemRules {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_reads_ms: Option<u64>,
     /// True if a plan of a user's nodes has a schema before 3. Their clocks then start up to 10 s apart, clients begin when a read
-    /// succeeds, and the faults of disks have only their oldest form. The file of the plan shows this by its schema alone.
+    /// succeeds, the faults of disks have only their oldest form, and threads run until they wait. The file of the plan shows this
+    /// by its schema alone.
     #[serde(skip)]
     pub has_old_meaning: bool,
 }

@@ -8,7 +8,7 @@ use cpu_time::ThreadTime;
 use squall_still::{Confinement, Stall};
 
 use crate::facts::{Finding, Findings, GapCause};
-use crate::sim::{NodeLog, PanicRecorder, open_static_descriptors};
+use crate::sim::{NodeLog, PanicRecorder, in_place, open_static_descriptors};
 
 use super::context::RunContext;
 use super::planted_bug::{share_bugs, switch_on};
@@ -62,6 +62,7 @@ impl SimulatedThread<'_> {
         let mut confinement = Confinement::default();
         confinement.allowed.clone_from(&rules.allowed_escapes);
         (confinement.stall_max, confinement.records_places) = (rules.stall_max, options.trace);
+        confinement.preempts = !config.rules.has_old_meaning;
         (confinement.node, confinement.inherit) = (NodeLog::selected, inherit);
         squall_still::confine(confinement, STACK_BYTES, run_here)
             .unwrap_or_else(|stall| stalled(&stall, nodes(), rules))
@@ -79,20 +80,23 @@ fn inherit() -> Box<dyn FnOnce()> {
     })
 }
 
-/// Returns the words that name a place in the user's code after a sentence, if it is known.
-pub(super) fn in_place(place: &str) -> String {
-    if place.is_empty() { String::new() } else { format!(", in {place}") }
-}
-
 /// Returns the outcome of a run that was given up.
 fn stalled(stall: &Stall, nodes: Vec<String>, rules: &TrialRules) -> RunResult {
-    let node = stall.node.and_then(|node| nodes.get(node)).map_or("a client or a check", String::as_str);
-    let remark = format!(
-        "{node} has kept simulated time from passing for {} s of wall time{}. Let loops await or sleep, and let `probe` take no \
-         lock that a waiting thread may hold. If the work is only long, raise .stall_s(…)",
-        rules.stall_max.as_secs(),
-        in_place(&stall.place),
+    let node = stall.node.and_then(|node| nodes.get(node)).map_or(
+        if stall.termination.is_some() { "the software" } else { "a client or a check" },
+        String::as_str,
     );
+    let place = in_place(&stall.place);
+    let remark = match stall.termination {
+        Some(call) => format!(
+            "{node} has called {call}{place}. Only a node with threads of its own can end its process; let this code return an error"
+        ),
+        None => format!(
+            "{node} has kept simulated time from passing for {} s of wall time{place}. Let loops await or sleep, and let `probe` take \
+             no lock that a waiting thread may hold. If the work is only long, raise .stall_s(…)",
+            rules.stall_max.as_secs(),
+        ),
+    };
     RunResult {
         findings: Findings(vec![Finding::Gap { cause: GapCause::Stall, words: remark }]),
         is_repeatable: false,

@@ -4,11 +4,12 @@ use std::rc::Rc;
 
 use squall_workloads::{Client, Workload};
 
-use crate::system::System;
+use crate::system::{System, has_checks};
 
 use super::context::RunContext;
 use super::mode::SystemMode;
 use super::options::{RunOptions, Simulator};
+use super::own_process::{Assignment, SystemOutline};
 use super::result::RunResult;
 use super::rules::TrialRules;
 use super::run::run;
@@ -59,6 +60,18 @@ pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
         crate::compat::runs::run_spec(self, workload, spec, context)
     }
 
+    /// Describes a system whose nodes can be processes of their own; `None` for all others.
+    #[doc(hidden)]
+    fn outline(&self) -> Option<SystemOutline> {
+        None
+    }
+
+    /// Lets the current process be a node or the clients of a system that has an [outline](Self::outline).
+    #[doc(hidden)]
+    fn carry_out(&self, _assignment: &Assignment) -> ! {
+        unreachable!("only a system with an outline gets an assignment")
+    }
+
     /// Returns the simulator in which trials run the system if they do not select one.
     fn default_simulator(&self) -> Simulator {
         Simulator::Turmoil
@@ -87,6 +100,16 @@ where
 
     fn default_simulator(&self) -> Simulator {
         Simulator::Tokio
+    }
+
+    fn outline(&self) -> Option<SystemOutline> {
+        let system = self();
+        let names = system.nodes().iter().map(ToString::to_string).collect();
+        Some(SystemOutline { names, has_checks: has_checks(&system) })
+    }
+
+    fn carry_out(&self, assignment: &Assignment) -> ! {
+        assignment.carry_out::<S, W::Spec>(self)
     }
 
     crate::released_run_functions!(W);

@@ -73,10 +73,15 @@ impl ChangeLog {
         }
     }
 
-    /// Notes the end of a sync that covers the writes to a file up to the change `last`.
-    pub(super) fn note_sync(&mut self, synced: Inode, last: u64, is_failure: bool) {
+    /// Notes the end of a sync that covers the writes to a part of a file up to the change `last`.
+    pub(super) fn note_sync(&mut self, synced: Inode, part: &Range<u64>, last: u64, is_failure: bool) {
         self.changes.retain_mut(|(number, act, _)| match act {
-            Act::Write { file, has_failed, .. } if *file == synced && *number <= last => {
+            Act::Write { file, bytes, has_failed }
+                if *file == synced
+                    && *number <= last
+                    && part.start <= bytes.start
+                    && bytes.end <= part.end =>
+            {
                 *has_failed |= is_failure;
                 *has_failed
             }

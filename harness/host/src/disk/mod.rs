@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 
-use squall_durability::{Journal, Rules, Tearing, WHOLE};
+use squall_durability::{Journal, PAGE_BYTES, Rules, Tearing, WHOLE};
 
 mod content;
 mod log;
@@ -95,6 +96,8 @@ pub struct Disk {
 #[derive(Clone, Copy, Debug)]
 pub struct SyncTicket {
     inode: Inode,
+    /// The first byte that the sync covers, and the one behind its last page.
+    bytes: (u64, u64),
     /// The last change that the sync covers.
     pub(crate) covers: u64,
     ticket: squall_durability::SyncTicket,
@@ -258,7 +261,7 @@ impl Disk {
 
     fn check_room(&mut self, more: u64) -> io::Result<()> {
         // A write may begin and end in a new page.
-        let more = more + 2 * squall_durability::PAGE_BYTES;
+        let more = more + 2 * PAGE_BYTES;
         if self.room_bytes < more {
             self.remove_unreachable();
             let used: u64 = self.tree.files.values().map(|file| file.current.used_bytes()).sum();
@@ -275,15 +278,21 @@ impl Disk {
         Ok(())
     }
 
-    /// Begins to sync a file or a directory.
-    pub(crate) fn begin_sync(&mut self, inode: Inode, is_data_only: bool) -> io::Result<SyncTicket> {
+    /// Begins to sync bytes of a file, or a directory.
+    pub(crate) fn begin_sync(
+        &mut self,
+        inode: Inode,
+        bytes: &Range<u64>,
+        is_data_only: bool,
+    ) -> io::Result<SyncTicket> {
         self.strikes += u64::from(self.faults.sync_delay_ms > 0);
-        let ticket = self.journal.begin_sync(&mut self.tree, inode, &WHOLE, is_data_only)?;
-        Ok(SyncTicket { inode, covers: self.log.last, ticket })
+        let ticket = self.journal.begin_sync(&mut self.tree, inode, bytes, is_data_only)?;
+        let bytes = (bytes.start, bytes.end.saturating_add(PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES);
+        Ok(SyncTicket { inode, bytes, covers: self.log.last, ticket })
     }
 
     /// Ends a sync: what it covers is durable now.
-    pub fn finish_sync(&mut self, SyncTicket { inode, covers, ticket }: SyncTicket) -> io::Result<()> {
+    pub fn finish_sync(&mut self, SyncTicket { inode, bytes, covers, ticket }: SyncTicket) -> io::Result<()> {
         self.strikes += u64::from(self.faults.syncs_fail || self.faults.syncs_lie);
         if self.faults.syncs_fail {
             self.journal.fail_sync(ticket);
@@ -291,7 +300,7 @@ impl Disk {
             return Ok(());
         }
         let is_failure = self.faults.syncs_fail || !self.journal.finish_sync(&mut self.tree, ticket);
-        self.log.note_sync(inode, covers, is_failure);
+        self.log.note_sync(inode, &(bytes.0..bytes.1), covers, is_failure);
         if is_failure {
             self.has_failed = true;
             return Err(io::Error::other("input/output error of the simulated disk"));

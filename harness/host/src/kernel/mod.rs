@@ -102,7 +102,8 @@ impl std::fmt::Debug for Kernel {
 /// Returns the error of a socket that is used outside a simulation.
 fn outside() -> io::Error {
     io::Error::other(
-        "this socket or file is simulated, and works only on the thread of a Squall trial with Simulator::Tokio",
+        "this socket or file is simulated, and works only on the thread of a Squall trial with Simulator::Tokio; \
+         with .as_processes(), use the types of tokio",
     )
 }
 
@@ -230,9 +231,20 @@ impl Kernel {
         inode: Inode,
         is_data_only: bool,
     ) -> io::Result<(SyncTicket, u64)> {
+        self.begin_sync_of_part(host, inode, &squall_durability::WHOLE, is_data_only)
+    }
+
+    /// Does the same for the pages that have these bytes of a file.
+    pub fn begin_sync_of_part(
+        &mut self,
+        host: usize,
+        inode: Inode,
+        bytes: &std::ops::Range<u64>,
+        is_data_only: bool,
+    ) -> io::Result<(SyncTicket, u64)> {
         let (min_ms, max_ms) = self.sync_ms;
         let disk = &mut self.machines[host].disk;
-        let ticket = disk.begin_sync(inode, is_data_only)?;
+        let ticket = disk.begin_sync(inode, bytes, is_data_only)?;
         let drawn = (self.draw)("host.sync", [host as u64, self.now_ms, ticket.covers]);
         Ok((ticket, min_ms + drawn % (max_ms - min_ms + 1) + disk.faults.sync_delay_ms))
     }

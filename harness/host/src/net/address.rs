@@ -2,8 +2,17 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use crate::kernel;
+
+static HAS_REAL_NAMES: AtomicBool = AtomicBool::new(false);
+
+/// Leaves all names to the operating system, because this process is one node of a run.
+#[doc(hidden)]
+pub fn resolve_real_names() {
+    HAS_REAL_NAMES.store(true, Relaxed);
+}
 
 /// Everything that names the address of a socket: a [`SocketAddr`], a text such as `n1:7379`, or a host with its port.
 pub trait ToSocketAddrs {
@@ -51,6 +60,9 @@ impl ToSocketAddrs for String {
 
 impl ToSocketAddrs for (&str, u16) {
     fn resolve(&self) -> io::Result<Vec<SocketAddr>> {
+        if HAS_REAL_NAMES.load(Relaxed) {
+            return Ok(std::net::ToSocketAddrs::to_socket_addrs(self)?.collect());
+        }
         let ip = kernel::with(|kernel| kernel.lookup(self.0))??;
         Ok(vec![SocketAddr::new(ip, self.1)])
     }

@@ -10,6 +10,8 @@ mod tcp_socket;
 mod tcp_stream;
 mod udp_socket;
 
+#[doc(hidden)]
+pub use address::resolve_real_names;
 pub use address::{ToSocketAddrs, lookup_host};
 #[cfg(unix)]
 #[doc(hidden)]

@@ -22,7 +22,10 @@ pub use squall_programs::{
 };
 use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
 #[doc(hidden)]
-pub use {squall_conductor::interrupt_programs, squall_programs::standings};
+pub use {
+    squall_conductor::interrupt_programs,
+    squall_programs::{ProcessSystem, WITHOUT_CHECKS, standings},
+};
 
 use crate::experiment::{Experiment, TestedSystem, UnknownName};
 use crate::invocation::Invocation;

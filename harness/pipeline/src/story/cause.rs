@@ -53,7 +53,7 @@ pub(super) fn find_cause(
     missed: Option<MissedWrite>,
 ) -> Option<Cause> {
     if violation.check == "panic" {
-        return panicking_server(run);
+        return panicking_server(run, if violation.kind == "exit" { "ends its process" } else { "panics" });
     }
     let names_no_operation = violation.operations.is_empty() && violation.check != "monitor";
     let named = named_operations(run, violation).into_iter().map(|id| &run.operations[id]);
@@ -80,15 +80,15 @@ pub(super) fn find_cause(
 }
 
 /// The server that has panicked, with its last restart and its last message. The run ends in the millisecond of the panic.
-fn panicking_server(run: &RecordedRun<'_>) -> Option<Cause> {
+fn panicking_server(run: &RecordedRun<'_>, act: &str) -> Option<Cause> {
     let outcome = run.outcome;
     let index = outcome.findings.panicking_server()?;
     let server = outcome.nodes.get(index)?.as_str();
     let at_us = outcome.simulated_us.saturating_sub(1_000);
     let received = run.received_before(server, outcome.trace.len()).filter(|message| message.time == at_us);
     let text = match received.and_then(|message| message.peer.as_deref()) {
-        Some(peer) => format!("{server} receives a message from {}, and panics", run.name(peer)),
-        None => format!("{server} panics"),
+        Some(peer) => format!("{server} receives a message from {}, and {act}", run.name(peer)),
+        None => format!("{server} {act}"),
     };
     let cause = Cause::new(server.into(), String::new(), at_us).shown_by(at_us, text);
     let crash = outcome.node_events.iter().rfind(|event| event.server == index && event.what.is_crash());

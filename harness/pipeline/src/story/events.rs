@@ -151,6 +151,7 @@ fn of_node(outcome: &RunResult, event: &ServerEvent) -> Option<RunEvent> {
         Happening::StoppedByDisk { .. } => format!("{node} stops, because its disk failed"),
         Happening::RestartAfterFailedSync => format!("{node} is started again {detail}"),
         Happening::Lost(_) | Happening::LostChange { .. } => format!("{node} loses {detail}"),
+        Happening::LockWait { .. } => format!("on {node}, {detail}"),
         Happening::Wait(_) => format!("{node} waits: {detail}"),
         Happening::DiskError(_)
         | Happening::DiskDamage { .. }

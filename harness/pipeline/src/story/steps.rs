@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use squall_checker::{Violation, transactions};
 
-use squall_engine::facts::{Content, Happening, TraceEvent, TraceStep};
+use squall_engine::facts::{Content, Happening, ServerEvent, TraceEvent, TraceStep};
 use squall_engine::trial::FaultEpisode;
 use squall_engine::trial::StoryStep;
 
@@ -23,6 +23,8 @@ const RELATED_MAX: usize = 2;
 const FAULTS_MAX: usize = 2;
 /// The maximum number of files whose losses the steps show.
 const LOSSES_MAX: usize = 4;
+/// The maximum number of places at which the steps show waiting threads.
+const LOCK_WAITS_MAX: usize = 4;
 
 /// An event that a story may show, with its position in the trace. Events of the same millisecond keep their order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,6 +68,7 @@ pub(super) fn find_steps(
     }
     let is_panic = violation.check == "panic";
     if violation.kind == "hang" {
+        events.extend(lock_waits(run));
         events.extend(unanswered(run));
     }
     let from_us = events.iter().map(|event| event.at_us).min().filter(|_| !is_panic).unwrap_or(0);
@@ -161,6 +164,18 @@ fn move_of_shard(run: &RecordedRun<'_>, write: &RecordedOperation, cause: &Cause
 fn last_event(run: &RecordedRun<'_>, matches: impl Fn(&TraceEvent) -> bool) -> Option<Event> {
     let position = run.outcome.trace.iter().rposition(matches)?;
     Some(event(run, position, &run.outcome.trace[position]))
+}
+
+/// Returns the places at which threads wait for locks that they never get.
+fn lock_waits(run: &RecordedRun<'_>) -> Vec<Event> {
+    let waits =
+        run.outcome.node_events.iter().filter(|event| matches!(event.what, Happening::LockWait { .. }));
+    let event = |wait: &ServerEvent| Event {
+        at_us: wait.time_us,
+        position: wait.trace_position,
+        text: format!("on {}, {}", run.outcome.nodes[wait.server], wait.what.detail()),
+    };
+    waits.take(LOCK_WAITS_MAX).map(event).collect()
 }
 
 /// The first operation after the end of all faults that never got an answer.

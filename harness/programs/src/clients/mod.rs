@@ -12,6 +12,7 @@ pub(crate) mod http_conditions;
 pub(crate) mod http_headers;
 pub(crate) mod line_client;
 pub(crate) mod redis_client;
+pub(crate) mod rust_clients;
 pub(crate) mod served_workloads;
 
 use std::collections::{BTreeMap, BTreeSet};

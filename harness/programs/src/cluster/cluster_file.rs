@@ -22,6 +22,7 @@ use crate::cluster::machine_keys::{Date, Limits};
 use crate::cluster::operator::Operator;
 use crate::cluster::placeholders::{Mistake, Placeholders};
 use crate::cluster::ports::{PortKind, Ports};
+use crate::cluster::rust_nodes::RustNodes;
 use crate::running::search_path::search_path;
 
 /// The most nodes of a cluster.
@@ -63,6 +64,8 @@ pub struct ClusterFile {
     workload: Option<String>,
     pub(crate) disk: FileSystem,
     pub(crate) survives: SurvivedDamage,
+    /// The nodes, if they are those of a Rust test.
+    pub(crate) rust: Option<RustNodes>,
     /// The folder of the file.
     folder: PathBuf,
     path: PathBuf,
@@ -243,7 +246,7 @@ impl ClusterFile {
         ClusterFileError { path: self.path.display().to_string(), reason }
     }
 
-    fn parse(text: &str, folder: PathBuf) -> Result<Self, String> {
+    pub(super) fn parse(text: &str, folder: PathBuf) -> Result<Self, String> {
         let description: Description = toml::from_str(text).map_err(|error| error.to_string())?;
         Self::described(description, folder).map_err(|mistake| locate(text, mistake))
     }
@@ -292,6 +295,7 @@ impl ClusterFile {
             workload: description.workload,
             disk: description.disk,
             survives: description.survives,
+            rust: None,
             folder,
             path: PathBuf::new(),
         };
@@ -419,7 +423,8 @@ impl ClusterFile {
     /// Returns true if the file names the port at which a node serves clients.
     pub(crate) fn serves_clients(&self, node: u32) -> bool {
         if self.port.is_some() || node > self.servers {
-            return node <= self.servers;
+            // A Rust system does not name its port.
+            return node <= self.servers && self.rust.is_none();
         }
         let places = ["{client".to_owned(), format!("{{n{node}.client")];
         let mut own_parts =

@@ -8,3 +8,5 @@ pub(crate) mod machine_keys;
 pub(crate) mod operator;
 pub(crate) mod placeholders;
 pub(crate) mod ports;
+mod rust_cluster;
+pub(crate) mod rust_nodes;

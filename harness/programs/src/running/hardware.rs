@@ -50,6 +50,8 @@ pub(crate) struct Hardware {
 struct NodeHardware {
     machine: Option<SealedMachine>,
     disk: DiskFaults,
+    /// The number of times that the server has started.
+    starts: u64,
     /// The last fault after whose failed sync the server has started again without a reboot.
     restarted_by: Option<u64>,
     /// True if that has happened since the last news.
@@ -134,6 +136,14 @@ impl Hardware {
         let restarts = fault.is_some_and(|fault| own.restarted_by.replace(fault) != Some(fault));
         own.has_restarted |= restarts;
         restarts
+    }
+
+    /// Counts a start of the server with this number. Returns the number of earlier ones.
+    pub(crate) fn count_start(&self, node: u32) -> u64 {
+        let mut machines = self.machines();
+        let own = machines.entry(node as usize - 1).or_default();
+        own.starts += 1;
+        own.starts - 1
     }
 
     /// Reads or changes the steps of the operator on the node with this number.

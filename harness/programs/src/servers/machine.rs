@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use squall_conductor::{Command, SealedMachine};
 use squall_engine::driven::Blame;
+use squall_engine::trial::own_process::Role;
 use squall_workloads::OpError;
 
 use crate::clients::client_protocol::Words;
@@ -174,9 +175,24 @@ impl Machine {
         let is_upgraded = self.run.hardware.agenda(self.number, |agenda| agenda.is_upgraded);
         let command =
             self.command(Side::Server, self.cluster().services(self.number, is_upgraded)[index].words())?;
+        let command = match &self.cluster().rust {
+            Some(nodes) => nodes.assign(
+                command,
+                self.number,
+                Role::Node { boot: self.run.hardware.count_start(self.number) },
+            ),
+            None => command,
+        };
         let mut service = self.start_at(Side::Server, name, command)?;
         service.program.simulated().into_iter().for_each(|program| program.allow_background(true));
         Ok(service)
+    }
+
+    /// Starts the process in which the clients of a Rust system ask this node.
+    pub(crate) fn start_rust_clients(&mut self, role: Role) -> Result<MachineProgram, String> {
+        let nodes = self.cluster().rust.as_ref().expect("only a Rust system has such clients");
+        let command = nodes.assign(self.command(Side::Clients, &nodes.plain_words())?, self.number, role);
+        self.start(command)
     }
 
     /// Starts the command of this key of the cluster's file.
@@ -207,7 +223,9 @@ impl Machine {
         let create = |name: &str, files: &_| {
             let machine = SealedMachine::in_current_network(name, files, cluster.limits.disk_bytes())?;
             if ports.has_own_addresses() {
-                let nodes = (1..=cluster.machines()).map(|node| format!("{} n{node}\n", ports.host(node)));
+                let alias = |node| cluster.alias(node).map(|name| format!(" {name}")).unwrap_or_default();
+                let nodes = (1..=cluster.machines())
+                    .map(|node| format!("{} n{node}{}\n", ports.host(node), alias(node)));
                 let hosts =
                     format!("127.0.0.1 localhost\n127.0.1.1 {CLIENTS}\n{}", nodes.collect::<String>());
                 let card = || (side == Side::Server).then(|| machine.describe_card(ports.host(self.number)));

@@ -5,6 +5,7 @@ pub(crate) mod machine;
 pub(crate) mod packed;
 pub(crate) mod processes;
 pub(crate) mod readiness;
+pub(crate) mod rust_system;
 pub(crate) mod server_node;
 pub(crate) mod server_run;
 pub(crate) mod setup;

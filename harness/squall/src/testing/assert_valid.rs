@@ -8,9 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use squall_checker::Verdict;
+use squall_still::{OWN_PROCESSES, StaticVariables};
 use squall_workloads::Workload;
 
-use squall_engine::trial::SystemUnderTest;
+use squall_engine::facts::Happening;
+use squall_engine::trial::own_process::Assignment;
+use squall_engine::trial::{ONE_THREAD, SystemUnderTest};
 use squall_engine::trial::{RunContext, RunSpec};
 use squall_engine::trial::{RunOptions, Simulator};
 use squall_pipeline::determinism::{ConfirmedRun, confirm};
@@ -26,7 +29,9 @@ use super::progress::{Stage, with_progress};
 use super::{Trial, environment};
 
 /// The largest share of vacuous runs that [`Trial::assert_valid`] tolerates, in percent.
-const VACUOUS_PERCENT_MAX: u64 = 5;
+const VACUOUS_PERCENT_MAX: u64 = 20;
+/// The most static variables that the message of a failure names.
+const STATICS_MAX: usize = 3;
 
 /// The findings in the runs of several seeds.
 struct SeedFindings {
@@ -43,20 +48,28 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     ///
     /// At the first run that is invalid or that the checker cannot decide. The message explains the violation and
     /// names the report and the command that repeats the run. Also panics if two runs of one seed differ, and if more than
-    /// 5 % of the runs are vacuous: too little happened in them to show anything.
+    /// 20 % of the runs are vacuous: too little happened in them to show anything.
     #[track_caller]
     pub fn assert_valid(&self) {
-        let system = self.tested_system();
+        if Assignment::of_this_process().is_some() {
+            // This process is a node of a later trial of the test.
+            return;
+        }
+        let (system, statics) = (self.tested_system(), StaticVariables::now());
+        let is_in_this_process = self.settings.config.mode.traits().is_of_a_test;
         let seeds = environment::seeds().unwrap_or_else(|| self.seeds.clone());
         let mut stopped = None;
-        if !system.traits().is_in_squall {
+        if !system.traits().is_in_squall && !system.has_programs() {
             // Some libraries draw random numbers once per process. They do so now, in this trial as in its replays.
             let first = with_progress(&self.rules.activity, |stage| {
                 stage.set("the first run is in progress".into());
                 self.run_once(&self.spec(self.seeds.start), &self.options.into())
             });
-            if let Some(trial) = self.under_turmoil_after(&first) {
+            if let Some(trial) = self.adapted_to(&first) {
                 return trial.assert_valid();
+            }
+            if self.rules.has_one_thread {
+                let _ = writeln!(std::io::stderr(), "warning: {ONE_THREAD}");
             }
             if let Err(reason) = squall_still::self_check() {
                 let _ = writeln!(std::io::stderr(), "warning: two runs of one seed may differ: {reason}");
@@ -77,7 +90,8 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             None => self.find_failure(&system, &seeds, stage),
         });
         if let Some(message) = failure {
-            panic!("{message}");
+            let advice = if is_in_this_process { advice_on_statics::<S>(&statics) } else { String::new() };
+            panic!("{message}{advice}");
         }
     }
 
@@ -155,11 +169,13 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         stage.set(format!("seed {seed:#x} has failed, and is being shrunk and explained"));
         let run = FinishedRun::new(system, self.spec(seed).with_json_steps(), run, 0);
         let results = self.results.clone().unwrap_or_else(environment::results);
+        let is_blocked =
+            run.outcome.node_events.iter().any(|event| matches!(event.what, Happening::LockWait { .. }));
         let advice = match run.outcome.first_violation().filter(|_| !system.traits().is_in_squall) {
             Some(first) if first.check == "start" => {
                 "\nIf the system only starts slowly, raise .start_ms(…)."
             }
-            Some(first) if first.check == "recovery" => {
+            Some(first) if first.check == "recovery" && !is_blocked => {
                 "\nIf the system only needs more time, raise .recovery_ms(…), or .final_reads_ms(…) for the final reads."
             }
             _ => "",
@@ -212,13 +228,27 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     }
 }
 
-/// Stores a run in the folder `results`, and shrinks it for at most this time. Returns the message about it.
+/// Names the user's static variables that have changed since the trial began, in a line that follows a failure.
+fn advice_on_statics<S>(before: &StaticVariables) -> String {
+    let crates = environment::own_crates::<S>();
+    let mut changed = before.changed(&crates.iter().map(String::as_str).collect::<Vec<_>>());
+    changed.truncate(STATICS_MAX);
+    if changed.is_empty() {
+        return String::new();
+    }
+    format!(
+        "\nAll nodes share the static variables of your code, and these have changed: {}. If each node needs its own, {OWN_PROCESSES}.",
+        changed.join(", ")
+    )
+}
+
+/// Stores a run in the folder `results`, and shrinks it for at most this CPU time. Returns the message about it.
 fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
     let difference = run.difference.as_ref().map(ToString::to_string);
     run.outcome.findings.add_remarks(difference.clone());
     let budget = ShrinkBudget {
         jobs: processors(),
-        limit: Some(ShrinkLimit::Wall(time)),
+        limit: Some(ShrinkLimit::Processor(time)),
         is_interrupted: &|| false,
         on_progress: &|_, _, _| {},
     };

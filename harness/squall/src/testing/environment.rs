@@ -18,6 +18,29 @@ pub(super) fn test_command() -> String {
     }
 }
 
+/// Returns the words that start this program so that it runs only the current test.
+#[cfg(feature = "programs")]
+pub(super) fn own_command() -> Vec<String> {
+    let program = env::current_exe().expect("a program knows its file").to_string_lossy().into();
+    let arguments: Vec<String> = match std::thread::current().name() {
+        Some(name) if name != "main" => {
+            [name, "--exact", "--nocapture", "--include-ignored", "--test-threads=1"].map(Into::into).into()
+        }
+        _ => env::args().skip(1).collect(),
+    };
+    [program].into_iter().chain(arguments).collect()
+}
+
+/// Returns the crates that are the user's: that of a type, the package under test, and the program of the test.
+pub(super) fn own_crates<T>() -> Vec<String> {
+    let of_type = std::any::type_name::<T>().split(':').next().map(Into::into);
+    let program = env::current_exe()
+        .ok()
+        .and_then(|path| Some(path.file_name()?.to_str()?.rsplit_once('-')?.0.to_owned()));
+    let all = [of_type, env::var("CARGO_PKG_NAME").ok(), program].into_iter().flatten();
+    all.map(|name| name.replace('-', "_")).filter(|name| !name.starts_with("squall")).collect()
+}
+
 /// Returns the seeds in `SQUALL_SEED` or `SQUALL_SEEDS`, if one of them is set.
 pub(super) fn seeds() -> Option<Range<u64>> {
     if let Ok(seed) = env::var("SQUALL_SEED") {

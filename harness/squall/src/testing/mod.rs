@@ -7,6 +7,8 @@
 
 mod assert_valid;
 mod environment;
+#[cfg(feature = "programs")]
+mod processes;
 mod progress;
 
 use std::ops::Range;
@@ -18,6 +20,7 @@ use squall_workloads::Workload;
 
 use squall_engine::facts::GapCause;
 use squall_engine::nemesis::{Selection, SelectionError};
+use squall_engine::trial::own_process::Assignment;
 use squall_engine::trial::{Outcome, Plan};
 use squall_engine::trial::{
     RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SwitchedBug, SystemMode,
@@ -49,6 +52,9 @@ const CHECK_S: u64 = 20;
 ///     .assert_valid();
 /// ```
 pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workload: W) -> Trial<S, W> {
+    if let Some(assignment) = Assignment::of_this_process() {
+        assignment.prepare_trial();
+    }
     let config = RunSettings {
         mode: system.mode().into(),
         nemesis: "all".into(),
@@ -292,7 +298,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self
     }
 
-    /// Sets the time for shrinking a failure to a few operations and faults, in seconds; 20 by default. 0 switches it off.
+    /// Sets the CPU time for shrinking a failure to a few operations and faults, in seconds; 20 by default. 0 switches it off.
     #[must_use]
     pub fn shrink_s(mut self, seconds: u64) -> Self {
         self.shrink_s = seconds;
@@ -323,8 +329,12 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
 
     /// Runs the first seed and returns the outcome, valid or not.
     pub fn run(&self) -> Outcome {
+        assert!(
+            Assignment::of_this_process().is_none(),
+            "call .as_processes() before any trial of the test calls .run()"
+        );
         let outcome = self.run_once(&self.spec(self.seeds.start), &self.options.into());
-        self.under_turmoil_after(&outcome).map_or_else(|| outcome.into(), |trial| trial.run())
+        self.adapted_to(&outcome).map_or_else(|| outcome.into(), |trial| trial.run())
     }
 
     fn run_once(&self, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
@@ -335,15 +345,19 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         )
     }
 
-    /// Returns this trial under turmoil, if the test has selected no simulator and a run has shown that it needs turmoil.
-    fn under_turmoil_after(&self, outcome: &RunResult) -> Option<Self> {
-        let needs_turmoil = outcome.findings.has_gap_of(GapCause::NeedsTurmoil);
-        (needs_turmoil && !self.has_simulator).then(|| {
+    /// Returns this trial with other settings, if a run has shown that the software needs them: turmoil, or one thread for all.
+    fn adapted_to(&self, outcome: &RunResult) -> Option<Self> {
+        let needs_turmoil = outcome.findings.has_gap_of(GapCause::NeedsTurmoil) && !self.has_simulator;
+        let needs_one_thread =
+            outcome.findings.has_gap_of(GapCause::ThreadLocal) && !self.rules.has_one_thread;
+        (needs_turmoil || needs_one_thread).then(|| {
             let Self { system, workload, settings, seeds, results, mutants, .. } = self;
             let (system, workload, settings) = (Arc::clone(system), workload.clone(), settings.clone());
             let (seeds, results, mutants) = (seeds.clone(), results.clone(), mutants.clone());
-            Self { system, workload, settings, seeds, results, mutants, rules: self.rules.clone(), ..*self }
-                .simulator(Simulator::Turmoil)
+            let mut rules = self.rules.clone();
+            rules.has_one_thread |= needs_one_thread;
+            let trial = Self { system, workload, settings, seeds, results, mutants, rules, ..*self };
+            if needs_turmoil { trial.simulator(Simulator::Turmoil) } else { trial }
         })
     }
 

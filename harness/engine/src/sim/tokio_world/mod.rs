@@ -53,6 +53,8 @@ pub(crate) struct TokioWorldConfig {
     pub(crate) trace: bool,
     /// True if disks keep only what POSIX promises.
     pub(crate) has_strict_disks: bool,
+    /// True if the software of all hosts runs on the thread of the run.
+    pub(crate) has_one_thread: bool,
     pub(crate) role: RoleOfServer,
     /// A notification for each client, which crashes it.
     pub(crate) crash_signals: Vec<Rc<Notify>>,
@@ -104,6 +106,7 @@ impl TokioWorld {
             decide,
             trace,
             has_strict_disks,
+            has_one_thread,
             role,
             crash_signals,
         } = config;
@@ -111,7 +114,8 @@ impl TokioWorld {
         let clients = (0..crash_signals.len()).map(|client| format!("c{client}"));
         let names: Vec<String> = servers.iter().cloned().chain(clients).collect();
         let links = Rc::new(RefCell::new(SimulatedLinks::new(network, decide, servers.len(), &names, trace)));
-        let (mut disks, is_confined) = (DiskConfig::default(), squall_still::is_confined());
+        let (mut disks, is_confined) =
+            (DiskConfig::default(), squall_still::is_confined() && !has_one_thread);
         (disks.is_strict, disks.locate) = (has_strict_disks, trace.then_some(squall_still::place as _));
         let working_directory = std::env::current_dir().ok().filter(|_| is_confined);
         disks.working_directory = working_directory.unwrap_or_default().to_string_lossy().into();

@@ -12,6 +12,8 @@ use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 use tokio::task::{LocalSet, spawn_local};
 
+use crate::sim::panics::PanicRecorder;
+
 struct ThreadedProcess {
     /// Ends the software when it is dropped, which is before the threads have their last turns.
     _alive: oneshot::Sender<()>,
@@ -68,6 +70,10 @@ pub(super) fn launch(Launch { host, now_ms, mut runtime, software, .. }: Launch)
 impl Process for ThreadedProcess {
     fn run(&mut self, until_ms: u64) -> Option<Ending> {
         self.threads.run(until_ms - 1);
+        if let Some(exit) = self.threads.take_exit() {
+            PanicRecorder::note_exit(exit);
+            return Some(Ok(Ok(())));
+        }
         self.ending.take()
     }
 

@@ -1,11 +1,13 @@
 //! Carries out the faults of the nemesis on the hosts of a user's own system, and describes what happened to them.
 
+use std::collections::BTreeMap;
 use std::hash::Hasher;
 
 use siphasher::sip128::Hasher128;
 use squall_host::hosts::DiskDamage;
 use squall_host::{DiskFaults, Loss};
 use squall_model::node::Micros;
+use squall_still::LockWait;
 
 use crate::facts::{Happening, SERVER_EVENTS_MAX, ServerEvent, TRACE_EVENTS_MAX, TraceEvent};
 use crate::nemesis::{
@@ -22,6 +24,8 @@ use super::TokioWorld;
 const COST_OF_A_STEP_US: u64 = 100;
 /// The most steps of which a slow server runs in one.
 const SLOWNESS_MAX: u64 = 20;
+/// The time from which a wait for a lock is shown.
+const LASTING_WAIT: Micros = Micros::from_millis(1_000);
 
 impl TokioWorld {
     fn count(&mut self, fault: FaultId) {
@@ -49,6 +53,27 @@ impl TokioWorld {
         links.digest.write(what.kind().as_bytes());
         drop(links);
         self.list_node_event(server, self.now, what);
+    }
+
+    /// Returns an event for each place at which threads have long waited for a lock.
+    fn lasting_lock_waits(&self) -> Vec<ServerEvent> {
+        let mut places = BTreeMap::new();
+        for LockWait { host, since, place } in squall_still::lock_waits() {
+            let since_us = u64::try_from(since.as_micros()).expect("a time of a run");
+            if host < self.servers.len() && since_us + LASTING_WAIT.0 <= self.now.0 {
+                let (first_us, threads) = places.entry((host, place)).or_insert((since_us, 0));
+                (*first_us, *threads) = (since_us.min(*first_us), *threads + 1);
+            }
+        }
+        let links = self.links.borrow();
+        let trace = links.trace.as_deref().unwrap_or_default();
+        let event = |((server, place), (time_us, threads))| ServerEvent {
+            time_us,
+            server,
+            trace_position: trace.partition_point(|entry| entry.time <= time_us),
+            what: Happening::LockWait { threads, place },
+        };
+        places.into_iter().map(event).collect()
     }
 
     fn list_node_event(&mut self, server: usize, time: Micros, what: Happening) {
@@ -228,7 +253,11 @@ impl RecordedWorld for TokioWorld {
     }
 
     fn node_events(&self) -> Vec<ServerEvent> {
-        self.node_events.clone()
+        let mut events = self.node_events.clone();
+        for event in self.lasting_lock_waits() {
+            events.insert(events.partition_point(|earlier| earlier.time_us <= event.time_us), event);
+        }
+        events
     }
 
     fn message_counts(&self) -> Vec<(String, MessageCounts)> {

@@ -1,12 +1,17 @@
 //! The reasons for which a run shows nothing about its system: a node has left the simulation, or the test is set up wrongly.
 
 use squall_checker::Violation;
+use squall_model::node::Micros;
+use squall_still::OWN_PROCESSES;
 
 use crate::facts::{Finding, GapCause};
+use crate::sim::in_place;
 use crate::trial::phase::RunPhase;
-use crate::trial::simulated_thread::in_place;
 
 use super::Run;
+
+/// The end of the step in which all nodes start.
+const FIRST_STEP: Micros = Micros::from_millis(1);
 
 impl Run {
     /// Returns the first reason for which the run has no verdict, with its remedy. Later ones mostly follow from it.
@@ -16,7 +21,8 @@ impl Run {
                 escape.node.and_then(|node| self.names.get(node)).map_or("the software", String::as_str);
             let (act, place, remedy) = (escape.act, in_place(&escape.place), escape.remedy);
             let words = format!("{node} leaves the simulation: it {act}{place}. {remedy}");
-            return Some(Finding::Gap { cause: GapCause::Escape, words });
+            let cause = if escape.is_of_thread_local { GapCause::ThreadLocal } else { GapCause::Escape };
+            return Some(Finding::Gap { cause, words });
         }
         self.findings.iter().find_map(|finding| match finding.violation() {
             Some(violation) => {
@@ -34,6 +40,14 @@ impl Run {
         match (check.as_str(), kind.as_str()) {
             ("panic", "error") if is_own && is_starting => Some(format!(
                 "{message}. That was before the first operation and the first fault: check the paths, ports and names in `serve`"
+            )),
+            ("panic", _) if is_own && self.now() <= FIRST_STEP => Some(format!(
+                "{message}. That was before the first operation and the first fault. If `serve` sets a static variable that an \
+                 earlier node or run has set, {OWN_PROCESSES}"
+            )),
+            (_, "hang") if is_own && squall_still::has_met_static_thread() => Some(format!(
+                "{message}, but a node may wait for a thread in a static variable. In this program, one has got work after the end \
+                 of the node that had started it. Create it in `serve`, or {OWN_PROCESSES}"
             )),
             (_, "hang") => {
                 let (server, port) = self.world.as_ref()?.borrow().unreachable_port()?;

@@ -49,7 +49,7 @@ pub(super) fn start_hosts(
     clients: ClientExecutor,
     crash_signals: &[Rc<Notify>],
     trace: bool,
-    has_strict_disks: bool,
+    has_one_thread: bool,
 ) -> Rc<RefCell<TokioWorld>> {
     let role = {
         let (system, nodes) = (Rc::clone(system), system.nodes());
@@ -61,7 +61,8 @@ pub(super) fn start_hosts(
         sync_ms: (plan.config.sync_min_ms, plan.config.sync_max_ms),
         decide: Decide::new(plan.key),
         trace,
-        has_strict_disks,
+        has_strict_disks: plan.config.rules.strict_disks,
+        has_one_thread,
         role,
         crash_signals: crash_signals.to_vec(),
     };

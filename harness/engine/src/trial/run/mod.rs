@@ -47,6 +47,10 @@ const RECOVERY_PER_OPERATION_MS: u64 = 50;
 /// the result.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(100);
 
+/// The remark about a run whose nodes have no threads of their own.
+pub const ONE_THREAD: &str = "nodes and checks may share a thread-local variable, so they run on one thread. Only the files and sockets \
+    of squall::host are then simulated, and no threads. To get the others, share state through the fields of the System";
+
 /// Runs a plan and returns its result. `connector` connects the clients to the system.
 pub(crate) fn run<C: ConnectClient, W: Workload>(
     system: Rc<dyn HostedSystem>,
@@ -152,7 +156,7 @@ impl Run {
         trial: TrialRules,
     ) -> Self {
         // On Squall's hosts, nodes have threads of their own.
-        squall_still::watch(options.simulator != Simulator::Tokio);
+        squall_still::watch(options.simulator != Simulator::Tokio || trial.has_one_thread);
         let step_waker = Arc::new(StepWaker::new(options.simulator == Simulator::EventLoop));
         let before_round = {
             let system = Rc::clone(&system);
@@ -172,7 +176,7 @@ impl Run {
                     executor,
                     signals,
                     options.trace,
-                    plan.config.rules.strict_disks,
+                    trial.has_one_thread,
                 );
                 (Simulation::hosts(Rc::clone(&world), panics), Some(world as _))
             }
@@ -466,6 +470,7 @@ impl Run {
             turmoil_datagrams: self.system.turmoil_datagrams(),
             ..RunResult::empty(self.names)
         };
+        outcome.findings.add_remarks(self.trial.has_one_thread.then(|| ONE_THREAD.to_owned()));
         drop(self.simulation);
         let operations = &self.clients.operations;
         let minima = self.plan.minima.map(|minima| match self.clients.rules.is_one_operation_enough {

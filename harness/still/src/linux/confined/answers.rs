@@ -6,6 +6,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use squall_host::kernel;
 
+use crate::confinement::{OWN_PROCESSES, Termination};
+
 use super::super::to_ns;
 
 use super::call::{Answer, Argument, Call, Errno, Pointer};
@@ -14,7 +16,7 @@ use super::polling::{self, Counter, Poller};
 use super::sockets::Socket;
 use super::threads::{NS_PER_MS, Node};
 use super::world::{World, inside, is_inside, with_world};
-use super::{descriptor_calls, files, futex, paths};
+use super::{descriptor_calls, exits, futex, mappings, paths, preemption};
 
 /// The work of `sched_yield`, so that a thread which spins lets time pass.
 const YIELD_WORK: u64 = 20;
@@ -31,7 +33,7 @@ pub(super) const PATH_CALLS: [c_long; 15] = [
 
 /// The calls that change the world through a real descriptor.
 #[rustfmt::skip]
-const WRITING_CALLS: [c_long; 11] = [
+pub(super) const WRITING_CALLS: [c_long; 11] = [
     libc::SYS_write, libc::SYS_writev, libc::SYS_pwrite64, libc::SYS_pwritev, libc::SYS_pwritev2, libc::SYS_ftruncate,
     libc::SYS_connect, libc::SYS_accept4, libc::SYS_sendto, libc::SYS_sendmsg, libc::SYS_sendmmsg,
 ];
@@ -124,6 +126,8 @@ pub(super) fn answer(call: &Call) -> Option<Answer> {
 fn answer_in(world: &World, call: &Call) -> Option<Answer> {
     if call.number() == libc::SYS_futex {
         return futex::answer(world, call);
+    } else if call.number() == libc::SYS_exit_group {
+        exits::terminate(Termination::Exit);
     }
     // SAFETY: the newer call ends with this function.
     let newer = unsafe { newest(call) };
@@ -138,6 +142,9 @@ fn answer_in(world: &World, call: &Call) -> Option<Answer> {
         let answer = answer.or_else(|| is_watched.then(|| without_descriptor(world, node, call)).flatten());
         if let Some(thread) = thread.filter(|_| answer.is_some() && !was_inside) {
             thread.spend(1);
+            if world.rules.preempts {
+                preemption::after_call(thread, call.number());
+            }
         }
         answer
     })
@@ -155,8 +162,11 @@ fn of_another_run(world: Option<&World>, call: &Call) -> Option<Answer> {
             Some(Ok(8))
         }
         _ => {
-            let remedy = "Open it in `serve`, and keep it out of static variables; or make the file real with .allow_escape(PATH)";
-            world.map(|world| Err(world.escape("uses a file or socket of another run", remedy)))
+            let remedy = format!(
+                "Open it in `serve`, or make the file real with .allow_escape(PATH). If a library keeps it in a static variable, \
+                 {OWN_PROCESSES}"
+            );
+            world.map(|world| Err(world.escape("uses a file or socket of another run", &remedy)))
         }
     }
 }
@@ -180,8 +190,10 @@ fn with_descriptor(world: &World, call: &Call) -> Option<Answer> {
         Kind::File(_) | Kind::Socket(_)
             if node.is_dead.get() && ![libc::SYS_close, libc::SYS_fcntl].contains(&call.number()) =>
         {
-            Err(world
-                .escape("uses a file or socket from before a crash", "Open it in `serve`, and keep it there"))
+            let remedy = format!(
+                "Open it in `serve`, and keep it there. If a library keeps it in a static variable, {OWN_PROCESSES}"
+            );
+            Err(world.escape("uses a file or socket from before a crash", &remedy))
         }
         Kind::File(file) if is_mapping => {
             let is_writable = description.refuse(libc::O_RDONLY, 0).is_ok();
@@ -227,7 +239,7 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: &Call) -> Op
             let (entries, time) = unsafe { (a.array(b.size()), c.pointer().read()) };
             poll(world, entries, time.map_or(u64::MAX, |time| to_ns(time).cast_unsigned()))
         }
-        (libc::SYS_msync, Some(node)) if c.has(libc::MS_SYNC) => Some(files::sync(node, node.mappings.file_at(a.size())?, true)),
+        (libc::SYS_msync, Some(node)) if c.has(libc::MS_SYNC) => Some(mappings::sync(node, call)),
         (libc::SYS_sched_yield, Some(_)) => world.current_thread().map(|thread| thread.spend(YIELD_WORK)).map(|()| Ok(0)),
         // SAFETY: the first argument of this call is a time.
         (libc::SYS_nanosleep, Some(_)) => sleep(world, unsafe { a.pointer() }.read()?),

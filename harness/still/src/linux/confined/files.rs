@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::ffi::{c_int, c_long};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 use squall_host::disk::{Disk, Inode};
@@ -35,8 +36,14 @@ pub(super) fn on_disk<R>(node: &Node, act: impl FnOnce(&mut Disk) -> io::Result<
 
 /// Syncs a file or a directory. The current thread waits for the simulated time that this takes.
 pub(super) fn sync(node: &Node, inode: Inode, is_data_only: bool) -> Answer {
+    sync_part(node, inode, &(0..u64::MAX), is_data_only)
+}
+
+/// Does the same for the pages that have these bytes of a file.
+pub(super) fn sync_part(node: &Node, inode: Inode, bytes: &Range<u64>, is_data_only: bool) -> Answer {
     on_disk(node, |disk| node.mappings.write_back(disk, inode))?;
-    let (ticket, duration_ms) = kernel::with(|kernel| kernel.begin_sync(node.host, inode, is_data_only))??;
+    let (ticket, duration_ms) =
+        kernel::with(|kernel| kernel.begin_sync_of_part(node.host, inode, bytes, is_data_only))??;
     with_thread(|thread| thread.sleep(duration_ms * NS_PER_MS));
     on_disk(node, |disk| disk.finish_sync(ticket)).map(|()| 0)
 }

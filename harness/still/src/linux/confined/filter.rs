@@ -27,7 +27,12 @@ const ARCHITECTURE: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else {
 struct Layout {
     /// The code. That of the program is first.
     code: Vec<Range<usize>>,
+    /// The static variables. Those of the program are first.
     variables: Vec<Range<usize>>,
+    /// The number of parts of `variables` that are the program's.
+    own_parts: Option<usize>,
+    /// The difference between an address in the program and that in its file.
+    base: Option<usize>,
 }
 
 fn layout() -> &'static Layout {
@@ -37,12 +42,17 @@ fn layout() -> &'static Layout {
             let headers = std::slice::from_raw_parts((*object).dlpi_phdr, (*object).dlpi_phnum.into());
             ((*object).dlpi_addr, headers, &mut *layout.cast::<Layout>())
         };
+        layout.base.get_or_insert(base as usize);
         for header in headers.iter().filter(|header| header.p_type == libc::PT_LOAD) {
             let start = (base + header.p_vaddr) as usize;
-            let part =
-                if header.p_flags & libc::PF_X == 0 { &mut layout.variables } else { &mut layout.code };
-            part.push(start..start + header.p_memsz as usize);
+            let range = start..start + header.p_memsz as usize;
+            if header.p_flags & libc::PF_X != 0 {
+                layout.code.push(range);
+            } else if header.p_flags & libc::PF_W != 0 {
+                layout.variables.push(range);
+            }
         }
+        layout.own_parts.get_or_insert(layout.variables.len());
         0
     }
     static LAYOUT: OnceLock<Layout> = OnceLock::new();
@@ -52,6 +62,21 @@ fn layout() -> &'static Layout {
         unsafe { libc::dl_iterate_phdr(Some(add), (&raw mut layout).cast()) };
         layout
     })
+}
+
+/// Returns the addresses of all static variables.
+pub(super) fn variables() -> impl Iterator<Item = Range<usize>> {
+    layout().variables.iter().cloned()
+}
+
+/// Returns the addresses of the static variables of the program, without those of its libraries.
+pub(super) fn own_variables() -> impl Iterator<Item = Range<usize>> {
+    variables().take(layout().own_parts.unwrap_or(0))
+}
+
+/// Returns the address at which the program was loaded.
+pub(super) fn base() -> usize {
+    layout().base.unwrap_or(0)
 }
 
 /// Returns true if an address is that of a static variable.

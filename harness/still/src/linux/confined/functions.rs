@@ -1,7 +1,7 @@
 //! More functions of the C library, defined again. Outside a confined run they call the original.
 //!
 //! Most are a system call, and are here only because a call is much faster than the signal of the filter. The others start threads
-//! and programs, resolve names and handle signals, which cannot be done call by call.
+//! and programs, end the process, resolve names and handle signals, which cannot be done call by call.
 
 use std::arch::naked_asm;
 use std::ffi::{CString, c_int, c_long, c_void};
@@ -9,10 +9,13 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use squall_host::kernel;
 
+use crate::confinement::{OWN_PROCESSES, Termination};
+
 use super::super::system_call::fail;
 
 use super::answers;
 use super::call::{Argument, Call, Plain, zeroed};
+use super::exits::{notice_pause, status_outside_of_runs, terminate};
 use super::threads::{self, Start, with_thread};
 use super::world::{World, inside, is_inside, with_world};
 
@@ -162,6 +165,9 @@ replace! {
     posix_spawn | posix_spawnp => start_program_or_return::<{ libc::EPERM }>,
     popen => start_program_or_return::<0>,
     chdir => change_directory,
+    exit | _exit | quick_exit => exit_with_status,
+    abort | __assert_fail => abort_process,
+    pause => pause_thread,
 }
 
 fn is_in_node() -> bool {
@@ -207,9 +213,11 @@ unsafe fn create_thread_in(world: &World, original: &Original, arguments: Argume
     let [id, attributes, start, argument, ..] = arguments;
     let Some(node) = threads::node_of_new_thread(world) else {
         if !world.allows("thread") {
-            let remedy = "Only the threads that `System::serve` starts take turns. Start it there, allow it with \
-                .allow_escape(\"thread\"), or test the binary as a server: squall run --programs cluster.toml";
-            world.escape("starts a thread that Squall does not control", remedy);
+            let remedy = format!(
+                "Only the threads that `System::serve` starts take turns. Start it there, allow it with \
+                 .allow_escape(\"thread\"), or {OWN_PROCESSES}"
+            );
+            world.escape("starts a thread that Squall does not control", &remedy);
         }
         // SAFETY: the caller passes valid arguments.
         return unsafe { original.call(arguments) };
@@ -290,6 +298,28 @@ unsafe fn ignore_signals<T: Plain>(original: &Original, arguments: Arguments) ->
     0
 }
 
+/// The handler of `exit` and its kind.
+unsafe fn exit_with_status(original: &Original, mut arguments: Arguments) -> c_long {
+    terminate(Termination::Exit);
+    arguments[0] = status_outside_of_runs(arguments[0] as c_int).into();
+    // SAFETY: the only argument of the function is a number.
+    unsafe { original.call(arguments) }
+}
+
+/// The handler of `abort`, and of the function that a failed assertion calls in C.
+unsafe fn abort_process(original: &Original, arguments: Arguments) -> c_long {
+    terminate(Termination::Abort);
+    // SAFETY: these are the arguments of the function.
+    unsafe { original.call(arguments) }
+}
+
+/// The handler of `pause`.
+unsafe fn pause_thread(original: &Original, arguments: Arguments) -> c_long {
+    notice_pause();
+    // SAFETY: the function has no arguments.
+    unsafe { original.call(arguments) }
+}
+
 /// The handler of `chdir`.
 unsafe fn change_directory(original: &Original, arguments: Arguments) -> c_long {
     with_world(|world| match world.filter(|_| is_in_node()) {
@@ -321,8 +351,10 @@ fn start_program(start: impl FnOnce() -> c_long) -> Option<c_long> {
             if world.allows("process") {
                 return Some(start());
             }
-            let remedy = "Allow it with .allow_escape(\"process\"), or test the binary as a server: squall run --programs cluster.toml";
-            world.escape("starts a program", remedy);
+            world.escape(
+                "starts a program",
+                &format!("Allow it with .allow_escape(\"process\"), or {OWN_PROCESSES}"),
+            );
             None
         })
     })

@@ -6,17 +6,21 @@
 
 use std::collections::BTreeMap;
 use std::ffi::{c_int, c_long};
+use std::rc::Rc;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::time::Duration;
 
 use super::super::system_call::raw;
 use super::super::to_ns;
+use crate::confinement::{LockWait, OWN_PROCESSES};
 use crate::simulated::{self, Clock};
 
 use super::call::{Answer, Argument, Call, Errno};
 use super::filter::is_static;
+use super::place::Place;
 use super::threads::Thread;
-use super::world::{SLOTS, World, inside, is_inside};
+use super::world::{SLOTS, World, inside, is_inside, with_world};
 
 /// The value of a futex on which a thread is parked, in Rust's standard library. Unparking sets it to 1.
 const PARKED: u32 = u32::MAX;
@@ -30,8 +34,41 @@ const REAL_WAIT: libc::timespec = libc::timespec { tv_sec: 0, tv_nsec: 100_000 }
 const REAL_WAITS_MAX: u32 = 5_000;
 const STATIC_WAITS_MIN: u32 = 200;
 
-/// The futexes on which abandoned threads wait, each with the number of its run.
-static ABANDONED: Mutex<BTreeMap<usize, u64>> = Mutex::new(BTreeMap::new());
+/// The futexes on which abandoned threads wait, each with the number of its run and its value.
+static ABANDONED: Mutex<BTreeMap<usize, (u64, u32)>> = Mutex::new(BTreeMap::new());
+static HAS_MET_STATIC_THREAD: AtomicBool = AtomicBool::new(false);
+
+/// Parts of the names of functions that wait for a lock, in the standard library and in `parking_lot`.
+const LOCKING: [&str; 7] = [
+    "lock_contended",
+    "read_contended",
+    "write_contended",
+    "lock_slow",
+    "lock_shared_slow",
+    "lock_exclusive_slow",
+    "mutex_lock",
+];
+
+pub(super) fn note_static_thread() {
+    HAS_MET_STATIC_THREAD.store(true, Relaxed);
+}
+
+/// Returns true if a node of any run has handed work to a thread that is gone, or that belongs to another run.
+///
+/// Only the first such node is noticed, because a thread is not woken twice. All later ones wait in silence.
+pub fn has_met_static_thread() -> bool {
+    HAS_MET_STATIC_THREAD.load(Relaxed)
+}
+
+/// Returns the threads of the current run that wait for a lock, if the run records places.
+pub fn lock_waits() -> Vec<LockWait> {
+    let wait = |thread: &Rc<Thread>| {
+        let blocked = thread.blocked.borrow();
+        let (since, place) = blocked.as_ref().filter(|(_, place)| place.is_within(&LOCKING))?;
+        Some(LockWait { host: thread.node.host, since: *since, place: place.to_string() })
+    };
+    with_world(|world| Some(world?.threads.borrow().iter().filter_map(wait).collect())).unwrap_or_default()
+}
 
 /// Reads the word of a futex, which other threads may change.
 ///
@@ -71,7 +108,7 @@ impl FutexWait {
 }
 
 pub(super) fn note_abandoned(world: &World, wait: FutexWait) {
-    ABANDONED.lock().map(|mut all| all.insert(wait.word.size(), world.run)).ok();
+    ABANDONED.lock().map(|mut all| all.insert(wait.word.size(), (world.run, wait.value))).ok();
 }
 
 /// Answers the system call `futex`. The allocator makes it too, so nothing is allocated for its locks.
@@ -106,10 +143,20 @@ fn wake(world: &World, call: &Call) -> Option<c_long> {
         return Some(c_long::from(woken) + if woken < most.int() { call.pass().unwrap_or(0) } else { 0 });
     }
     let earlier = ABANDONED.try_lock().ok().and_then(|all| all.get(&word.size()).copied());
-    if earlier.is_some_and(|run| run != world.run) && world.current_thread().is_some() && !is_inside() {
-        let remedy = "A pool in a static variable, such as the global one of rayon, ends with the node that has started \
-            it. Create the pool in `serve`, or test the binary as a server: squall run --programs cluster.toml";
-        inside(|| world.escape("hands work to a thread of an earlier run", remedy));
+    let is_of_node = world.current_thread().is_some_and(|thread| !thread.is_dying()) && !is_inside();
+    let (run, value) = earlier.filter(|_| is_of_node)?;
+    // Within one run, the threads of two starts may share a field of the system.
+    if run != world.run || value == PARKED || is_static(word.size()) {
+        note_static_thread();
+    }
+    if run != world.run {
+        inside(|| {
+            let remedy = format!(
+                "A thread in a static variable, such as the global pool of rayon, ends with the node that has started it. Create \
+                 it in `serve`, or {OWN_PROCESSES}"
+            );
+            world.escape("hands work to a thread of an earlier run", &remedy)
+        });
     }
     None
 }
@@ -145,7 +192,11 @@ fn wait(world: &World, thread: &Thread, call: &Call) -> Option<Answer> {
     let length_ns = time.map_or(u64::MAX, |time| to_ns(time).saturating_sub(start_ns).max(1).cast_unsigned());
     let until_ns = simulated::node_ns().saturating_add(length_ns);
     thread.futex.set(Some(FutexWait { word, value }));
+    if world.rules.records_places && time.is_none() && value != PARKED {
+        thread.blocked.replace(Some((Duration::from_nanos(simulated::elapsed_ns()), Place::alone())));
+    }
     thread.wait(until_ns);
+    inside(|| drop(thread.blocked.take()));
     if thread.futex.take().is_none() || simulated::node_ns() < until_ns {
         return Some(Ok(0));
     }

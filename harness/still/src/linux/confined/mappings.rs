@@ -1,6 +1,8 @@
 //! Files that are mapped into memory. Each has a twin in real memory, which the mappings show.
 //!
 //! Writes go to both. What software stores through a shared mapping is found by comparing, before a read, a sync or a crash.
+//!
+//! The mappings themselves are the kernel's. Software may move, protect and remove them, so `msync` asks the kernel what they show.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,12 +11,14 @@ use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::fd::{AsRawFd, FromRawFd};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 
 use squall_host::disk::{Disk, Inode};
 use squall_host::kernel;
 
-use super::call::{Answer, Argument, Call};
+use super::call::{Answer, Argument, Call, Errno};
+use super::files;
+use super::threads::Node;
 
 /// The number of bytes that are compared at a time.
 const PAGE_BYTES: usize = 4_096;
@@ -22,13 +26,49 @@ const PAGE_BYTES: usize = 4_096;
 /// The twin of a file.
 struct Twin {
     memory: File,
-    /// The addresses of the mappings through which software can write.
-    shared: Vec<Range<usize>>,
+    /// The number of that memory in the kernel's list of mappings.
+    number: u64,
+    /// True if it has had a shared mapping that is writable, or that software can make so.
+    is_shared: bool,
 }
 
 /// The mapped files of a node.
 #[derive(Default)]
 pub(super) struct Mappings(RefCell<BTreeMap<Inode, Twin>>);
+
+/// A shared mapping of a twin.
+struct Mapping {
+    addresses: Range<u64>,
+    /// The place of its first byte in the file, and the [number](Twin::number) of the twin.
+    offset: u64,
+    number: u64,
+}
+
+impl Mapping {
+    /// Reads a line of the kernel's list: `7f10-7f20 rw-s 00001000 00:01 73 /memfd:squall (deleted)`.
+    fn of_twin(line: &str) -> Option<Self> {
+        let fields = line.strip_suffix("/memfd:squall (deleted)")?.split_whitespace();
+        let [addresses, access, offset, _device, number] = fields.collect::<Vec<_>>().try_into().ok()?;
+        let hexadecimal = |digits| u64::from_str_radix(digits, 16).ok();
+        let (start, end) = addresses.split_once('-').filter(|_| access.ends_with('s'))?;
+        Some(Self {
+            addresses: hexadecimal(start)?..hexadecimal(end)?,
+            offset: hexadecimal(offset)?,
+            number: number.parse().ok()?,
+        })
+    }
+}
+
+/// Answers `msync`, which covers only the pages in its range.
+pub(super) fn sync(node: &Node, call: &Call) -> Answer {
+    // The kernel refuses a range that is not aligned, or not mapped.
+    call.pass()?;
+    let [start, length] = [0, 1].map(|index| call.arguments()[index].size() as u64);
+    for (inode, bytes) in node.mappings.shown_at(&(start..start + length))? {
+        files::sync_part(node, inode, &bytes, true)?;
+    }
+    Ok(0)
+}
 
 impl Twin {
     fn new(disk: &mut Disk, inode: Inode) -> io::Result<Self> {
@@ -44,13 +84,16 @@ impl Twin {
             let count = disk.read(inode, at, &mut page)?;
             memory.write_all_at(&page[..count], at)?;
         }
-        Ok(Self { memory, shared: Vec::new() })
+        Ok(Self { number: memory.metadata()?.ino(), memory, is_shared: false })
     }
 
     /// Writes the pages to the disk in which the twin differs.
     fn write_back(&self, disk: &mut Disk, inode: Inode) -> io::Result<()> {
+        if !self.is_shared {
+            return Ok(());
+        }
         let (mut old, mut new, mut at) = ([0; PAGE_BYTES], [0; PAGE_BYTES], 0);
-        while !self.shared.is_empty() {
+        loop {
             // SAFETY: the call only moves the place of a descriptor, here over a hole.
             let data = unsafe { libc::lseek(self.memory.as_raw_fd(), at, libc::SEEK_DATA) };
             let Ok(start) = u64::try_from(data) else { break };
@@ -78,22 +121,32 @@ impl Mappings {
         };
         assert_eq!(call.number(), libc::SYS_mmap);
         let [address, length, access, flags, _, offset] = call.arguments();
+        if !is_writable && access.has(libc::PROT_WRITE) && flags.has(libc::MAP_SHARED) {
+            return Err(Errno(libc::EACCES));
+        }
         let descriptor = Argument::new(twin.memory.as_raw_fd());
         // SAFETY: this is the call of the software, for another file.
         let start =
             unsafe { call.like(libc::SYS_mmap, &[address, length, access, flags, descriptor, offset]) }
                 .pass()?;
-        if is_writable && access.has(libc::PROT_WRITE) && flags.has(libc::MAP_SHARED) {
-            twin.shared.push(start as usize..start as usize + length.size());
-        }
+        twin.is_shared |= is_writable && flags.has(libc::MAP_SHARED);
         Ok(start)
     }
 
-    /// Returns the file that was last mapped for writing at an address.
-    pub(super) fn file_at(&self, address: usize) -> Option<Inode> {
+    /// Returns the parts of files that shared mappings show at these addresses.
+    fn shown_at(&self, addresses: &Range<u64>) -> io::Result<Vec<(Inode, Range<u64>)>> {
         let twins = self.0.borrow();
-        let has_it = |twin: &Twin| twin.shared.iter().any(|range| range.contains(&address));
-        twins.iter().rfind(|(_, twin)| has_it(twin)).map(|(inode, _)| *inode)
+        let part = |mapping: Mapping| {
+            let (inode, _) = twins.iter().find(|(_, twin)| twin.number == mapping.number)?;
+            let place = |address: u64| {
+                mapping.offset + address.clamp(mapping.addresses.start, mapping.addresses.end)
+                    - mapping.addresses.start
+            };
+            Some((*inode, place(addresses.start)..place(addresses.end)))
+                .filter(|(_, bytes)| !bytes.is_empty())
+        };
+        let list = std::fs::read("/proc/self/maps")?;
+        Ok(String::from_utf8_lossy(&list).lines().filter_map(Mapping::of_twin).filter_map(part).collect())
     }
 
     /// Repeats a change of a file in its twin, if it has one.

@@ -13,6 +13,7 @@ mod call;
 mod context;
 mod descriptor_calls;
 mod descriptors;
+mod exits;
 mod files;
 mod filter;
 mod functions;
@@ -21,7 +22,10 @@ mod mappings;
 mod paths;
 mod place;
 mod polling;
+mod preemption;
+
 mod sockets;
+mod statics;
 mod supervision;
 mod thread_locals;
 mod threads;
@@ -40,6 +44,9 @@ use call::Call;
 use threads::with_thread;
 use world::{World, is_inside, with_world};
 
+pub use futex::{has_met_static_thread, lock_waits};
+pub use preemption::interrupt_allocations;
+pub use statics::StaticVariables;
 pub use supervision::confine;
 pub use thread_locals::notice_thread_locals;
 pub use threads::Process;

@@ -39,6 +39,12 @@ impl Place {
     pub(super) fn alone() -> Self {
         inside(Backtrace::force_capture).into()
     }
+
+    /// Returns true if one of the calls has one of these parts in its name.
+    pub(super) fn is_within(&self, parts: &[&str]) -> bool {
+        let calls = inside(|| self.own.to_string());
+        parts.iter().any(|part| calls.contains(part))
+    }
 }
 
 impl From<Backtrace> for Place {

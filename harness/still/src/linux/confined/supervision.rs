@@ -13,9 +13,10 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
-use crate::confinement::{Confinement, Stall};
+use crate::confinement::{Confinement, Stall, Termination};
 
 use super::context::{Loan, Registers};
+use super::exits::claim_process;
 use super::filter;
 use super::place::Place;
 use super::world::{World, is_inside, slot_of, take_slot, with_world};
@@ -40,6 +41,7 @@ impl Drop for Membership {
 }
 
 fn run_confined<T>(run: u64, rules: Confinement, act: impl FnOnce() -> T) -> T {
+    claim_process();
     let has_filter = filter::install();
     let world = World {
         run,
@@ -88,7 +90,8 @@ pub fn confine<T: Send>(
     {
         // SAFETY: a frozen thread never leaves the function that has this value, and only this thread uses it from now on.
         if let Some(frozen) = unsafe { slot.frozen.swap(std::ptr::null_mut(), Acquire).as_ref() } {
-            return Err(Stall { node: frozen.node, place: Place::from(frozen.backtrace()).to_string() });
+            let place = Place::from(frozen.backtrace()).to_string();
+            return Err(Stall { node: frozen.node, place, termination: frozen.termination });
         }
         let now = slot.beats.load(Relaxed);
         (looks, attempts) =
@@ -109,6 +112,7 @@ pub fn confine<T: Send>(
 #[derive(Debug)]
 pub(super) struct Frozen {
     node: Option<usize>,
+    termination: Option<Termination>,
     loan: Loan,
     /// The registers of the supervising thread, while it is on the frozen stack.
     supervisor: Registers,
@@ -121,7 +125,7 @@ impl Frozen {
     fn backtrace(&self) -> Backtrace {
         self.loan.wait_until_lent();
         self.supervisor.claim();
-        // SAFETY: the frozen thread has lent its registers in `freeze`, which then only calls `capture`.
+        // SAFETY: the frozen thread has lent its registers in `give_up`, which then only calls `capture`.
         unsafe { self.supervisor.borrow_stack(&self.loan.registers) };
         self.backtrace.lock().expect("no panic in `capture`").take().expect("`capture` has run")
     }
@@ -138,21 +142,28 @@ impl Frozen {
 
 /// Stops the current thread for ever, in a signal handler, if that is safe or can wait no longer.
 pub(super) fn freeze(is_in_library: bool) {
-    let Some((slot, node)) = with_world(|world| world.map(|world| (world.slot(), world.rules.node))) else {
-        return;
-    };
-    if (is_in_library || is_inside()) && !slot.must_freeze.load(Relaxed) || IS_FROZEN.replace(true) {
-        return;
-    }
+    with_world(|world| {
+        let Some(world) = world else { return };
+        let is_safe = !is_in_library && !is_inside();
+        if (is_safe || world.slot().must_freeze.load(Relaxed)) && !IS_FROZEN.get() {
+            give_up(world, None);
+        }
+    });
+}
+
+/// Stops the current thread for ever, and with it the run.
+pub(super) fn give_up(world: &World, termination: Option<Termination>) -> ! {
+    IS_FROZEN.set(true);
     // Other runs need not wait for this turn.
-    slot.turns.store(0, Relaxed);
+    world.slot().turns.store(0, Relaxed);
     let frozen = Frozen {
-        node: node(),
+        node: (world.rules.node)(),
+        termination,
         loan: Loan::new(),
         supervisor: Registers::default(),
         backtrace: Mutex::new(None),
     };
-    slot.frozen.store(std::ptr::from_ref(&frozen).cast_mut(), Release);
+    world.slot().frozen.store(std::ptr::from_ref(&frozen).cast_mut(), Release);
     frozen.loan.lend();
     frozen.capture()
 }

@@ -63,6 +63,7 @@ fn notice_in(world: &World, crates: [&str; 2]) {
                         "Share state through the fields of the System. If no check reads it, allow it with \
                              .allow_escape(\"thread-local\")"
                             .into(),
+                    is_of_thread_local: true,
                 }));
             }
         }

@@ -1,4 +1,4 @@
-//! The threads of a node. One runs at a time, until it waits; the seed decides which is next, and how soon a woken one runs.
+//! The threads of a node. One runs at a time, until it waits or is interrupted; the seed decides which is next, and how soon a woken one runs.
 //!
 //! A crash cannot stop a thread in the middle, because it may hold locks of the whole program. The threads run on without a
 //! network and with a disk that is thrown away, until they end. Those that do not end are abandoned.
@@ -10,9 +10,11 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
 
 use squall_host::kernel;
 
+use crate::confinement::NodeExit;
 use crate::simulated;
 
 use super::call::Errno;
@@ -48,6 +50,9 @@ pub(super) struct Node {
     /// The ports behind the names of Unix sockets.
     pub(super) unix_ports: RefCell<BTreeMap<String, u16>>,
     threads: RefCell<Vec<Rc<Thread>>>,
+    /// True if a thread has ended the process, and its call until that is taken.
+    has_exited: Cell<bool>,
+    exit: Cell<Option<NodeExit>>,
 }
 
 #[derive(Debug, Default)]
@@ -78,6 +83,8 @@ pub(super) struct Thread {
     joiner: Cell<Option<Waker>>,
     /// The place from which the thread was started or last woken, in a run that records places.
     pub(super) cause: RefCell<Option<Rc<Place>>>,
+    /// The time and the place at which the thread began to wait for a futex without a limit, in such a run.
+    pub(super) blocked: RefCell<Option<(Duration, Place)>>,
 }
 
 /// Everything that a new thread needs for its first turn.
@@ -96,7 +103,7 @@ thread_local! {
     static STARTING: Cell<*const Rc<Node>> = const { Cell::new(std::ptr::null()) };
 }
 
-fn decide(site: &'static str) -> u64 {
+pub(super) fn decide(site: &'static str) -> u64 {
     kernel::with(|kernel| kernel.decide(site)).unwrap_or(0)
 }
 
@@ -119,6 +126,11 @@ impl Thread {
         self.node.is_dying.get()
     }
 
+    /// Returns true if the node runs, and has other threads.
+    pub(super) fn has_rivals(&self) -> bool {
+        !self.is_dying() && self.node.threads.borrow().len() > 1
+    }
+
     /// Ends the turn of the current thread, until it is woken or its clock shows `until_ns`.
     pub(super) fn wait(&self, until_ns: u64) {
         self.until_ns.set(until_ns);
@@ -128,6 +140,17 @@ impl Thread {
             // SAFETY: this is the current thread. The driving thread has saved its registers when it began this turn.
             unsafe { self.loan.registers.switch_to(&world.driver) }
         });
+    }
+
+    /// Ends the process of the current thread, which never runs again.
+    pub(super) fn exit(&self, describe: impl FnOnce() -> NodeExit) -> ! {
+        if !self.is_dying() {
+            self.node.exit.set(Some(describe()));
+            self.node.has_exited.set(true);
+        }
+        self.not_before_ns.set(u64::MAX);
+        self.wait(u64::MAX);
+        unreachable!("a thread that has exited gets no turn")
     }
 
     /// Lets simulated time pass for the current thread.
@@ -227,6 +250,7 @@ pub(super) unsafe fn create(
         has_ended: Cell::new(false),
         joiner: Cell::new(None),
         cause: RefCell::new(None),
+        blocked: RefCell::new(None),
     });
     let (clocks, kernel, others) = (simulated::share(), kernel::share(), (world.rules.inherit)());
     let inherit = Box::new(move || {
@@ -354,6 +378,8 @@ impl Process {
             mappings: Mappings::default(),
             unix_ports: RefCell::default(),
             threads: RefCell::default(),
+            has_exited: Cell::new(false),
+            exit: Cell::new(None),
         });
         let main = Main(main);
         STARTING.set(&raw const node);
@@ -394,12 +420,20 @@ impl Process {
 
     /// Chooses one of the threads that can run.
     fn next(&self, world: &World) -> Option<Rc<Thread>> {
+        if self.0.has_exited.get() && !self.0.is_dying.get() {
+            return None;
+        }
         let threads = self.0.threads.borrow();
         let mut ready = threads.iter().filter(|thread| thread.can_run(world, self.0.now_ns.get()));
         let first = ready.next()?;
         let others: Vec<_> = ready.collect();
         let chosen = if others.is_empty() { 0 } else { decide("host.turn") as usize % (others.len() + 1) };
         Some(Rc::clone(others.get(chosen).unwrap_or(&first)))
+    }
+
+    /// Returns the call with which a thread has ended the process, once.
+    pub fn take_exit(&self) -> Option<NodeExit> {
+        self.0.exit.take()
     }
 
     /// Hands the changes of mapped files to the disk.

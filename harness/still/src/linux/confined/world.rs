@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU64, Ordering::Relaxed};
 
-use crate::confinement::{Confinement, Escape};
+use crate::confinement::{Confinement, Escape, OWN_PROCESSES};
 
 use super::call::Errno;
 use super::context::Registers;
 use super::descriptors::Table;
+use super::futex::note_static_thread;
 use super::place::Place;
 use super::supervision::Frozen;
 use super::threads::Thread;
@@ -60,6 +61,10 @@ pub(super) fn slot_of(run: u64) -> &'static Slot {
 }
 
 impl Slot {
+    pub(super) fn is_used(&self) -> bool {
+        self.is_used.load(Relaxed)
+    }
+
     pub(super) fn release(&self) {
         self.is_used.store(false, Relaxed);
     }
@@ -141,15 +146,21 @@ impl World {
     pub(super) fn escape(&self, act: &str, remedy: &str) -> Errno {
         if self.escape.borrow().is_none() && !self.current_thread().is_some_and(Thread::is_dying) {
             let (node, place) = ((self.rules.node)(), Place::here().to_string());
-            self.escape.replace(Some(Escape { node, act: act.into(), place, remedy: remedy.into() }));
+            self.escape.replace(Some(Escape {
+                node,
+                act: act.into(),
+                place,
+                remedy: remedy.into(),
+                is_of_thread_local: false,
+            }));
         }
         Errno(libc::EPERM)
     }
 
     /// Records a call that the simulation does not have.
     pub(super) fn unsupported(&self, act: &str) -> Errno {
-        let remedy = "Switch that feature off in tests, or test the binary as a server: squall run --programs cluster.toml";
-        self.escape(&format!("{act}, which is not simulated"), remedy);
+        let remedy = format!("Switch that feature off in tests, or {OWN_PROCESSES}");
+        self.escape(&format!("{act}, which is not simulated"), &remedy);
         Errno(libc::ENOSYS)
     }
 
@@ -157,14 +168,16 @@ impl World {
     pub(super) fn note_disturbance(&self) {
         if self.escape.borrow().is_none() {
             let act = "is woken by a thread outside the run".into();
-            let remedy =
-                "Start that thread in `serve`, and share no channel or runtime through a static variable"
-                    .into();
+            let remedy = format!(
+                "Start that thread in `serve`. If a library keeps it in a static variable, {OWN_PROCESSES}"
+            );
+            note_static_thread();
             self.escape.replace(Some(Escape {
                 node: (self.rules.node)(),
                 act,
                 place: String::new(),
                 remedy,
+                is_of_thread_local: false,
             }));
         }
     }

@@ -1,0 +1,65 @@
+//! A Rust system whose nodes are processes, and so get everything that servers get.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use squall_checker::Spec;
+use squall_engine::released_run_functions;
+use squall_engine::trial::own_process::SystemOutline;
+use squall_engine::trial::{RunContext, RunResult, RunSpec, Simulator, SystemMode, SystemUnderTest};
+use squall_workloads::Workload;
+
+use crate::ServerSystem;
+use crate::clients::rust_clients::RustClients;
+use crate::cluster::cluster_file::ClusterFile;
+use crate::cluster::rust_nodes::RustNodes;
+use crate::running::program_run::ProgramRun;
+
+/// The remark about a system with checks of its own.
+pub const WITHOUT_CHECKS: &str = "`probe` and `settled` are not called, because the nodes are processes of their own, and share nothing with them";
+
+/// A Rust system in processes.
+#[derive(Clone, Debug)]
+pub struct ProcessSystem {
+    /// The command that runs only this test.
+    pub words: Vec<String>,
+    /// The number of earlier trials with processes in the test.
+    pub trial: u32,
+    /// The system.
+    pub outline: Arc<SystemOutline>,
+}
+
+impl<W: Workload<Spec: Spec<State: 'static> + 'static> + Clone> SystemUnderTest<W> for ProcessSystem {
+    fn mode(&self) -> String {
+        SystemMode::Servers.into()
+    }
+
+    fn nodes(&self) -> u32 {
+        u32::try_from(self.outline.names.len()).expect("few nodes")
+    }
+
+    released_run_functions!(W);
+
+    fn run_spec(&self, workload: &W, plan: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
+        let nodes = RustNodes {
+            words: self.words.clone(),
+            trial: self.trial,
+            names: self.outline.names.clone(),
+            key: plan.key,
+            bugs: plan.config.bugs.iter().map(|bug| bug.name.clone()).collect(),
+        };
+        let cluster = ClusterFile::of_rust_nodes(nodes, &plan.config);
+        let servers = ServerSystem::new(cluster.unwrap_or_else(|reason| panic!(".as_processes(): {reason}")));
+        servers.prepare().unwrap_or_else(|error| panic!(".as_processes(){error}"));
+        let timeout = Duration::from_millis(plan.config.timeout_ms);
+        let mut outcome = ProgramRun::make(false, context, |programs| {
+            servers.run(programs, workload, plan, context, move |_| RustClients::<W::Spec>::new(timeout))
+        });
+        outcome.findings.add_remarks(self.outline.has_checks.then(|| WITHOUT_CHECKS.to_owned()));
+        outcome
+    }
+
+    fn default_simulator(&self) -> Simulator {
+        Simulator::EventLoop
+    }
+}

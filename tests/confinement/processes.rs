@@ -1,0 +1,184 @@
+//! Static variables: in one process they are named as the likely mistake, and with `as_processes` each node has its own.
+
+use std::io::Write;
+use std::sync::{LazyLock, Mutex, OnceLock, mpsc};
+use std::time::Duration;
+use std::{fs, thread};
+
+use squall::checker::kv::{KvOp, KvRet, KvSpec};
+use squall::checker::{ProcessId, Value};
+use squall::workloads::{Client, KeyValue, OpError};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::exits::failure;
+use super::*;
+use crate::common::needs::can_simulate_servers;
+
+const REMEDY: &str = "add .as_processes() to the trial";
+
+type Job = Box<dyn FnOnce() + Send>;
+
+/// Starts a thread that does jobs, as a library with a global pool does.
+fn pool() -> mpsc::Sender<Job> {
+    let (sender, jobs) = mpsc::channel::<Job>();
+    thread::spawn(move || jobs.into_iter().for_each(|job| job()));
+    sender
+}
+
+/// Lists in a log, which a thread in a static variable writes. Its node has a name of its own.
+struct Lists {
+    folder: tempfile::TempDir,
+    pool: &'static LazyLock<mpsc::Sender<Job>>,
+}
+
+pub(super) struct Session(pub(super) NodeName);
+
+impl System for Lists {
+    type Client = Session;
+
+    fn nodes(&self) -> Vec<NodeName> {
+        vec![NodeName::new("store")]
+    }
+
+    async fn serve(self: Rc<Self>, _: NodeContext) -> Served {
+        let (path, listener) = (self.folder.path().join("log"), TcpListener::bind("0.0.0.0:7000").await?);
+        let file = fs::File::options().create(true).append(true).open(&path)?;
+        file.sync_all()?;
+        loop {
+            let mut stream = BufReader::new(listener.accept().await?.0);
+            let Ok(Some(line)) = (&mut stream).lines().next_line().await else { continue };
+            let (done, result) = tokio::sync::oneshot::channel();
+            let (mut file, record) = (file.try_clone()?, line.contains(' ').then(|| format!("{line}\n")));
+            let job = move || {
+                let written = file.write_all(record.unwrap_or_default().as_bytes());
+                drop(done.send(
+                    written.and_then(|()| if squall::has_bug("no-sync") { Ok(()) } else { file.sync_data() }),
+                ));
+            };
+            self.pool.send(Box::new(job)).expect("the thread lives");
+            result.await??;
+            let log = fs::read_to_string(&path)?;
+            let list: Vec<_> =
+                log.lines().filter_map(|record| record.strip_prefix(&format!("{line} "))).collect();
+            let _ = stream.write_all(format!("{}\n", list.join(" ")).as_bytes()).await;
+        }
+    }
+
+    async fn connect(self: Rc<Self>, node: NodeName, _: ProcessId) -> Result<Session, OpError> {
+        Ok(Session(node))
+    }
+}
+
+impl Client<KvSpec> for Session {
+    async fn invoke(&mut self, op: KvOp) -> Result<KvRet, OpError> {
+        let address =
+            squall::host::net::lookup_host((self.0.as_str(), 7000)).await?.next().expect("an address");
+        let mut stream = BufReader::new(TcpStream::connect(address).await.map_err(OpError::definite)?);
+        let request = if let KvOp::Append { key, value } = &op {
+            format!("{key} {value}\n")
+        } else {
+            format!("{}\n", op.key())
+        };
+        stream.write_all(request.as_bytes()).await?;
+        let line = stream.lines().next_line().await?.ok_or(OpError::Indeterminate("closed".into()))?;
+        let list = line.split_whitespace().map(str::parse).collect::<Result<Vec<i64>, _>>()?;
+        Ok(if matches!(op, KvOp::Get { .. }) { KvRet::Value(Value::list(list)) } else { KvRet::Done })
+    }
+}
+
+fn lists(pool: &'static LazyLock<mpsc::Sender<Job>>) -> Trial<impl SystemUnderTest<KeyValue>, KeyValue> {
+    let system = move || Lists { folder: tempfile::tempdir().expect("a folder"), pool };
+    trial(system, workloads::append(2))
+        .mutants(&["no-sync"])
+        .nemesis("lose-unsynced")
+        .duration_ms(3_000)
+        .seeds(0..2)
+}
+
+#[test]
+fn a_static_thread_works_in_processes_and_a_lost_write_is_found_there() {
+    static POOL: LazyLock<mpsc::Sender<Job>> = LazyLock::new(pool);
+    // The processes of the nodes run this test too, and must not try to simulate.
+    let (right, wrong) = (lists(&POOL).as_processes(), lists(&POOL).bug("no-sync").as_processes());
+    if !can_simulate_servers() {
+        return;
+    }
+    right.repeated_seeds(1).assert_valid();
+    let message = failure(wrong);
+    assert!(message.starts_with("invalid") && message.contains("had not synced it"), "{message}");
+}
+
+#[test]
+fn a_static_thread_names_the_remedy_and_is_never_invalid() {
+    static POOL: LazyLock<mpsc::Sender<Job>> = LazyLock::new(pool);
+    if !is_alone() {
+        return;
+    }
+    for seed in 0..3 {
+        let message = failure(lists(&POOL).seed(seed));
+        assert!(message.starts_with("unknown") && message.contains(REMEDY), "{message}");
+    }
+}
+
+#[test]
+fn a_static_variable_that_a_second_node_sets_again_names_the_remedy() {
+    static INDEX: OnceLock<usize> = OnceLock::new();
+    let outcome =
+        servers(2, async |context: NodeContext| Ok(INDEX.set(context.index).expect("it is set once"))).run();
+    assert!(
+        doubt(&outcome).contains("n2 panicked at 0 ms") && doubt(&outcome).contains(REMEDY),
+        "{:?}",
+        outcome.remarks
+    );
+}
+
+#[test]
+fn a_failure_names_the_static_variables_that_have_changed() {
+    static A_LEADER: Mutex<Option<usize>> = Mutex::new(None);
+    let message = failure(servers(2, async |context: NodeContext| {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        let leader = *A_LEADER.lock().expect("no panic").get_or_insert(context.index);
+        Ok(assert_eq!(leader, context.index))
+    }));
+    assert!(message.contains("::A_LEADER") && message.contains(REMEDY), "{message}");
+}
+
+#[test]
+fn the_story_of_a_deadlock_names_both_places() {
+    struct Blocked;
+    fn forwards(locks: &[Mutex<()>; 2]) {
+        let _first = locks[0].lock();
+        thread::sleep(Duration::from_millis(10));
+        drop(locks[1].lock());
+    }
+    fn backwards(locks: &[Mutex<()>; 2]) {
+        let _second = locks[1].lock();
+        thread::sleep(Duration::from_millis(10));
+        drop(locks[0].lock());
+    }
+    impl System for Blocked {
+        type Client = Session;
+
+        fn nodes(&self) -> Vec<NodeName> {
+            NodeName::numbered(1)
+        }
+
+        async fn serve(self: Rc<Self>, _: NodeContext) -> Served {
+            let locks: std::sync::Arc<[Mutex<()>; 2]> = Default::default();
+            for take in [forwards, backwards] {
+                let locks = locks.clone();
+                thread::spawn(move || take(&locks));
+            }
+            Ok(())
+        }
+
+        async fn connect(self: Rc<Self>, node: NodeName, _: ProcessId) -> Result<Session, OpError> {
+            Ok(Session(node))
+        }
+    }
+    let message = failure(trial(|| Blocked, workloads::append(1)).nemesis("none").start_ms(1_500).seed(0));
+    let places: Vec<_> =
+        message.lines().filter_map(|line| line.split_once("on n1, a thread waits in ")).collect();
+    assert!(matches!(&places[..], [(_, one), (_, other)] if one != other), "{message}");
+}
