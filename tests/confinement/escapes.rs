@@ -100,6 +100,13 @@ fn a_program_is_an_escape() {
 }
 
 #[test]
+fn a_node_cannot_replace_the_program_of_the_test() {
+    use std::os::unix::process::CommandExt;
+    let outcome = servers(1, async |_| Err(std::process::Command::new("false").exec().into())).run();
+    assert!(doubt(&outcome).starts_with("n1 leaves the simulation: it starts a program"));
+}
+
+#[test]
 fn a_socket_that_was_opened_outside_the_node_is_an_escape() {
     let pair = Arc::new(std::os::unix::net::UnixStream::pair().expect("sockets"));
     let outcome = servers(1, async move |_| Ok((&pair.0).write_all(b"x")?)).run();

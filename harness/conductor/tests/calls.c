@@ -1,4 +1,4 @@
-// Promises of Linux about calls that wait. `calls` lists the cases, and `calls NAME` prints what one of them observes.
+// Promises of Linux about calls, for programs and for the nodes of Rust systems. `calls` lists the cases, and `calls NAME` prints what one of them observes.
 // What a case prints does not depend on the speed of the machine.
 #define _GNU_SOURCE
 #include <errno.h>
@@ -100,14 +100,17 @@ static void whole_reads(void) {
     write(ends[1], "x", 1), start(send_late), SHOW(recvmmsg(ends[0], messages, 2, 0, 0));
 }
 static void polls(void) {
-    struct pollfd entry = {ends[0], POLLIN, POLLIN}; struct timeval rest = {0, 5000}; fd_set set;
+    struct pollfd entry = {ends[0], POLLIN, POLLIN};
     SHOW(poll(&entry, 1, 5)), SHOW(entry.revents);
     SHOW(poll(&(struct pollfd){77, POLLIN}, 1, -1));
-    FD_ZERO(&set); FD_SET(ends[0], &set), SHOW(select(ends[0] + 1, &set, 0, 0, &rest)), SHOW(FD_ISSET(ends[0], &set)), SHOW(rest.tv_usec);
-    FD_SET(ends[0], &set), rest.tv_sec = 1000, start(send_late), SHOW(select(ends[0] + 1, &set, 0, 0, &rest)), SHOW(rest.tv_sec / 100);
     long result = SYS_poll, timeout = 5;
     __asm__ volatile("syscall" : "+a"(result), "+d"(timeout) : "D"(0), "S"(0) : "rcx", "r11", "memory");
     SHOW(timeout);
+}
+static void selects(void) {
+    struct timeval rest = {0, 5000}; fd_set set;
+    FD_ZERO(&set); FD_SET(ends[0], &set), SHOW(select(ends[0] + 1, &set, 0, 0, &rest)), SHOW(FD_ISSET(ends[0], &set)), SHOW(rest.tv_usec);
+    FD_SET(ends[0], &set), rest.tv_sec = 1000, start(send_late), SHOW(select(ends[0] + 1, &set, 0, 0, &rest)), SHOW(rest.tv_sec / 100);
 }
 static void locks(void) {
     int file = open("lock", O_RDWR | O_CREAT, 0600); struct flock whole = {.l_type = F_WRLCK};
@@ -260,6 +263,28 @@ static void bad_addresses(void) {
     SHOW(syscall(SYS_getcpu, bad, 0, 0));
 }
 
+static long size_of(int file) { struct stat status; return fstat(file, &status) ? -1 : status.st_size; }
+static void files(void) {
+    int file = open("file", O_RDWR | O_CREAT | O_EXCL, 0600), appending = open("file", O_WRONLY | O_APPEND);
+    SHOW(pwrite(file, "end", 3, 5000)), SHOW(write(file, "start", 5)), SHOW(write(appending, "!", 1)), SHOW(size_of(file));
+    SHOW(lseek(dup(file), 0, SEEK_CUR)), SHOW(lseek(file, -9, SEEK_CUR)), SHOW(read(appending, small, 1));
+    SHOW(ftruncate(file, 2)), SHOW(fallocate(file, 0, 0, 9000)), SHOW(pread(file, small, 8, 0)), SHOW(small[1] + small[2]);
+    SHOW(fsync(file)), SHOW(fdatasync(appending)), SHOW(fsync(open(".", O_RDONLY))), SHOW(fsync(ends[0]));
+    SHOW(mkdir("folder", 0700)), SHOW(link("file", "folder/twin")), SHOW(rmdir("folder")), SHOW(rename("file", "folder"));
+    SHOW(close(creat("other", 0600))), SHOW(renameat2(AT_FDCWD, "other", AT_FDCWD, "file", RENAME_NOREPLACE));
+    SHOW(rename("other", "file")), SHOW(unlink("folder/twin")), SHOW(size_of(file)), SHOW(size_of(open("file", O_RDONLY)));
+}
+static void mappings(void) {
+    int file = open("file", O_RDWR | O_CREAT, 0600); ftruncate(file, 3 * 4096);
+    char *map = mmap(0, 4096, PROT_READ, MAP_SHARED, file, 0), *copy = mmap(0, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE, file, 0);
+    SHOW(pwrite(file, "a", 1, 0)), SHOW(map[0]), SHOW(mprotect(map, 4096, PROT_READ | PROT_WRITE));
+    map[1] = 'b', copy[2] = 'c', SHOW(pread(file, small, 3, 0)), SHOW(small[1]), SHOW(small[2]);
+    map = mremap(map, 4096, 3 * 4096, MREMAP_MAYMOVE), map[8192] = 'd';
+    SHOW(msync(map + 8192, 1, MS_SYNC)), SHOW(msync(map + 1, 1, MS_SYNC)), SHOW(munmap(map, 3 * 4096));
+    SHOW(pread(file, small, 1, 8192)), SHOW(small[0]);
+    SHOW(mmap(0, 4096, PROT_WRITE, MAP_SHARED, open("file", O_RDONLY), 0));
+}
+
 static pthread_mutex_t free_lock = PTHREAD_MUTEX_INITIALIZER;
 static void *rise(void *late) { return late && nanosleep(&SOON, 0), seen++, NULL; }
 
@@ -298,10 +323,11 @@ static void random_instructions(void) {
 
 #define CASE(name) {#name, name}
 static const struct { const char *name; void (*run)(void); } CASES[] = {
-    CASE(long_writes), CASE(long_output), CASE(splices), CASE(socket_timeouts), CASE(whole_reads), CASE(polls), CASE(locks), CASE(fifos),
+    CASE(long_writes), CASE(long_output), CASE(splices), CASE(socket_timeouts), CASE(whole_reads), CASE(polls), CASE(selects), CASE(locks), CASE(fifos),
     CASE(system_v), CASE(shared_futex), CASE(inherited_priority), CASE(interruptions), CASE(awaited_signals), CASE(kills),
     CASE(executions), CASE(posix_timers), CASE(timer_descriptors), CASE(asynchronous_io), CASE(busy_waiting), CASE(restricted_paths),
-    CASE(closing_all), CASE(bad_addresses), CASE(idle_loops),
+    CASE(closing_all), CASE(bad_addresses), CASE(idle_loops), CASE(files), CASE(mappings),
+
 };
 
 int main(int count, char **words) {

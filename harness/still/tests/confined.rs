@@ -1,6 +1,8 @@
 //! The unsafe parts of a confined run: the memory of calls, the locks of the C library, and a thread that is frozen.
 #![cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
 
+mod common;
+
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::{Cell, UnsafeCell};
 use std::fs::File;
@@ -14,11 +16,9 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::Duration;
 
-use squall_host::hosts::{Hosts, HostsConfig};
-use squall_host::links::{Arrival, Links, Message};
 use squall_still::{Confinement, Process, Run, Stall, confine};
 
-const STACK_BYTES: usize = 8 << 20;
+use common::{STACK_BYTES, one_host};
 
 /// An allocator that can get stuck, and notices a thread that enters it twice.
 struct Watchful;
@@ -46,23 +46,6 @@ unsafe impl GlobalAlloc for Watchful {
         // SAFETY: the system's allocator has returned this memory.
         unsafe { System.dealloc(address, layout) }
     }
-}
-
-struct PerfectLinks;
-
-impl Links for PerfectLinks {
-    fn send(&mut self, _: Message<'_>) -> Vec<Arrival> {
-        vec![Arrival { after_ms: 1, corrupt: None }]
-    }
-
-    fn arrive(&mut self, _: Message<'_>) -> bool {
-        true
-    }
-}
-
-fn one_host() -> Hosts {
-    let (links, draw) = (Box::new(PerfectLinks), Box::new(|_, _| 0));
-    Hosts::new(HostsConfig { names: vec!["n1".into()], key: 1, links, draw, sync_ms: (1, 1) })
 }
 
 /// Calls a function as the software of a node, and returns its result; `None` if it has not ended in 100 simulated milliseconds.

@@ -20,6 +20,7 @@ use super::{descriptor_calls, exits, futex, mappings, paths, preemption};
 
 /// The work of `sched_yield`, so that a thread which spins lets time pass.
 const YIELD_WORK: u64 = 20;
+const SIGNAL_TIMER: &str = "sets a timer that sends a signal";
 /// The number of `renameat`, which the crate `libc` does not have for every processor.
 const SYS_RENAMEAT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
 
@@ -47,13 +48,13 @@ pub(super) const CAUGHT: [&[c_long]; 4] = [
         SYS_RENAMEAT, libc::SYS_symlinkat, libc::SYS_truncate, libc::SYS_statfs, libc::SYS_sync, libc::SYS_msync, libc::SYS_socket,
         libc::SYS_socketpair, libc::SYS_epoll_create1, libc::SYS_eventfd2, libc::SYS_ppoll, libc::SYS_futex, libc::SYS_sched_yield,
         libc::SYS_nanosleep, libc::SYS_clock_nanosleep, libc::SYS_io_uring_setup, libc::SYS_io_setup, libc::SYS_timerfd_create,
-        libc::SYS_inotify_init1,
+                libc::SYS_inotify_init1, libc::SYS_setitimer, libc::SYS_timer_create,
     ],
     #[cfg(target_arch = "x86_64")]
     &[
         libc::SYS_open, libc::SYS_creat, libc::SYS_stat, libc::SYS_lstat, libc::SYS_mkdir, libc::SYS_rmdir, libc::SYS_unlink,
         libc::SYS_rename, libc::SYS_link, libc::SYS_symlink, libc::SYS_readlink, libc::SYS_access, libc::SYS_chmod, libc::SYS_chown,
-        libc::SYS_poll, libc::SYS_epoll_create,
+        libc::SYS_poll, libc::SYS_epoll_create, libc::SYS_alarm,
     ],
     #[cfg(not(target_arch = "x86_64"))]
     &[],
@@ -248,6 +249,9 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: &Call) -> Op
         (libc::SYS_sync, Some(_)) => unsupported("syncs all files"),
         (libc::SYS_io_uring_setup | libc::SYS_io_setup, _) => unsupported("uses io_uring or asynchronous I/O of the kernel"),
         (libc::SYS_timerfd_create, _) => unsupported("creates a timerfd"),
+                (libc::SYS_setitimer | libc::SYS_timer_create, Some(_)) => unsupported(SIGNAL_TIMER),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_alarm, Some(_)) => unsupported(SIGNAL_TIMER),
         (libc::SYS_inotify_init1, _) => unsupported("watches files with inotify"),
         _ => None,
     }
@@ -277,6 +281,8 @@ fn real_write(world: &World, descriptor: Argument) -> Option<Answer> {
         _ if name.is_empty() || paths::is_special(&name) || [1, 2].map(paths::real_name).contains(&name) => {
             return None;
         }
+        // Such a file is only memory.
+        Some(("/memfd", _)) => return None,
         _ if name.starts_with('/') => (format!("writes to the real file {name}"), name.as_str()),
         Some(("socket", _)) => ("uses a real socket".into(), "socket"),
         _ => ("writes to a pipe, or wakes a runtime outside the run".into(), "process"),

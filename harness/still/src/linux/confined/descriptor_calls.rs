@@ -233,6 +233,7 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &C
             // SAFETY: this call has an address and its length.
             return socket.connect(description, Address::parse(unsafe { b.bytes(c.int() as usize) })?);
         }
+        libc::SYS_fsync | libc::SYS_fdatasync => return Err(Errno(libc::EINVAL)),
         libc::SYS_shutdown => return socket.shut_down(b.int()),
         libc::SYS_getsockname | libc::SYS_getpeername => {
             let name = socket.name(node, call.number() == libc::SYS_getpeername)?;
@@ -273,7 +274,8 @@ fn of_socket(world: &World, description: &Description, socket: &Socket, call: &C
             };
         }
         libc::SYS_recvmmsg => {
-            let flags = |index| if index == 0 { d.int() } else { d.int() | libc::MSG_DONTWAIT };
+            let later = if d.has(libc::MSG_WAITFORONE) { libc::MSG_DONTWAIT } else { 0 };
+            let flags = |index| d.int() & !libc::MSG_WAITFORONE | if index == 0 { 0 } else { later };
             // SAFETY: this call has an array of messages to fill, and its length.
             return unsafe {
                 each_message(b, c.int(), |place, index| {

@@ -161,7 +161,7 @@ replace! {
     sched_getaffinity => count_processors,
     sigaction => ignore_signals::<libc::sigaction>,
     pthread_sigmask | sigprocmask => ignore_signals::<libc::sigset_t>,
-    fork | system => start_program_or_fail,
+    fork | system | execv | execve | execvp => start_program_or_fail,
     posix_spawn | posix_spawnp => start_program_or_return::<{ libc::EPERM }>,
     popen => start_program_or_return::<0>,
     chdir => change_directory,
