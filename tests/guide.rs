@@ -43,14 +43,55 @@ fn every_command_of_the_guide_gives_the_verdict_shown() {
     assert!(executed >= 10, "only {executed} commands");
 }
 
+/// The words with which the guide for Rust adds its dependencies.
+const BY_PATH: &str = r#"--path "$SQUALL""#;
+const FEW_FEATURES: &str = "fs,io-util,net,rt";
+
+fn guide_for_rust() -> String {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/systems/README.md");
+    let guide = fs::read_to_string(path).expect("the guide");
+    assert!(guide.contains(BY_PATH) && guide.contains(FEW_FEATURES));
+    guide
+}
+
 /// This builds Squall a second time, as a user does.
 #[test]
 #[ignore = "slow: .ci/long guides"]
 fn the_guide_for_rust_leads_to_a_bug_and_its_fix() {
+    follow(&guide_for_rust(), tempfile::tempdir().expect("a folder").path());
+}
+
+/// This takes the last commit, without later changes.
+#[test]
+#[ignore = "slow: .ci/long packages"]
+fn the_guide_for_rust_works_with_a_git_dependency_and_all_of_tokio() {
+    let guide = guide_for_rust().replace(BY_PATH, r#"--git "file://$SQUALL""#).replace(FEW_FEATURES, "full");
+    follow(&guide, tempfile::tempdir().expect("a folder").path());
+}
+
+#[test]
+#[ignore = "slow: .ci/long packages"]
+fn the_guide_for_rust_works_with_the_packaged_crates_in_a_workspace() {
+    let (home, crates) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
+    in_shell(crates.path(), r#"for archive in "$SQUALL_ARCHIVES"/*.crate; do tar -xf "$archive"; done"#);
+    // No registry has the crates, so the workspace says where they are.
+    let mut manifest = String::from("[workspace]\nresolver = '3'\n[patch.crates-io]\n");
+    let version = concat!("-", env!("CARGO_PKG_VERSION"));
+    for entry in fs::read_dir(crates.path()).expect("a folder").flatten() {
+        let name = entry.file_name().to_string_lossy().replace(version, "");
+        manifest += &format!("{name}.path = '{}'\n", entry.path().display());
+    }
+    fs::write(home.path().join("Cargo.toml"), manifest).expect("a file");
+    let guide =
+        guide_for_rust().replace(BY_PATH, &format!("--path {}/squall{version}", crates.path().display()));
+    // The last step builds the commands, which the step `packages` has built from these archives already.
+    follow(guide.split_once("## 6.").expect("a sixth step").0, home.path());
+}
+
+/// Follows the guide for Rust in an empty folder. Each line that it shows must be a whole line of the output.
+fn follow(guide: &str, home: &Path) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let guide = fs::read_to_string(root.join("examples/systems/README.md")).expect("the guide");
-    let home = tempfile::tempdir().expect("a folder");
-    let (mut folder, mut output) = (home.path().to_owned(), String::new());
+    let (mut folder, mut output) = (home.to_owned(), String::new());
     for pair in guide.split("```").collect::<Vec<_>>().chunks_exact(2) {
         let (language, block) = pair[1].split_once('\n').expect("a block has lines");
         // The text before a block names its file last.
@@ -68,20 +109,22 @@ fn the_guide_for_rust_leads_to_a_bug_and_its_fix() {
             "diff" => fs::write(file, old.replace(&side('+'), &side('-'))).expect("a file"),
             "toml" => {
                 fs::write(file, old + block).expect("a file");
-                assert!(in_shell(&folder, "cargo tree --depth 0").starts_with("lists"));
+                assert!(in_shell(&folder, "cargo tree --depth 0").contains("lists v"));
             }
             _ => {
                 for line in block.lines() {
                     if let Some(name) = line.strip_prefix("$ cd ") {
                         folder.push(name);
                         // A new release of a library must not change the result.
-                        fs::copy(root.join("examples/systems/Cargo.lock"), folder.join("Cargo.lock"))
-                            .expect("a file");
+                        for project in [home, &folder] {
+                            fs::copy(root.join("examples/systems/Cargo.lock"), project.join("Cargo.lock"))
+                                .expect("a file");
+                        }
                     } else if let Some(command) = line.strip_prefix("$ ") {
                         output = in_shell(&folder, command);
                         println!("{line}\n{output}");
                     } else {
-                        assert!(output.contains(line), "the output lacks {line:?}");
+                        assert!(output.lines().any(|shown| shown == line), "the output lacks {line:?}");
                     }
                 }
             }
@@ -98,6 +141,8 @@ fn in_shell(folder: &Path, command: &str) -> String {
         .env("SQUALL", env!("CARGO_MANIFEST_DIR"))
         .env_remove("SQUALL_RESULTS");
     shell.env("CARGO_TARGET_DIR", Path::new(env!("CARGO_TARGET_TMPDIR")).join("guide"));
+    let command = Path::new(env!("CARGO_BIN_EXE_squall")).parent().expect("a folder");
+    shell.env("PATH", format!("{}:{}", command.display(), std::env::var("PATH").expect("a path")));
     let output = shell.output().expect("it runs");
     String::from_utf8_lossy(&output.stdout).into_owned() + &stderr(&output)
 }
