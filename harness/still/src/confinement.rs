@@ -6,8 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The remedy for everything that only a process of its own gives a node.
-pub const OWN_PROCESSES: &str =
-    "add .as_processes() to the trial, which gives each node a process of its own";
+pub const OWN_PROCESSES: &str = "add .as_processes() to the trial, which gives each node a process of its own and needs the feature `programs`";
 
 /// The rules of a confined run.
 #[derive(Clone, Debug)]

@@ -29,12 +29,14 @@ static WAS_ENTERED_TWICE: AtomicBool = AtomicBool::new(false);
 
 thread_local! {
     static MUST_GET_STUCK: Cell<bool> = const { Cell::new(false) };
+        static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
     static IS_STUCK: Cell<bool> = const { Cell::new(false) };
 }
 
 // SAFETY: all memory is that of the system's allocator.
 unsafe impl GlobalAlloc for Watchful {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        ALLOCATIONS.set(ALLOCATIONS.get() + 1);
         WAS_ENTERED_TWICE.fetch_or(IS_STUCK.get(), Relaxed);
         IS_STUCK.set(MUST_GET_STUCK.take());
         while std::hint::black_box(&IS_STUCK).get() {}
@@ -266,4 +268,15 @@ fn msync_covers_what_the_kernel_maps_in_its_range() {
     for (software, expected) in cases {
         assert_eq!(after_power_loss(software), expected);
     }
+}
+
+/// An allocator that makes such a call while it starts would call itself for ever.
+#[test]
+fn a_call_outside_of_runs_allocates_nothing_although_its_argument_looks_like_a_descriptor() {
+    let before = ALLOCATIONS.get();
+    for high_bits in 0..=0x7f_i64 {
+        // SAFETY: the call writes no byte.
+        unsafe { libc::syscall(libc::SYS_getcwd, high_bits << 24, 0) };
+    }
+    assert_eq!(ALLOCATIONS.get(), before);
 }

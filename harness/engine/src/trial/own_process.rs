@@ -210,7 +210,6 @@ async fn serve_requests<S: System<Client: Client<M>>, M: Spec>(
     timeout: Duration,
 ) {
     let (sender, mut lines) = mpsc::unbounded_channel();
-    #[expect(clippy::disallowed_methods, reason = "this whole process is simulated")]
     thread::spawn(move || io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
     let connections = Rc::new(RefCell::new(BTreeMap::<u64, S::Client>::new()));
     while let Some(line) = lines.recv().await {

@@ -162,13 +162,14 @@ fn of_another_run(world: Option<&World>, call: &Call) -> Option<Answer> {
             slot.is_disturbed.store(true, Relaxed);
             Some(Ok(8))
         }
-        _ => {
+        // Outside a run nothing may be allocated: allocators make calls whose first argument only looks like a descriptor.
+        _ => world.map(|world| {
             let remedy = format!(
                 "Open it in `serve`, or make the file real with .allow_escape(PATH). If a library keeps it in a static variable, \
                  {OWN_PROCESSES}"
             );
-            world.map(|world| Err(world.escape("uses a file or socket of another run", &remedy)))
-        }
+            Err(world.escape("uses a file or socket of another run", &remedy))
+        }),
     }
 }
 

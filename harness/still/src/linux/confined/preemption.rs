@@ -2,6 +2,7 @@
 //!
 //! In a confined run, a thread may lose its turn after it has read or written. Allocations would be closer to most races, but the
 //! first run of a program makes more of them than later ones. So only a node in a process of its own is interrupted there.
+#![expect(clippy::disallowed_methods, reason = "the clock of such a process is simulated from outside")]
 
 use std::ffi::{CStr, c_long, c_void};
 use std::sync::Mutex;
