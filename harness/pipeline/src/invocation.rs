@@ -19,7 +19,7 @@ impl Invocation {
     }
 
     /// Returns the test or the options that name the system, if it needs a name.
-    #[cfg(feature = "programs")]
+    #[cfg(all(feature = "built-in", feature = "programs"))]
     pub(crate) fn own_system(&self) -> Option<&OwnSystem> {
         self.0.as_ref()
     }

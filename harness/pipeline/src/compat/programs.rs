@@ -1,10 +1,10 @@
 //! The released functions for programs, which take modes and workloads as texts.
 
-use squall_engine::trial::{SystemMode, run_summary};
+use squall_engine::trial::SystemMode;
 use squall_workloads::choice::WorkloadChoice;
 
 use crate::experiment::Experiment;
-use crate::programs::{ProgramError, Programs, experiment_of_build, tested_system};
+use crate::programs::{ProgramError, experiment_of_build};
 
 /// Lets the commands of this process test a cluster of programs, in simulated time or in that of the world.
 ///
@@ -12,17 +12,27 @@ use crate::programs::{ProgramError, Programs, experiment_of_build, tested_system
 ///
 /// If a program or its file cannot be used, if the workload does not fit them, or if this machine cannot run programs in simulated
 /// time.
+#[cfg(feature = "built-in")]
 #[doc(hidden)]
 #[deprecated(note = "name the programs in the arguments of `cli::main`, or test them with `trial`")]
 pub fn test_programs(
-    programs: Programs<'_>,
+    programs: crate::programs::Programs<'_>,
     workload: Option<&str>,
     is_in_real_time: bool,
 ) -> Result<(), ProgramError> {
-    let system =
-        tested_system(programs, workload.map(WorkloadChoice::parse).as_ref(), None, is_in_real_time)?;
+    let system = crate::programs::tested_system(
+        programs,
+        workload.map(WorkloadChoice::parse).as_ref(),
+        None,
+        is_in_real_time,
+    )?;
     #[expect(deprecated, reason = "both are deprecated for the same reason")]
-    system.invocation().own_system().cloned().into_iter().for_each(run_summary::offer_commands_by);
+    system
+        .invocation()
+        .own_system()
+        .cloned()
+        .into_iter()
+        .for_each(squall_engine::trial::run_summary::offer_commands_by);
     if system.imply() { Ok(()) } else { Err(ProgramError::Occupied) }
 }
 

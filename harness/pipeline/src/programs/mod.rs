@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 pub use crate::compat::programs::experiment_with;
 #[doc(hidden)]
 #[expect(deprecated, reason = "its released path")]
+#[cfg(feature = "built-in")]
 pub use crate::compat::programs::test_programs;
 use squall_conductor::{
     Command, LaunchError, check_own_addresses, gain_network_rights, isolate_network, self_check,
