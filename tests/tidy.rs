@@ -194,6 +194,7 @@ fn only_the_command_prints() {
                 "harness/conductor/examples/",
                 "harness/conductor/tests/",
                 "harness/engine/tests/",
+                "harness/still/tests/",
             ],
         );
     }

@@ -112,6 +112,18 @@ impl DiskFollower {
 
     /// Handles a call that makes files durable.
     pub(super) fn sync(&self, thread: &Thread, request: SyncRequest) -> Handling {
+        let is_stored = |file: File| file.metadata().is_ok_and(|file| file.is_file() || file.is_dir());
+        let is_wrong = match request {
+            SyncRequest::File { descriptor, .. } => {
+                !thread.copy_descriptor(descriptor).is_some_and(is_stored)
+            }
+            SyncRequest::Memory { range, .. } => !range.address.0.is_multiple_of(PAGE_BYTES),
+            SyncRequest::All | SyncRequest::Range { .. } => false,
+        };
+        if is_wrong {
+            // The kernel has the error.
+            return Ok(Handled::Continues);
+        }
         let Some(followed) = &self.followed else {
             let result = self.copies.as_ref().map_or(Ok(()), |copies| copies.sync(thread.process, request));
             return Ok(
@@ -122,10 +134,8 @@ impl DiskFollower {
             SyncRequest::All => Some(followed.machine.disk().begin_sync_of_all().map_err(lose_track)?),
             SyncRequest::Memory { range, waits: true } => self.begin_sync_of_memory(thread, range)?,
             SyncRequest::File { descriptor, is_data_only } => match thread.copy_descriptor(descriptor) {
-                Some(file) if file.metadata().is_ok_and(|file| file.is_file() || file.is_dir()) => {
-                    self.begin_sync(&file, &WHOLE, is_data_only)?
-                }
-                _ => return Ok(Handled::Continues),
+                Some(file) => self.begin_sync(&file, &WHOLE, is_data_only)?,
+                None => return Ok(Handled::Continues),
             },
             SyncRequest::Range { .. } | SyncRequest::Memory { waits: false, .. } => None,
         };
