@@ -37,7 +37,8 @@ fn every_command_of_the_guide_gives_the_verdict_shown() {
         let output = command.args(options).output();
         let output = output.expect("it runs");
         let shown = String::from_utf8_lossy(&output.stdout).into_owned() + &stderr(&output);
-        assert!(shown.starts_with(expected), "{line}\n{shown}");
+        // A slow run shows its progress first.
+        assert!(shown.lines().any(|shown| shown.starts_with(expected)), "{line}\n{shown}");
         executed += 1;
     }
     assert!(executed >= 10, "only {executed} commands");
@@ -91,7 +92,7 @@ fn the_guide_for_rust_works_with_the_packaged_crates_in_a_workspace() {
 /// Follows the guide for Rust in an empty folder. Each line that it shows must be a whole line of the output.
 fn follow(guide: &str, home: &Path) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let (mut folder, mut output) = (home.to_owned(), String::new());
+    let (mut folder, mut output, mut missing) = (home.to_owned(), String::new(), Vec::new());
     for pair in guide.split("```").collect::<Vec<_>>().chunks_exact(2) {
         let (language, block) = pair[1].split_once('\n').expect("a block has lines");
         // The text before a block names its file last.
@@ -123,13 +124,14 @@ fn follow(guide: &str, home: &Path) {
                     } else if let Some(command) = line.strip_prefix("$ ") {
                         output = in_shell(&folder, command);
                         println!("{line}\n{output}");
-                    } else {
-                        assert!(output.lines().any(|shown| shown == line), "the output lacks {line:?}");
+                    } else if !output.lines().any(|shown| shown == line) {
+                        missing.push(line);
                     }
                 }
             }
         }
     }
+    assert!(missing.is_empty(), "the output lacks {missing:#?}");
 }
 
 /// Runs a command of the guide, and returns all of its output.
