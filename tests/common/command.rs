@@ -43,8 +43,11 @@ pub(crate) fn stdout(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
+/// Returns the standard error without the lines of progress, which depend on the speed of the machine.
 pub(crate) fn stderr(output: &Output) -> String {
-    String::from_utf8(output.stderr.clone()).expect("text")
+    let is_progress = |line: &str| line.starts_with("after ") && line.contains(" of simulated time, after ");
+    let text = std::str::from_utf8(&output.stderr).expect("text");
+    text.split_inclusive('\n').filter(|line| !is_progress(line)).collect()
 }
 
 pub(crate) fn folder() -> TempDir {
