@@ -170,3 +170,28 @@ fn files_of_the_host_keep_their_times() {
     servers.run("at 1s: pause n1 for 1ms", "--ops 4");
     assert!(servers.file("log.txt").contains("stdout: 1750000000"), "{}", servers.file("log.txt"));
 }
+
+#[test]
+fn a_traced_run_has_the_same_stalls_in_a_library_that_is_loaded_late() {
+    if !can_run() {
+        return;
+    }
+    let directory = command::folder();
+    let server = format!("python3 -S {SAMPLES}/late_library.py {SAMPLES}/store.py plain {{client-port}}");
+    let client =
+        "kind = 'http'\nread = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}' }";
+    let file = format!("nodes = 1\ncommand = {server:?}\n[client]\n{client}");
+    fs::write(directory.path().join("cluster.toml"), file).expect("a file");
+    fs::write(directory.path().join("faults"), "at 0ms: slow n1 by 20000us for 1s").expect("a file");
+    for seed in 1..=4 {
+        let [plain, traced] = ["warn", "debug"].map(|level| {
+            let line = format!(
+                "run --programs cluster.toml --plan faults --seed {seed} --duration 1s --clients 5 --json"
+            );
+            let output =
+                command::squall(directory.path(), &line).env("SQUALL_LOG", level).output().expect("it runs");
+            serde_json::from_slice::<Value>(&output.stdout).expect("JSON")["digest"].clone()
+        });
+        assert!(plain.is_string() && plain == traced, "seed {seed}: {plain} and {traced}");
+    }
+}

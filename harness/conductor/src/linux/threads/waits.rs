@@ -12,14 +12,18 @@ use super::thread::Thread;
 #[derive(Debug)]
 pub(crate) struct WaitReporter {
     machine: Option<SealedMachine>,
-    stacks: Stacks,
+    /// The code as it is known for places, and for names. Each learns of new libraries after a number of stacks. Places decide
+    /// about stalls, so they must not depend on how many stacks a run has named.
+    places: Stacks,
+    names: Stacks,
+
     /// True if every stall and sync is reported, with its stack. Otherwise only the stalls of faults are, because unwinding is slow.
     describes_all: bool,
 }
 
 impl WaitReporter {
     pub(crate) fn new(machine: Option<SealedMachine>) -> Self {
-        Self { machine, stacks: Stacks::default(), describes_all: false }
+        Self { machine, places: Stacks::default(), names: Stacks::default(), describes_all: false }
     }
 
     pub(crate) fn describe_all(&mut self) {
@@ -32,17 +36,18 @@ impl WaitReporter {
 
     /// Returns a number for the place of a thread in its code. `None` if it is only in a runtime, such as Go's scheduler.
     pub(super) fn place_of(&mut self, thread: &Thread) -> Option<u64> {
-        self.stacks.of(thread).place()
+        self.places.of(thread).place()
     }
 
     /// Returns the names of the functions in which a thread is, the innermost first.
     pub(crate) fn stack_of(&mut self, thread: &Thread) -> Vec<String> {
-        self.stacks.of(thread).names()
+        self.names.of(thread).names()
     }
 
     /// Forgets the code of a process, which has ended or has executed another program.
     pub(crate) fn forget(&mut self, process: pid_t) {
-        self.stacks.forget(process);
+        self.places.forget(process);
+        self.names.forget(process);
     }
 
     /// Reports that a thread begins to wait.
