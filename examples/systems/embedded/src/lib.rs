@@ -89,6 +89,10 @@ impl Store for Sled {
     fn open(is_durable: bool) -> Result<Self> {
         let db = sled::open("lists.sled")?;
         db.flush()?;
+        // sled does not sync its settings, and does not open without them.
+        for path in ["lists.sled/conf", "lists.sled/db", "lists.sled", "."] {
+            std::fs::File::open(path)?.sync_all()?;
+        }
         Ok(Self { db, is_durable })
     }
 
@@ -100,6 +104,8 @@ impl Store for Sled {
         self.db.insert(key, format!("{} {element}", self.get(key)?).as_bytes())?;
         if self.is_durable {
             self.db.flush()?;
+            // On Linux, sled mostly flushes with `sync_file_range`, which makes nothing durable.
+            std::fs::File::open("lists.sled/db")?.sync_data()?;
         }
         Ok(())
     }
