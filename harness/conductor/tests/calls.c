@@ -1,4 +1,5 @@
-// Promises of Linux about calls, for programs and for the nodes of Rust systems. `calls` lists the cases, and `calls NAME` prints what one of them observes.
+// Promises of Linux about calls, for programs and for the nodes of Rust systems.
+// `calls` lists the cases, and `calls NAME` prints what one of them observes.
 // What a case prints does not depend on the speed of the machine.
 #define _GNU_SOURCE
 #include <errno.h>

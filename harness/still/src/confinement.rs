@@ -77,7 +77,7 @@ pub struct Stall {
 /// A call that ends a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Termination {
-    /// `exit`. Its status is not kept: the standard library hides it when two runs call the function at once.
+    /// `exit`, with any status. The standard library hides the status if two runs call the function at once.
     Exit,
     /// `abort`, or a failed assertion in C.
     Abort,

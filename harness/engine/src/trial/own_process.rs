@@ -94,7 +94,7 @@ enum OpErrorShape {
     Indeterminate(String),
 }
 
-/// What a trial must know of a system to run its nodes as processes.
+/// The facts about a system that a trial needs to run its nodes as processes.
 #[derive(Clone, Debug)]
 pub struct SystemOutline {
     pub names: Vec<String>,

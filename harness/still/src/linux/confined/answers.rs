@@ -48,7 +48,7 @@ pub(super) const CAUGHT: [&[c_long]; 4] = [
         SYS_RENAMEAT, libc::SYS_symlinkat, libc::SYS_truncate, libc::SYS_statfs, libc::SYS_sync, libc::SYS_msync, libc::SYS_socket,
         libc::SYS_socketpair, libc::SYS_epoll_create1, libc::SYS_eventfd2, libc::SYS_ppoll, libc::SYS_futex, libc::SYS_sched_yield,
         libc::SYS_nanosleep, libc::SYS_clock_nanosleep, libc::SYS_io_uring_setup, libc::SYS_io_setup, libc::SYS_timerfd_create,
-                libc::SYS_inotify_init1, libc::SYS_setitimer, libc::SYS_timer_create,
+        libc::SYS_inotify_init1, libc::SYS_setitimer, libc::SYS_timer_create,
     ],
     #[cfg(target_arch = "x86_64")]
     &[
@@ -250,7 +250,7 @@ fn without_descriptor(world: &World, node: Option<&Rc<Node>>, call: &Call) -> Op
         (libc::SYS_sync, Some(_)) => unsupported("syncs all files"),
         (libc::SYS_io_uring_setup | libc::SYS_io_setup, _) => unsupported("uses io_uring or asynchronous I/O of the kernel"),
         (libc::SYS_timerfd_create, _) => unsupported("creates a timerfd"),
-                (libc::SYS_setitimer | libc::SYS_timer_create, Some(_)) => unsupported(SIGNAL_TIMER),
+        (libc::SYS_setitimer | libc::SYS_timer_create, Some(_)) => unsupported(SIGNAL_TIMER),
         #[cfg(target_arch = "x86_64")]
         (libc::SYS_alarm, Some(_)) => unsupported(SIGNAL_TIMER),
         (libc::SYS_inotify_init1, _) => unsupported("watches files with inotify"),
