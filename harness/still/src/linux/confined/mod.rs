@@ -8,6 +8,7 @@
 //! All threads of a run execute on one kernel thread (`context`), so they share their state without locks.
 
 mod addresses;
+mod allocations;
 mod answers;
 mod call;
 mod context;
@@ -44,8 +45,8 @@ use call::Call;
 use threads::with_thread;
 use world::{World, is_inside, with_world};
 
+pub use allocations::interrupt_allocations;
 pub use futex::{has_met_static_thread, lock_waits};
-pub use preemption::interrupt_allocations;
 pub use statics::StaticVariables;
 pub use supervision::confine;
 pub use thread_locals::notice_thread_locals;
