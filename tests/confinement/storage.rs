@@ -45,6 +45,10 @@ impl Drop for SyncedOnDrop {
     }
 }
 
+fn open_counter() -> std::io::Result<File> {
+    fs::OpenOptions::new().create(true).append(true).open("counter")
+}
+
 impl System for Counter {
     type Client = ();
 
@@ -53,7 +57,7 @@ impl System for Counter {
     }
 
     async fn serve(self: Rc<Self>, _: NodeContext) -> Served {
-        let mut file = fs::OpenOptions::new().create(true).append(true).open("counter")?;
+        let mut file = open_counter()?;
         file.sync_all()?;
         File::open(".")?.sync_all()?;
         let found = file.metadata()?.len();
@@ -111,6 +115,7 @@ fn synced_writes_survive_and_stay_off_the_real_disk() {
 fn a_destructor_saves_nothing_in_a_crash() {
     let message = failure(counter(Way::InDestructor).nemesis("crash"));
     assert!(message.contains("of counter, which was still in its memory"), "{message}");
+    assert!(message.contains("the file was opened in all::confinement::storage::open_counter"), "{message}");
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn redb_survives_crashes() {
 }
 
 #[test]
-#[should_panic(expected = "of lists.redb, which was still in its memory")]
+#[should_panic(expected = "the file was opened in src/lib.rs")]
 fn redb_must_be_durable() {
     lists::<Redb>().bug("not-durable").seeds(0..10).assert_valid();
 }

@@ -13,6 +13,8 @@ use super::tree::Tree;
 const CHANGES_MAX: usize = 4_096;
 /// The number of files whose lost changes are described.
 const FILES_MAX: usize = 3;
+/// The words for a write that only a destructor has made.
+const UNWRITTEN: &str = "which was still in its memory";
 
 /// Returns the place in the software that runs now. Its text is empty if the place is unknown.
 pub type Locate = fn() -> Rc<dyn Display>;
@@ -40,6 +42,10 @@ pub(super) struct ChangeLog {
     pub(super) last: u64,
     /// The latest name of each file.
     paths: BTreeMap<Inode, String>,
+    /// The place at which each open file got its first handle.
+    openings: BTreeMap<Inode, Rc<dyn Display>>,
+    /// True if only destructors write to the disk.
+    is_scratch: bool,
 }
 
 impl fmt::Debug for ChangeLog {
@@ -55,7 +61,12 @@ impl ChangeLog {
         if self.changes.len() == CHANGES_MAX {
             self.changes.pop_front();
         }
-        self.changes.push_back((self.last, act(), locate()));
+        let act = act();
+        let opening = match &act {
+            Act::Write { file, .. } if self.is_scratch => self.openings.get(file).cloned(),
+            _ => None,
+        };
+        self.changes.push_back((self.last, act, opening.unwrap_or_else(locate)));
     }
 
     pub(super) fn note_write(&mut self, file: Inode, bytes: Range<u64>) {
@@ -71,6 +82,16 @@ impl ChangeLog {
         if self.locate.is_some() {
             self.paths.insert(inode, path.into());
         }
+    }
+
+    /// Notes that a file gets its first handle.
+    pub(super) fn note_open(&mut self, file: Inode) {
+        self.openings.extend(self.locate.map(|locate| (file, locate())));
+    }
+
+    /// Notes that a file has lost its last handle.
+    pub(super) fn note_close(&mut self, file: Inode) {
+        self.openings.remove(&file);
     }
 
     /// Notes the end of a sync that covers the writes to a part of a file up to the change `last`.
@@ -104,22 +125,31 @@ impl ChangeLog {
             }
             Act::Names { path, .. } => before.find(path).ok() != after.find(path).ok(),
         });
-        self.describe(lost, "")
+        self.describe(lost)
     }
 
     /// Returns a log for the disk on which the destructors of crashed software write.
+    ///
+    /// A destructor runs wherever the software has last waited, which says nothing about a buffered write. So each write has the
+    /// place at which its file was opened.
     pub(super) fn scratch(&self) -> Self {
-        Self { locate: self.locate, paths: self.paths.clone(), ..Self::default() }
+        Self {
+            locate: self.locate,
+            paths: self.paths.clone(),
+            openings: self.openings.clone(),
+            is_scratch: true,
+            ..Self::default()
+        }
     }
 
     /// Empties the log of such a disk, and describes its writes.
     pub(super) fn take_unwritten(&mut self) -> Vec<String> {
         let mut writes = std::mem::take(&mut self.changes);
         writes.retain(|(_, act, _)| matches!(act, Act::Write { .. }));
-        self.describe(writes, ", which was still in its memory")
+        self.describe(writes)
     }
 
-    fn describe(&self, mut lost: VecDeque<(u64, Act, Rc<dyn Display>)>, remark: &str) -> Vec<String> {
+    fn describe(&self, mut lost: VecDeque<(u64, Act, Rc<dyn Display>)>) -> Vec<String> {
         let mut described = Vec::new();
         while let Some((_, act, place)) = lost.pop_front().filter(|_| described.len() < FILES_MAX) {
             let count = lost.len();
@@ -140,10 +170,13 @@ impl ChangeLog {
                 Act::Names { words, .. } => format!("{words} {name}"),
             };
             let place = Some(place.to_string()).filter(|place| !place.is_empty());
-            let place = place.map(|place| format!(", made in {place}")).unwrap_or_default();
-            described.push(match count - lost.len() {
-                0 => format!("{what}{remark}{place}"),
-                more => format!("{what}{remark}{place}, and {more} more"),
+            let more = Some(count - lost.len()).filter(|more| *more > 0);
+            let more = more.map(|more| format!(", and {more} more")).unwrap_or_default();
+            described.push(match (self.is_scratch, place) {
+                (false, Some(place)) => format!("{what}, made in {place}{more}"),
+                (false, None) => format!("{what}{more}"),
+                (true, Some(place)) => format!("{what}, {UNWRITTEN}{more}; the file was opened in {place}"),
+                (true, None) => format!("{what}, {UNWRITTEN}{more}"),
             });
         }
         described

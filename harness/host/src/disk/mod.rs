@@ -171,6 +171,9 @@ impl Disk {
 
     /// Adds a handle of a file, which keeps its bytes even without a name.
     pub fn open(&mut self, inode: Inode) {
+        if !self.open.contains_key(&inode) {
+            self.log.note_open(inode);
+        }
         *self.open.entry(inode).or_default() += 1;
     }
 
@@ -180,6 +183,7 @@ impl Disk {
             *handles -= 1;
             if *handles == 0 {
                 self.open.remove(&inode);
+                self.log.note_close(inode);
             }
         }
     }

@@ -11,8 +11,9 @@ use object::{Object, ObjectSection, ObjectSegment, ObjectSymbol, ReadCache, Symb
 
 use super::go_functions;
 
-/// The beginnings of the names of functions that belong to the runtime of Rust or C++.
-const RUNTIME_NAMES: [&str; 6] = ["std::", "core::", "alloc::", "<std::", "<core::", "<alloc::"];
+/// The beginnings of the names of functions that belong to the runtime of Rust or C++, or to the part of Squall that stands
+/// between a Rust test and the C library.
+const RUNTIME_NAMES: [&str; 4] = ["std::", "core::", "alloc::", "squall_still::"];
 
 /// An executable or a library.
 #[derive(Debug)]
@@ -119,6 +120,7 @@ impl ObjectFile {
         };
         let name =
             of_rust.or_else(|| symbol.starts_with("_Z").then(of_cpp)?).unwrap_or_else(|| symbol.into());
-        Some(name).filter(|name| !RUNTIME_NAMES.iter().any(|start| name.starts_with(start)))
+        let is_of_runtime = RUNTIME_NAMES.iter().any(|start| name.trim_start_matches('<').starts_with(start));
+        (!is_of_runtime).then_some(name)
     }
 }
