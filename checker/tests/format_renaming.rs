@@ -2,6 +2,8 @@
 //!
 //! Each round is generated from its number. `SQUALL_RENAMING_ROUNDS` sets how many there are.
 
+use std::ops::Range;
+
 use serde_json::Value as Json;
 use squall_checker::judge::{JudgeOptions, judge};
 use squall_checker::transactions::IsolationLevel;
@@ -30,9 +32,9 @@ fn renamed(records: &[Json], (pointer, name): &(String, String)) -> Vec<Json> {
 }
 
 /// Returns the numbers of renamed files with the same verdict and of those that were refused, and of invalid originals.
-fn check_rounds(rounds: u64) -> [usize; 3] {
+fn check_rounds(rounds: Range<u64>) -> [usize; 3] {
     let [mut same, mut refused, mut invalid] = [0; 3];
-    for round in 0..rounds {
+    for round in rounds {
         let random = &mut Random(round);
         let mut calls = run(random, 2 + round % 9);
         (0..random.pick(3)).for_each(|_| disturb(random, &mut calls));
@@ -68,7 +70,7 @@ fn check_rounds(rounds: u64) -> [usize; 3] {
 #[test]
 fn a_renamed_field_never_changes_the_verdict() {
     let rounds = std::env::var("SQUALL_RENAMING_ROUNDS").map_or(ROUNDS, |rounds| rounds.parse().unwrap());
-    let [same, refused, invalid] = check_rounds(rounds);
+    let [same, refused, invalid] = check_rounds(0..rounds);
     println!("{same} files with the same verdict, {refused} refused; {invalid} invalid originals");
     assert!(same > 100 && refused > 100 && invalid > 20, "{same}, {refused}, {invalid}");
 }
@@ -76,5 +78,24 @@ fn a_renamed_field_never_changes_the_verdict() {
 #[test]
 #[ignore = "slow: .ci/long histories"]
 fn a_renamed_field_never_changes_the_verdict_in_many_rounds() {
-    check_rounds(1_000);
+    check_rounds(ROUNDS..470);
+}
+
+/// A second test, so that two cores share the rounds.
+#[test]
+#[ignore = "slow: .ci/long histories"]
+fn a_renamed_field_never_changes_the_verdict_in_later_rounds() {
+    check_rounds(470..1_000);
+}
+
+#[test]
+fn a_history_whose_only_observation_is_a_guess_is_not_valid() {
+    let guessed = "client,op,expected,value,start,end,success\n0,write,,1,0,5,true\n1,cas,2,3,10,15,false\n0,write,,4,20,25,false\n";
+    let verdict = |text: &str| {
+        judge("a.csv", text.as_bytes(), &JudgeOptions::default(), &Bounds::default())
+            .map(|it| it.1.outcome.verdict)
+    };
+    let refusal = verdict(guessed).unwrap_err().to_string();
+    assert!(refusal.contains("is vacuous") && refusal.contains("is valid"), "{refusal}");
+    assert_eq!(verdict(&format!("{guessed}1,read,,1,30,35,true\n")).unwrap(), Verdict::Valid);
 }

@@ -33,7 +33,7 @@ pub(crate) struct Choice {
 /// The relation of an answer to the one that the reader has taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Strictness {
-    /// It demands less of the system: a valid history stays valid.
+    /// It demands less of the system: a valid history stays valid, unless it then observes nothing.
     Laxer,
     /// It demands more: an invalid history stays invalid.
     Stricter,

@@ -50,6 +50,8 @@ pub(crate) struct Remarks {
     pub(crate) log_messages: usize,
     pub(crate) lacks_invocations: bool,
     pub(crate) lacks_times: bool,
+    /// True if an operation is known to have observed the state, however errors and flags are read.
+    pub(crate) has_certain_result: bool,
     pub(crate) unused_fields: Vec<String>,
     pub(crate) assumptions: Vec<String>,
     /// The error for a level that needs the client of each operation, if the history does not say it.

@@ -109,7 +109,10 @@ impl Comparison<'_> {
         for (index, choice) in doubt.choices.iter().enumerate().skip(1) {
             let is_always = |verdict| all[..usual_count].iter().all(|reading| reading.verdict == verdict);
             let is_implied = match choice.strictness {
-                Strictness::Laxer => is_always(Verdict::Valid) || is_always(Verdict::Vacuous),
+                Strictness::Laxer => {
+                    is_always(Verdict::Valid) && recording.remarks.has_certain_result
+                        || is_always(Verdict::Vacuous)
+                }
                 Strictness::Stricter => is_always(Verdict::Invalid),
                 Strictness::Unrelated => false,
             };
@@ -153,12 +156,12 @@ impl Comparison<'_> {
 }
 
 /// Returns true if the verdict of the usual reading must not stand beside that of another one. A history that is valid under a
-/// stricter reading, and shows nothing under the usual one, stays vacuous.
+/// stricter reading, and shows nothing under the usual one, stays vacuous. One whose only observations are guessed is not valid.
 fn contradict(usual: Verdict, other: Verdict, strictness: Strictness) -> bool {
     match (usual, other) {
         (Verdict::Unknown, _) | (_, Verdict::Unknown) => false,
         (Verdict::Vacuous, Verdict::Valid) => strictness == Strictness::Unrelated,
-        (Verdict::Valid, Verdict::Vacuous) => false,
+        (Verdict::Valid, Verdict::Vacuous) => strictness == Strictness::Laxer,
         _ => usual != other,
     }
 }

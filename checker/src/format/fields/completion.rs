@@ -47,6 +47,7 @@ impl Completed {
         let (signals, is_query) = (self.signals, signature == Signature::Query);
         if signals.is_plain() {
             log.has_completed = true;
+            log.has_certain_result |= is_query || signature == Signature::Cas;
             log.has_nil_reads |= is_query && self.output == Some(Value::Nil);
             return Outcome::new(OutcomeReading::Completed, signature);
         }

@@ -1,6 +1,9 @@
 //! The parts of an operation, and the names of the fields that hold them. Case, blanks and marks in a name do not count.
 
+use std::sync::LazyLock;
+
 use super::record::Scope;
+use crate::hash::HashMap;
 
 /// A part of an operation or an event that a field may hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -56,16 +59,24 @@ pub(crate) const PARTS: [(Part, &str, &str); 20] = [
     (Part::Duration, "duration", "duration latency elapsed"),
 ];
 
+/// The part that each name means, and the position of the name in its list. Trying remedies looks names up very often.
+static MEANINGS: LazyLock<HashMap<&str, (Part, usize)>> = LazyLock::new(|| {
+    let meanings = |(part, _, names): (Part, &str, &'static str)| {
+        names.split(' ').enumerate().map(move |(rank, name)| (name, (part, rank)))
+    };
+    PARTS.into_iter().flat_map(meanings).collect()
+});
+
 /// The fields that say where and how an operation was recorded, not what it did.
 const HARMLESS: &str = "index idx row line node nodeid server serverid host endpoint metadata note notes comment description \
                         requestid reqid opid operationid traceid seq seqno seqnum unnamed0 final seektobeginning";
 
 /// The endings of a name that give the unit of a time, with its nanoseconds.
-const UNITS: [(&str, u32); 4] = [
-    ("ns nano nanos nanoseconds", 1),
-    ("us µs micro micros microseconds", 1_000),
-    ("ms milli millis milliseconds", 1_000_000),
-    ("s sec secs seconds", 1_000_000_000),
+const UNITS: [(&[&str], u32); 4] = [
+    (&["ns", "nano", "nanos", "nanoseconds"], 1),
+    (&["us", "µs", "micro", "micros", "microseconds"], 1_000),
+    (&["ms", "milli", "millis", "milliseconds"], 1_000_000),
+    (&["s", "sec", "secs", "seconds"], 1_000_000_000),
 ];
 
 impl Part {
@@ -101,21 +112,16 @@ impl Role {
     pub(crate) fn from_name(scope: Scope, name: &str) -> Self {
         let name = normalized(name);
         let (stem, unit_ns) = without_unit(&name);
-        let named = |name: &str, parts: &[(Part, &str, &str)]| {
-            parts
-                .iter()
-                .find_map(|(part, _, names)| Some((*part, names.split(' ').position(|known| known == name)?)))
-        };
+        let named = |name: &str| MEANINGS.get(name).copied();
         let timed = || {
             let short =
                 ["timestamp", "time", "ts", "at"].into_iter().find_map(|ending| stem.strip_suffix(ending));
             [Some(stem), short]
                 .into_iter()
                 .flatten()
-                .find_map(|stem| named(stem, &PARTS[Part::Time as usize..]))
+                .find_map(|stem| named(stem).filter(|(part, _)| *part as usize >= Part::Time as usize))
         };
-        let (found, unit_ns) =
-            named(&name, &PARTS).map_or_else(|| (timed(), unit_ns), |found| (Some(found), None));
+        let (found, unit_ns) = named(&name).map_or_else(|| (timed(), unit_ns), |found| (Some(found), None));
         match found {
             Some((part, rank)) => {
                 Self::within(scope, part, u8::try_from(rank + 1).unwrap_or(u8::MAX), unit_ns)
@@ -153,8 +159,7 @@ pub(crate) fn normalized(name: &str) -> String {
 
 /// Splits a normalized name such as `startms` into its stem and its unit in nanoseconds.
 pub(crate) fn without_unit(name: &str) -> (&str, Option<u32>) {
-    let endings =
-        UNITS.iter().flat_map(|(endings, unit)| endings.split(' ').map(move |ending| (ending, *unit)));
+    let endings = UNITS.iter().flat_map(|(endings, unit)| endings.iter().map(move |ending| (*ending, *unit)));
     let mut stems = endings.filter_map(|(ending, unit)| Some((name.strip_suffix(ending)?, Some(unit))));
     // `start_ts` is a timestamp, and `start_s` is in seconds.
     stems.find(|(stem, _)| !name.ends_with("ts") || *stem == "start").unwrap_or((name, None))

@@ -47,6 +47,8 @@ pub(crate) struct OutcomeLog {
     counts: IndexMap<Wording, (usize, usize)>,
     /// True if an operation has simply completed.
     pub(crate) has_completed: bool,
+    /// True if a read or a compare-and-set is among those.
+    pub(crate) has_certain_result: bool,
     /// True if a read has completed with nil.
     pub(crate) has_nil_reads: bool,
 }
@@ -94,12 +96,14 @@ impl OutcomeLog {
     /// Adds the log of a later part of the file.
     pub(crate) fn merge(&mut self, later: Self) {
         self.has_completed |= later.has_completed;
+        self.has_certain_result |= later.has_certain_result;
         self.has_nil_reads |= later.has_nil_reads;
         later.counts.into_iter().for_each(|(wording, count)| self.add(wording, count));
     }
 
     /// Puts the counts and the doubts into the remarks of a recording.
     pub(crate) fn finish(mut self, remarks: &mut Remarks) {
+        remarks.has_certain_result = self.has_certain_result;
         self.rule_out();
         for chars in BEGINNINGS {
             if self.counts.len() > TEXTS_MAX {
