@@ -112,10 +112,12 @@ impl DiskFollower {
 
     /// Handles a call that makes files durable.
     pub(super) fn sync(&self, thread: &Thread, request: SyncRequest) -> Handling {
-        let is_stored = |file: File| file.metadata().is_ok_and(|file| file.is_file() || file.is_dir());
+        let is_stored = |file: &File| file.metadata().is_ok_and(|file| file.is_file() || file.is_dir());
+        let mut file = None;
         let is_wrong = match request {
             SyncRequest::File { descriptor, .. } => {
-                !thread.copy_descriptor(descriptor).is_some_and(is_stored)
+                file = thread.copy_descriptor(descriptor).filter(is_stored);
+                file.is_none()
             }
             SyncRequest::Memory { range, .. } => !range.address.0.is_multiple_of(PAGE_BYTES),
             SyncRequest::All | SyncRequest::Range { .. } => false,
@@ -133,10 +135,9 @@ impl DiskFollower {
         let sync = match request {
             SyncRequest::All => Some(followed.machine.disk().begin_sync_of_all().map_err(lose_track)?),
             SyncRequest::Memory { range, waits: true } => self.begin_sync_of_memory(thread, range)?,
-            SyncRequest::File { descriptor, is_data_only } => match thread.copy_descriptor(descriptor) {
-                Some(file) => self.begin_sync(&file, &WHOLE, is_data_only)?,
-                None => return Ok(Handled::Continues),
-            },
+            SyncRequest::File { is_data_only, .. } => {
+                self.begin_sync(&file.expect("the call is not wrong"), &WHOLE, is_data_only)?
+            }
             SyncRequest::Range { .. } | SyncRequest::Memory { waits: false, .. } => None,
         };
         thread.skip(0);
