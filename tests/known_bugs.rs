@@ -10,6 +10,9 @@ use crate::common::command::{build_of_squall, folder, stderr};
 use crate::common::needs::{can_simulate_servers, skip};
 use crate::tidy::root;
 
+/// The number of seeds of one soak. It stores so many failures of one cause, each with its story.
+const BATCH: u64 = 5;
+
 /// A version of a server, and the file that runs it.
 struct Server {
     path: OsString,
@@ -41,6 +44,29 @@ impl Server {
         )
     }
 
+    /// Returns the first of so many seeds whose story has these words, and the CPU time of the seeds up to it in microseconds.
+    fn hunt(&self, seeds: u64, words: &str) -> Option<(u64, u64)> {
+        let mut cpu_us = 0;
+        for first in (0..seeds / BATCH).map(|batch| batch * BATCH) {
+            let folder = folder();
+            let text = self
+                .run(folder.path(), &format!("soak --jobs 1 --shrink 0s --seeds {first}..{}", first + BATCH));
+            let read = |path: &str| {
+                fs::read_to_string(folder.path().join(path)).unwrap_or_else(|_| panic!("{text}"))
+            };
+            for (seed, line) in (first..).zip(read("results/latest/seeds.jsonl").lines()) {
+                let line: Value = serde_json::from_str(line).expect("JSON");
+                cpu_us += line["cpu_us"].as_u64().expect("a time");
+                let Some(stored) = line["results"].as_str() else { continue };
+                let record: Value = serde_json::from_str(&read(&format!("{stored}/run.json"))).expect("JSON");
+                if format!("{} {}", line["violations"][0]["check"], record["story"]).contains(words) {
+                    return Some((seed, cpu_us));
+                }
+            }
+        }
+        None
+    }
+
     /// Runs one seed. Returns its line of `seeds.jsonl` and the output.
     fn soak(&self, folder: &Path, seed: u64, options: &str) -> (Value, String) {
         let text = self.run(folder, &format!("soak --seed {seed} {options}"));
@@ -53,13 +79,8 @@ impl Server {
 /// seed, which may leave a slow server too few operations, and must be valid under the shrunk plan.
 fn assert_found(file: &str, version: &str, seeds: u64, words: &str, fixed: Option<(&str, &str)>) {
     let Some(server) = Server::new(version, file) else { return };
-    let mut cpu_us = 0;
-    let seed = (0..seeds).find(|seed| {
-        let (line, text) = server.soak(folder().path(), *seed, "--shrink 0s");
-        cpu_us += line["cpu_us"].as_u64().expect("a time");
-        line["verdict"] == "invalid" && text.contains(words)
-    });
-    let seed = seed.unwrap_or_else(|| panic!("none of {seeds} seeds shows {words:?}"));
+    let (seed, cpu_us) =
+        server.hunt(seeds, words).unwrap_or_else(|| panic!("none of {seeds} seeds shows {words:?}"));
     let kept = folder();
     let (line, text) = server.soak(kept.path(), seed, "");
     println!("{file}, {version}: seed {seed}, after {} CPU seconds\n{text}", cpu_us / 1_000_000);
@@ -96,7 +117,7 @@ fn known_bug_nats_answers_without_a_sync() {
 #[test]
 #[ignore = "slow: .ci/long known-bugs"]
 fn known_bug_nats_accepts_two_updates_of_one_revision() {
-    assert_found("known-bugs/nats-updates.toml", "nats-2.9.10", 10, "not exactly-once", None);
+    assert_found("known-bugs/nats-updates.toml", "nats-2.9.10", 10, "exactly-once", None);
 }
 
 #[test]
@@ -116,7 +137,7 @@ fn known_bug_pysyncobj_forgets_its_term() {
 #[ignore = "slow: .ci/long known-bugs"]
 fn known_bug_mariadb_shows_other_transactions_through_its_snapshot() {
     let fixed = Some(("gallery", "known-bugs/mariadb-conflicts.toml"));
-    assert_found("known-bugs/mariadb-1.toml", "gallery", 5, "are not snapshot-isolation", fixed);
+    assert_found("known-bugs/mariadb-1.toml", "gallery", 5, "transactions", fixed);
 }
 
 #[test]

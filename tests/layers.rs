@@ -84,12 +84,12 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/programs",
         &[
-            "assertion_file assertions disk_faults disk_keys gaps http_headers last_words machine_keys messages packets payloads ports real_program rust_nodes sealed_machines search_path services sights standing stream_log",
+            "activity assertion_file assertions disk_faults disk_keys gaps http_headers last_words machine_keys manner_of_end messages packets payloads ports real_program rust_nodes sealed_machines search_path services sights standing stream_log",
             "calls http_conditions pieces",
             "line_client redis_client served_workloads",
             "http_client",
             "client_protocol placeholders site wire",
-            "connection leader operator",
+            "connection leader maintenance operator",
             "life_cycle",
             "cluster_file readiness real_time",
             "program_run rust_cluster",

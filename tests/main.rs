@@ -58,6 +58,7 @@ mod server_disks;
 mod server_faults;
 #[cfg(unix)]
 mod server_habits;
+mod server_maintenance;
 mod server_stories;
 #[cfg(unix)]
 mod servers;

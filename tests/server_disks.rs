@@ -101,7 +101,7 @@ fn crashes_are_aimed_at_syncs() {
             .concat()
     };
     let (_, story) = run("answer-first", "", &crashes("reply-during-sync"));
-    let cause = "was acknowledged before n1 had finished the fsync that covers it";
+    let cause = "was acknowledged before n1 had finished the fsync of data";
     assert_in_order(&story, &[cause, "syncs data for", ", in ", "of data, which held write"]);
     expect("rewrite", "", &crashes("sync-begun"), 1, "not linearizable");
     expect("correct", "", "on sync-begun nth 9: crash it losing unsynced for 50ms", 0, "valid");

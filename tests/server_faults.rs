@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::common::replicas::{Replicas, SERVER, assert_in_order};
+use crate::common::replicas::{Replicas, SAMPLES, SERVER, assert_in_order};
 
 #[test]
 fn the_leader_is_inferred_from_traffic_unless_a_command_names_it() {
@@ -128,4 +128,15 @@ fn flags_of_the_built_in_cluster_are_errors() {
             assert!(code == 2 && text.contains(&format!("{flag} is for the built-in cluster")), "{text}");
         }
     }
+}
+
+#[test]
+fn long_seeds_outlast_a_slow_failover_and_a_soak_without_one_says_so() {
+    let command = format!("{SAMPLES}/slow_failover.py {{name}}");
+    let Some(servers) = Replicas::of_command(2, &command, "leader = 'I lead'") else { return };
+    let soak = "soak --nemesis partition --clients 2 --shrink 0s --vacuous-max 100";
+    let (code, text) = servers.squall(&format!("{soak} --seeds 0..2 --duration 3s"));
+    assert!(code == 0 && text.contains("the leader never changed"), "{text}");
+    let (code, text) = servers.squall(&format!("{soak} --seeds 0..8"));
+    assert!(code == 1 && text.contains("the leader changed"), "{text}");
 }

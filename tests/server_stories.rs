@@ -16,6 +16,7 @@ fn a_checkpoint_during_a_stall_is_named() {
         &text,
         &[
             "a thread of n1 stalled",
+            "The same plan passes without that stall.",
             "before the output of \"applying\", in ",
             "syncs checkpoint",
             "n1 crashes",
@@ -23,6 +24,41 @@ fn a_checkpoint_during_a_stall_is_named() {
     );
     let marks = page::embedded(&servers.file("report.html")).to_string();
     assert!(marks.contains("\"kind\":\"stall\"") && marks.contains("\"kind\":\"sync\""));
+}
+
+#[test]
+fn the_unsynced_file_is_proved_among_others_although_it_is_encoded() {
+    let Some(server) = Replicas::compacting("no-sync", "") else { return };
+    let (_, text) =
+        server.run("at 0s: slow n1 by 5000us for 1s\nat 700ms: crash n1 losing unsynced for 50ms", "");
+    // The bytes of a binary file are not shown.
+    assert_in_order(
+        &text,
+        &["n1 had not synced log when", "passes if log survives", "n1 loses bytes ", " of log\n"],
+    );
+    assert!(!text.contains("stalled"), "{text}");
+    let (code, text) = server.squall("run --plan results/latest/proof.json");
+    assert_eq!(code, 0, "{text}");
+}
+
+#[test]
+fn an_unsynced_directory_is_told_from_an_unsynced_file() {
+    let Some(server) = Replicas::compacting("no-directory-sync", "disk = 'strict'") else { return };
+    let plan = "at 300ms: maintain n1 with compact for 1ms\nat 1s: crash n1 losing unsynced for 50ms";
+    let failing = (0..6).map(|seed| server.run(plan, &format!("--seed {seed}"))).find(|(code, _)| *code == 1);
+    let (_, text) = failing.expect("a failing seed");
+    assert_in_order(
+        &text,
+        &["The data directory was not synced", "passes if the names in", "rename log.new to log"],
+    );
+    assert!(server.file("run.json").contains("directory-not-synced"));
+}
+
+#[test]
+fn a_loss_that_is_not_the_cause_is_not_blamed() {
+    let Some(server) = Replicas::compacting("no-sync", "") else { return };
+    let (_, text) = server.run("at 500ms: crash n1 losing unsynced for 50ms\nat 551ms: wipe n1 for 50ms", "");
+    assert!(text.contains("The cause is open") && !text.contains("not synced"), "{text}");
 }
 
 #[test]
@@ -77,7 +113,10 @@ fn the_fault_that_ends_the_service_and_the_lasting_error_are_named() {
 fn the_loss_before_an_exit_is_named() {
     let Some(servers) = Replicas::new(2, "exits", "disk = 'strict'") else { return };
     let (_, text) = servers.run("at 300ms: crash-all losing unsynced for 100ms", "");
-    assert_in_order(&text, &["no table", "after a crash", " loses the directory table", " ends"]);
+    assert_in_order(
+        &text,
+        &["no table", "The data directory was not synced", " loses the directory table", " ends"],
+    );
 }
 
 #[test]

@@ -12,7 +12,7 @@ use crate::common::page;
 use crate::common::replicas::assert_in_order;
 
 /// The cause of the failure that [`failure_of_a_server`] stores.
-const CAUSE: &str = "was acknowledged before n1 had finished the fsync that covers it";
+const CAUSE: &str = "was acknowledged before n1 had finished the fsync ";
 
 /// Runs a copy of the sample store that answers before its fsync, and keeps its data in a file with this name.
 /// Returns the folder with the results and the output; `None` if the test must be skipped.

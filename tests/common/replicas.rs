@@ -9,6 +9,8 @@ use super::needs::{can_simulate_servers, has_program};
 
 pub(crate) const SERVER: &str =
     concat!("python3 -uS ", env!("CARGO_MANIFEST_DIR"), "/tests/machines/replicas.py");
+/// The beginning of the command of another sample.
+pub(crate) const SAMPLES: &str = concat!("python3 -uS ", env!("CARGO_MANIFEST_DIR"), "/tests/machines");
 
 /// A directory with a cluster file.
 pub(crate) struct Replicas(pub(crate) TempDir);
@@ -16,8 +18,18 @@ pub(crate) struct Replicas(pub(crate) TempDir);
 impl Replicas {
     /// Describes so many servers in a mode, with further keys. Returns `None` if the test must be skipped.
     pub(crate) fn new(nodes: u32, mode: &str, keys: &str) -> Option<Self> {
+        Self::of_command(nodes, &format!("{SERVER} {mode} {{name}} {{each:{{name}}| }}"), keys)
+    }
+
+    /// Describes the server of `machines/compacting.py` in a mode, with its maintenance.
+    pub(crate) fn compacting(mode: &str, keys: &str) -> Option<Self> {
+        let keys = format!("{keys}\nmaintenance.compact = '{SAMPLES}/compact.py'");
+        Self::of_command(1, &format!("{SAMPLES}/compacting.py {mode}"), &keys)
+    }
+
+    /// Describes other servers that have the same requests.
+    pub(crate) fn of_command(nodes: u32, command: &str, keys: &str) -> Option<Self> {
         let client = "kind = 'http'\nread_list = { get = '/{key}' }\nappend = { put = '/{key}/{value}' }";
-        let command = format!("{SERVER} {mode} {{name}} {{each:{{name}}| }}");
         let text = format!("nodes = {nodes}\nport = 80\ncommand = '{command}'\n{keys}\n[client]\n{client}");
         let folder = folder();
         fs::write(folder.path().join("cluster.toml"), text).expect("a file");

@@ -33,6 +33,8 @@ pub struct KeyValue {
     keys: Keys,
     /// False if registers are only read and written.
     has_cas: bool,
+    /// The number of keys that are written after the faults, to show that the system serves again.
+    recovered_keys: u32,
     /// Creates the check that replaces the usual ones.
     own_check: Option<Arc<dyn CheckFactory>>,
 }
@@ -72,13 +74,20 @@ impl KeyValue {
         Self { own_check: Some(check), ..self }
     }
 
+    /// Writes only the first `keys` keys after the faults. A write to another one could hide that it has lost its value.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn recovering(self, keys: u32) -> Self {
+        Self { recovered_keys: keys, ..self }
+    }
+
     /// Creates the workload of this flavour over `keys` keys at a time.
     ///
     /// # Panics
     ///
     /// If `keys` is 0.
     pub fn new(flavour: Flavour, keys: u32) -> Self {
-        Self { flavour, keys: Keys::new(keys), has_cas: true, own_check: None }
+        Self { flavour, keys: Keys::new(keys), has_cas: true, recovered_keys: keys, own_check: None }
     }
 
     /// Returns the flavour of the workload, which decides the operations that it issues.
@@ -222,6 +231,7 @@ impl Workload for KeyValue {
     fn recovery(&self, now_ms: u64, next_id: &mut dyn FnMut() -> u32) -> Vec<KvOp> {
         self.keys
             .names(now_ms)
+            .take(self.recovered_keys as usize)
             .map(|key| {
                 let element = element(next_id());
                 match self.flavour {

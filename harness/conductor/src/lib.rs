@@ -68,7 +68,7 @@ pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, t
 #[doc(hidden)]
 pub use squall_durability::{Rules as DiskRules, Tearing};
 #[doc(hidden)]
-pub use squall_model::machine::{DiskError, Loss, StallPlace, Wait, WaitReason};
+pub use squall_model::machine::{DiskAct, DiskError, Loss, RareCall, Spared, StallPlace, Wait, WaitReason};
 #[doc(hidden)]
 pub use writers::WriterFiles;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::{
     Command, Cutoff, DiskConditions, DiskError, DiskRules, End, FileDamage, LaunchError, Loss,
-    MachineActivity, Preemption, Stalls, Tearing, Traffic, Wait, WaitingLoop,
+    MachineActivity, Preemption, RareCall, Spared, Stalls, Tearing, Traffic, Wait, WaitingLoop,
 };
 
 /// The files of a program. There is none on this platform.
@@ -163,6 +163,16 @@ impl SealedMachine {
         match self.0 {}
     }
 
+    /// Lets these changes survive every power loss from now on.
+    pub fn spare(&self, _changes: Spared) {
+        match self.0 {}
+    }
+
+    /// Returns the rare calls since the last call.
+    pub fn take_rare_calls(&self) -> Vec<RareCall> {
+        match self.0 {}
+    }
+
     /// Returns the waits of threads since the last call.
     pub fn take_waits(&self) -> Vec<Wait> {
         match self.0 {}
@@ -291,6 +301,18 @@ impl Program {
     /// Does nothing.
     #[doc(hidden)]
     pub fn describe_spans(&mut self) {
+        match self.0 {}
+    }
+
+    /// Reports the rare calls of the program to its machine.
+    #[doc(hidden)]
+    pub fn report_rare_calls(&mut self, _halts: bool) {
+        match self.0 {}
+    }
+
+    /// Sets whether the stalls that are drawn are left out.
+    #[doc(hidden)]
+    pub fn skip_stalls(&mut self, _skips: bool) {
         match self.0 {}
     }
 

@@ -62,6 +62,63 @@ pub enum StallPlace {
     },
 }
 
+/// A call that changes the disk, of a kind that its machine has seldom made.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RareCall {
+    /// The change that the call makes.
+    pub act: DiskAct,
+    /// The path of the file or directory, below the data directory or else absolute. Empty for the data directory itself.
+    pub file: String,
+    /// False before the call, true when it has returned.
+    pub has_returned: bool,
+    /// The functions that make the call, as in a [`Wait`].
+    pub stack: Vec<String>,
+}
+
+/// The change that a call makes to a file or a directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DiskAct {
+    /// It is created.
+    Create,
+    /// It gets another length.
+    Resize,
+    /// It is made durable.
+    Sync,
+    /// It gets another name.
+    Rename {
+        /// The new path.
+        to: String,
+    },
+    /// It loses its name.
+    Remove,
+}
+
+impl DiskAct {
+    /// Returns the verb for the change.
+    pub fn verb(&self) -> &'static str {
+        match self {
+            Self::Create => "create",
+            Self::Resize => "resize",
+            Self::Sync => "sync",
+            Self::Rename { .. } => "rename",
+            Self::Remove => "remove",
+        }
+    }
+}
+
+/// The changes that a power loss spares although they were not synced. Names are those of a [`Loss`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Spared {
+    /// The names in this directory, as if it had been synced. The name of the data directory is empty.
+    Directory(String),
+    /// The content and the name of this file.
+    File(String),
+    /// All changes.
+    Everything,
+}
+
 /// An error that a fault of the disk has caused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -85,7 +142,8 @@ pub enum DiskError {
 
 /// A change of the files that a power loss has taken. Names are paths below the data directory, or else absolute.
 ///
-/// A `text` holds the printable words of the lost bytes, with one space for each run of other bytes. `Display` leaves it out.
+/// A `text` holds the printable words of the lost bytes, with a space for each run of white space, and a zero for each run of
+/// other bytes. `Display` leaves it out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Loss {
@@ -157,6 +215,26 @@ impl Loss {
             | Self::Bytes { text, .. } => text,
             Self::Directory { .. } | Self::MoreFiles { .. } => "",
         }
+    }
+
+    /// Returns the lost text; `None` if there was none, or if the bytes were binary.
+    pub fn readable_text(&self) -> Option<&str> {
+        Some(self.text()).filter(|text| !text.is_empty() && !text.contains('\0'))
+    }
+}
+
+impl fmt::Display for RareCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let moment = if self.has_returned { "ends" } else { "begins" };
+        let file = if self.file.is_empty() { "its directory" } else { &self.file };
+        write!(f, "{moment} a call to {} {file}", self.act.verb())?;
+        if let DiskAct::Rename { to } = &self.act {
+            write!(f, " to {to}")?;
+        }
+        if !self.stack.is_empty() {
+            write!(f, ", in {}", self.stack.join(" < "))?;
+        }
+        Ok(())
     }
 }
 

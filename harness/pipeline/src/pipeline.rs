@@ -15,7 +15,7 @@ use crate::shrink::{
     Effort, PlanSize, RUNS_MAX, ShrinkLimit, ShrinkOptions, ShrunkPlan, regression, shrink_plan,
 };
 use crate::store::{RunFiles, RunPlace, Store, StoreError, spec_text};
-use crate::story::find_story;
+use crate::story::{PROOF_FILE, find_story, undone};
 use squall_engine::trial::Story;
 use squall_engine::trial::record::{RunLine, RunRecord};
 use squall_engine::trial::run_summary::{ResultSummary, pluralize};
@@ -110,7 +110,9 @@ impl FinishedRun {
 
     fn store_explained(&self, place: RunPlace<'_>, explanation: Explanation) -> Stored {
         let Self { system, plan, outcome, began, .. } = self;
-        let Explanation { story, shrunk_from, rust_test, changed_plans } = explanation;
+        let Explanation { story, shrunk_from, rust_test, mut changed_plans } = explanation;
+        changed_plans
+            .extend(outcome.proof.as_ref().map(|proof| (PROOF_FILE.into(), spec_text(&undone(plan, proof)))));
         let line = self.line(String::new());
         let record = RunRecord::from_result(system.build(), began.text.clone(), line, &plan.config, outcome);
         let shrinking = shrunk_from.map_or(Shrinking::None, Shrinking::Result);

@@ -16,7 +16,7 @@ mod running;
 mod servers;
 
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use squall_conductor::{Command, check_own_addresses, self_check};
@@ -36,11 +36,13 @@ pub use cluster::cluster_file::{ClusterFile, ClusterFileError};
 use clients::served_workloads::ServedWorkload;
 use cluster::ports::Ports;
 pub use maelstrom::maelstrom_tests::MaelstromTestSystem;
+use running::activity::Activity;
 use running::hardware::Hardware;
 use running::program_run::ProgramRun;
 #[doc(hidden)]
 pub use running::search_path::search_path;
 use running::standing::Stage;
+use running::standing::lock;
 #[doc(hidden)]
 pub use running::standing::{Standing, standings};
 use servers::packed::{AnyClients, NewClients, Packed};
@@ -192,6 +194,12 @@ impl ServerSystem {
         (actions.into_iter().filter(|_| !self.is_in_real_time).collect(), self.cluster.servers)
     }
 
+    /// Returns the tasks of maintenance for which the file has commands.
+    #[doc(hidden)]
+    pub fn maintenance(&self) -> Vec<String> {
+        if self.is_in_real_time { Vec::new() } else { self.cluster.life_cycle.maintenance.tasks() }
+    }
+
     /// Runs the setup of the cluster, which the first run would do otherwise.
     ///
     /// # Errors
@@ -254,7 +262,10 @@ impl ServerSystem {
         programs.standing().stage = Stage::Boot;
         let context = program_context(context, self.is_in_real_time);
         let hardware = Hardware::new(programs, plan, context.options, Some(&self.cluster));
+        let shows_leader = self.cluster.servers > 1 && self.cluster.life_cycle.leader.is_some();
+        let activity = Arc::new(Mutex::new(Activity::new(shows_leader)));
         let run = Arc::new(ServerRun {
+            activity: Arc::clone(&activity),
             cluster: Arc::clone(&self.cluster),
             programs: Arc::clone(programs),
             setup: Arc::clone(&self.setup),
@@ -269,7 +280,9 @@ impl ServerSystem {
         let start = move |boot: Boot<()>| ServerNode::new(&boot, &run, clients(&run.programs));
         let system = driven(nodes, start).ordered_links().with_machines(hardware);
         let system = system.serving(self.cluster.servers, self.cluster.life_cycle.ready_timeout);
-        readiness.complete(programs.complete(simulate(&system, &context)))
+        let mut outcome = programs.complete(simulate(&system, &context));
+        lock(&activity).complete(&mut outcome);
+        readiness.complete(outcome)
     }
 }
 

@@ -1,14 +1,17 @@
 //! The released types of faults and triggers, and their conversions.
 //!
 //! They have no variant for an operator's action, so it is a delay of the messages of the kind `operator-NAME`, which no server
-//! sends. They have no field for a line of a log, so the name of that event is `log /PATTERN/`.
+//! sends. A task of maintenance follows as a second kind.
+//!
+//! They have no field for a line of a log, so the name of that event is `log /PATTERN/`.
 
 use std::fmt::{self, Display, Formatter, Write};
 
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::nemesis::{
-    Action, Cue, CueEvent, Disturbance, Fault, FaultId, LinkFault, Links, Moment, PlannedDisturbance, Target,
+    Action, Cue, CueEvent, Disturbance, Fault, FaultId, LinkFault, Links, Moment, PlannedDisturbance,
+    ServerFault, Target,
 };
 
 const ACTION_PREFIX: &str = "operator-";
@@ -80,6 +83,12 @@ impl Action {
 /// Returns the fault that a released one stands for.
 pub(super) fn decoded_fault(fault: Disturbance) -> Disturbance {
     let Disturbance::Common(common) = &fault else { return fault };
+    if let Fault::Link(LinkFault::Delay { links: Links::From(target), kinds, .. }) = common
+        && let [kind, task] = kinds.as_slice()
+        && kind.strip_prefix(ACTION_PREFIX) == Some("maintain")
+    {
+        return Disturbance::Server(ServerFault::Maintain { target: *target, task: task.clone() });
+    }
     Action::of(common).map_or(fault, |(action, target)| Disturbance::Server(action.aimed_at(target)))
 }
 
@@ -107,7 +116,10 @@ pub(super) fn encoded_fault(fault: Disturbance) -> Fault {
     match fault {
         Disturbance::Common(fault) => fault,
         Disturbance::Server(fault) => {
-            let kinds = vec![format!("{ACTION_PREFIX}{}", fault.name())];
+            let mut kinds = vec![format!("{ACTION_PREFIX}{}", fault.name())];
+            if let ServerFault::Maintain { task, .. } = &fault {
+                kinds.push(task.clone());
+            }
             LinkFault::Delay { links: Links::From(fault.target()), min_ms: 1, max_ms: 1, kinds }.into()
         }
     }

@@ -135,6 +135,7 @@ impl ServerMachines for Arc<dyn Machines> {
             disk_error: disk_error.map(|description| Happening::DiskDamage { description }),
             events: spans.into_iter().map(|(kind, words)| happening(kind, words)).collect(),
             has_unwritten_pages: false,
+            has_defect: false,
             is_disk_disturbed,
             has_stalled,
             lines,

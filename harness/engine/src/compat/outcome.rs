@@ -192,6 +192,8 @@ impl From<RunResult> for Outcome {
             findings,
             checks: _,
             files_read: _,
+            activity: _,
+            proof: _,
             faults,
             node_events,
             trace,
@@ -284,6 +286,8 @@ impl From<Outcome> for RunResult {
             calls_digest,
             turmoil_datagrams: 0,
             files_read: BTreeSet::new(),
+            activity: None,
+            proof: None,
         }
     }
 }
@@ -292,6 +296,7 @@ impl From<FaultEpisode> for FaultRecord {
     fn from(episode: FaultEpisode) -> Self {
         let FaultEpisode {
             fault: _,
+            cue: _,
             id,
             family,
             description,
@@ -310,6 +315,7 @@ impl FaultRecord {
         let Self { id, family, description, targets, start_us, end_us, effective, withheld } = self;
         FaultEpisode {
             fault: sentences::fault(&description, servers),
+            cue: None,
             id,
             family,
             description,

@@ -13,7 +13,7 @@ use super::faults::{PlannedFault, decoded};
 use crate::nemesis::{Limits, Selection, SurvivedDamage, Topology};
 use crate::sim::{LostMessage, PlannedSchedule};
 use crate::trial::{
-    InvalidPlan, InvalidStep, Minima, RunSettings, RunSpec, SCHEMA_LATEST, SeedSettings, SpecFile,
+    InvalidPlan, InvalidStep, Minima, OpenSizes, RunSettings, RunSpec, SCHEMA_LATEST, SeedSettings, SpecFile,
     SwitchedBug, SystemMode, SystemRules,
 };
 
@@ -245,6 +245,7 @@ impl From<RunConfig> for RunSettings {
             workload_settings: WorkloadSettings::default(),
             bugs,
             rules: SystemRules::default(),
+            undone: None,
             nemesis,
             nodes,
             clients,
@@ -324,13 +325,13 @@ impl From<RunSettings> for RunConfig {
 impl From<&PlanSettings> for SeedSettings {
     fn from(settings: &PlanSettings) -> Self {
         let PlanSettings { config, nemesis, steps_per_client, swarm } = settings.clone();
-        Self { config: config.settings(), nemesis, steps_per_client, swarm }
+        Self { config: config.settings(), nemesis, steps_per_client, swarm, open: OpenSizes::default() }
     }
 }
 
 impl From<&SeedSettings> for PlanSettings {
     fn from(settings: &SeedSettings) -> Self {
-        let SeedSettings { config, nemesis, steps_per_client, swarm } = settings.clone();
+        let SeedSettings { config, nemesis, steps_per_client, swarm, open: _ } = settings.clone();
         Self { config: config.into(), nemesis, steps_per_client, swarm }
     }
 }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
-use squall_model::machine::{DiskError, Loss, Wait, WaitReason};
+use squall_model::machine::{DiskError, Loss, RareCall, Wait, WaitReason};
 
 use crate::nemesis::DiskLoss;
 
@@ -50,6 +50,8 @@ pub enum Happening {
     },
     /// A thread of a program syncs a file, or stalls.
     Wait(Wait),
+    /// A program changes its disk in a way that is rare on its machine.
+    RareCall(RareCall),
     /// So many threads of a Rust system wait for locks at a place in its code, until the end of the run.
     LockWait {
         threads: usize,
@@ -111,6 +113,7 @@ impl Happening {
             Self::Wait(Wait { reason: WaitReason::Sync { .. }, .. }) => "sync",
             Self::Wait(Wait { reason: WaitReason::Stall { .. }, .. }) => "stall",
             Self::DiskError(_) | Self::DiskDamage { .. } | Self::Output { .. } | Self::Log { .. } => "log",
+            Self::RareCall(_) => "call",
             Self::LockWait { .. } => "blocked",
             Self::Show { .. } => "show",
             Self::Reported { .. } => "reported",
@@ -124,8 +127,11 @@ impl Happening {
             Self::Boot { incarnation: None } | Self::Pause | Self::Resume => String::new(),
             Self::RestartAfterFailedSync => "after a failed fsync, without a reboot".into(),
             Self::Crash { loss, has_files } => crash_in_words(*loss, *has_files).into(),
-            Self::Lost(loss) if loss.text().is_empty() => loss.to_string(),
-            Self::Lost(loss) => format!("{loss}: {}", loss.text()),
+            Self::Lost(loss) => match loss.readable_text() {
+                Some(text) => format!("{loss}: {text}"),
+                None => loss.to_string(),
+            },
+            Self::RareCall(call) => call.to_string(),
             Self::Wait(wait) => wait.to_string(),
             Self::LockWait { threads, place } => {
                 let who =

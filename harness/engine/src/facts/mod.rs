@@ -12,6 +12,6 @@ pub(crate) use event::SERVER_EVENTS_MAX;
 pub use event::{Happening, ServerEvent, Stream};
 pub use finding::{Assertion, Finding, Findings, GapCause, Unmet};
 pub use line_shape::line_shape;
-pub use squall_model::machine::{DiskError, Loss, StallPlace, Wait, WaitReason};
+pub use squall_model::machine::{DiskAct, DiskError, Loss, RareCall, Spared, StallPlace, Wait, WaitReason};
 pub(crate) use trace::TRACE_EVENTS_MAX;
 pub use trace::{Content, Excerpt, TraceEvent, TraceStep, packed_events};

@@ -5,6 +5,7 @@ use std::fmt::{self, Display, Formatter};
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 
+use super::model::{AFTER_RARE_CALL, BEFORE_RARE_CALL};
 use super::target::Target;
 use super::trigger::Moment;
 
@@ -52,6 +53,11 @@ impl CueEvent {
             Self::Named(name) => Some(name),
             Self::Line { .. } => None,
         }
+    }
+
+    /// Returns true if the event is the beginning or the end of a rare call.
+    pub fn is_rare_call(&self) -> bool {
+        matches!(self.name(), Some(BEFORE_RARE_CALL | AFTER_RARE_CALL))
     }
 
     /// Returns the regular expression that a line must match; `None` for other events.

@@ -60,6 +60,7 @@ pub use {
     faults::server::{Action, ServerFault},
     generate::draw_plan,
     model::SYNC_AFTER_STALL,
+    model::{AFTER_RARE_CALL, BEFORE_RARE_CALL},
     read::{WrittenPlan, read_plan},
     system_kind::KindTraits,
     validate::check_plan,

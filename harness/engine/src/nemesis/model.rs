@@ -88,8 +88,14 @@ pub(crate) const REPLY_DURING_SYNC: &str = "reply-during-sync";
 pub const SYNC_AFTER_STALL: &str = "sync-after-stall";
 /// The event that a server renames a file.
 pub(crate) const RENAMED: &str = "renamed";
+/// The events that a server is about to change its disk in a rare way, and has done so. It halts there until the fault has begun.
+#[doc(hidden)]
+pub const BEFORE_RARE_CALL: &str = "before-rare-call";
+#[doc(hidden)]
+pub const AFTER_RARE_CALL: &str = "after-rare-call";
 /// The events that the disk of a server shows. They have no moments before a sync or before sending.
-pub(super) const DISK_EVENTS: [&str; 4] = [SYNC_BEGUN, REPLY_DURING_SYNC, SYNC_AFTER_STALL, RENAMED];
+pub(super) const DISK_EVENTS: [&str; 6] =
+    [SYNC_BEGUN, REPLY_DURING_SYNC, SYNC_AFTER_STALL, RENAMED, BEFORE_RARE_CALL, AFTER_RARE_CALL];
 
 pub use super::system_kind::SystemKind;
 

@@ -19,6 +19,8 @@ use super::validate::{CLOCK_MS_MAX, COST_US_MAX, DRIFT_PPM_MAX, RECORDS_MAX};
 pub(super) enum FaultField<'a> {
     /// A fixed word: `over`.
     Word(&'static str),
+    /// A name that the user has chosen: `defragment`.
+    Name(&'a mut String),
     /// Every server. Not written, because the fault's name says so.
     EveryServer,
     /// A server: `n1`, `leader`, `follower 2`.
@@ -68,6 +70,7 @@ impl<'a> FaultField<'a> {
     pub(super) fn read(self, line: &mut PlanLine<'_>) -> Result<(), ReadError> {
         match self {
             Self::Word(word) => line.expect(word)?,
+            Self::Name(name) => *name = line.typed("a name, as in compact")?.to_owned(),
             Self::EveryServer => {}
             Self::Target(target) => *target = line.target()?,
             Self::Sides(left, right) => {
@@ -154,6 +157,7 @@ impl Display for FaultField<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Word(word) => write!(f, " {word}"),
+            Self::Name(name) => write!(f, " {name}"),
             Self::EveryServer => Ok(()),
             Self::Target(target) => write!(f, " {target}"),
             Self::Sides(left, right) if right.is_empty() => {

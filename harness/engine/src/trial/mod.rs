@@ -30,6 +30,7 @@ mod spec;
 mod spec_file;
 mod story;
 mod system_under_test;
+mod undoing;
 mod variations;
 
 pub use config::{InvalidPlan, limits};
@@ -54,11 +55,13 @@ pub use variations::{DifferentEvent, NearestRun, Need, RunDifference, Variations
 pub use {
     context::{CallRecord, Debugger, DebuggerStop, RecordedCall, RunContext},
     mode::{ModeTraits, SystemMode},
+    result::ServerActivity,
     result::{FaultEpisode, RunResult},
     rules::{Activity, TrialRules},
     run::ONE_THREAD,
     settings::{RunSettings, SwitchedBug, SystemRules},
-    spec::{InvalidStep, RunSpec, SCHEMA_LATEST, SeedSettings},
+    spec::{InvalidStep, OpenSizes, RunSpec, SCHEMA_LATEST, SeedSettings},
+    undoing::Undoing,
 };
 
 pub use crate::compat::outcome::{FaultRecord, Outcome};

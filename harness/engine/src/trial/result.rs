@@ -8,11 +8,12 @@ use serde::{Deserialize, Serialize};
 use squall_checker::{CheckOutcome, Verdict, Violation};
 
 use crate::facts::{Assertion, Findings, ServerEvent, TraceEvent};
-use crate::nemesis::{Disturbance, Family};
+use crate::nemesis::{CueEvent, Disturbance, Family};
 use crate::sim::{Coverage, MessageCounts};
 
 use super::phase::RunPhase;
 use super::recorder::HistoryLine;
+use super::undoing::Undoing;
 
 /// The result of a run. Its history and its trace are stored in files of their own, and its coverage is not stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -66,6 +67,28 @@ pub struct RunResult {
     /// The files of the host that programs have read or executed.
     #[serde(skip)]
     pub files_read: BTreeSet<PathBuf>,
+    /// The things that the run has put servers through; `None` for other systems.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub activity: Option<ServerActivity>,
+    /// The undoing with which the plan of this failure has passed, if further runs have found one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proof: Option<Undoing>,
+}
+
+/// The number of times that servers have gone through each of the things in which bugs hide.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ServerActivity {
+    /// `None` if there is one server, or if the cluster file does not say which one leads.
+    pub leader_changes: Option<u64>,
+    /// The crashes of single servers.
+    pub crashes: u64,
+    /// The faults that a rare call has triggered, and that had an effect.
+    pub faults_at_rare_calls: u64,
+    /// The commands of maintenance that have begun.
+    pub maintenance_begun: u64,
+    /// Those of them that have succeeded.
+    pub maintenance_done: u64,
 }
 
 /// The number of operations that succeeded, failed, and ended with an unknown outcome.
@@ -100,6 +123,9 @@ pub struct FaultEpisode {
     pub effective: u64,
     /// The reason for which the fault was not carried out, if it was not.
     pub withheld: Option<String>,
+    /// The event at which the fault was to begin; `None` for a fault at a time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cue: Option<CueEvent>,
 }
 
 impl RunResult {
@@ -127,6 +153,8 @@ impl RunResult {
             calls_digest: 0,
             turmoil_datagrams: 0,
             files_read: BTreeSet::new(),
+            activity: None,
+            proof: None,
         }
     }
 

@@ -11,6 +11,7 @@ use squall_workloads::choice::{WorkloadChoice, WorkloadSettings};
 
 use super::config::{InvalidPlan, check_bounds, limits};
 use super::mode::{ModeTraits, SystemMode};
+use super::undoing::Undoing;
 use crate::nemesis::{Mode, PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN, SurvivedDamage, Topology};
 
 /// The settings of a run. All times are in simulated milliseconds.
@@ -72,6 +73,9 @@ pub struct RunSettings {
     /// The rules of the disks, and the times for the start and the end.
     #[serde(default, skip_serializing_if = "SystemRules::is_usual")]
     pub rules: SystemRules,
+    /// The suspected cause of a failure, which this run leaves out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undone: Option<Undoing>,
 }
 
 /// The rules of a system's disks, and the times that it has for its start and its end. `None` stands for the usual time.
@@ -201,6 +205,7 @@ impl Default for RunSettings {
             workload: "append".into(),
             workload_settings: WorkloadSettings::default(),
             rules: SystemRules::default(),
+            undone: None,
             nemesis: "all".into(),
             nodes: 5,
             clients: 10,
@@ -286,6 +291,9 @@ impl RunSettings {
             return Some(format!(
                 "survives is for servers, driven nodes and systems on Squall's hosts, not for mode {mode}: remove it"
             ));
+        }
+        if self.undone.is_some() && !mode.nodes().has_programs {
+            return Some(format!("undone is for programs and servers, not for mode {mode}: remove it"));
         }
         if is(Mode::Single) && nodes != 1 {
             return Some(format!("mode single has one server, not {nodes}: use --nodes 1"));

@@ -53,6 +53,17 @@ pub struct SeedSettings {
     pub steps_per_client: Option<u32>,
     /// True if the seed also varies latencies, pauses and the sizes inside the cluster.
     pub swarm: bool,
+    /// The sizes that a seed may choose, because the user has not.
+    pub open: OpenSizes,
+}
+
+/// The sizes of a run that a seed may choose. By default there are none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OpenSizes {
+    /// True if it may choose the number of clients.
+    pub clients: bool,
+    /// True if it may choose the length of the chaos phase.
+    pub duration: bool,
 }
 
 impl<T> RunSpec<T> {

@@ -62,9 +62,11 @@ impl<T> RunSpec<T> {
             matches!(planned.fault, Disturbance::Common(_))
                 && planned.on.iter().all(|cue| matches!(cue.event, CueEvent::Named(_)))
         };
-        let RunSettings { workload_settings, bugs, rules, .. } = &self.config;
-        let has_old_settings =
-            workload_settings.is_empty() && rules.is_usual() && bugs.iter().all(|bug| bug.except.is_none());
+        let RunSettings { workload_settings, bugs, rules, undone, .. } = &self.config;
+        let has_old_settings = workload_settings.is_empty()
+            && rules.is_usual()
+            && undone.is_none()
+            && bugs.iter().all(|bug| bug.except.is_none());
         let keeps_meaning = self.config.clone().migrated() == self.config;
         if has_old_settings && keeps_meaning && self.faults.iter().all(is_old) { 1 } else { 2 }
     }

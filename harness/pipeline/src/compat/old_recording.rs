@@ -88,6 +88,7 @@ fn faults(plan: &RunSpec, lines: &[HistoryLine], servers: usize) -> Vec<FaultEpi
                 .position(|planned| Some(planned.fault.name()) == fault.as_ref().map(Disturbance::name));
             let id = planned.map_or(0, |at| left.remove(at).id);
             faults.push(FaultEpisode {
+                cue: None,
                 id,
                 family: fault.as_ref().map_or(Family::Process, Disturbance::family),
                 fault,

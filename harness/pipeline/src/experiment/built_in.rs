@@ -8,7 +8,7 @@ use squall_engine::built_in::{BuiltInCluster, BuiltInWorkload, built_in_workload
 use squall_engine::nemesis::{self, Selection};
 use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
 use squall_engine::trial::{
-    RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SwitchedBug, SystemMode,
+    OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SwitchedBug, SystemMode,
 };
 use squall_model::protocols::ReadPath;
 
@@ -120,8 +120,10 @@ impl Subject for BuiltIn {
         let simulator = requested.simulator.as_deref().map(parse_simulator).transpose()?;
         let simulator = simulator.unwrap_or(self.options().simulator);
         let options = RunOptions { simulator, until_breach: requested.until_breach, ..RunOptions::default() };
-        let usual =
-            Experiment::new(system.clone(), SeedSettings { config, nemesis, steps_per_client, swarm: true });
+        let usual = Experiment::new(
+            system.clone(),
+            SeedSettings { config, nemesis, steps_per_client, swarm: true, open: OpenSizes::default() },
+        );
         Ok(Experiment { options, faults, may_leave_model: requested.plan.is_some(), ..usual })
     }
 }

@@ -24,6 +24,7 @@ use squall_model::protocols::Mode;
 use crate::clocks::thread_cpu_time;
 use crate::compat::experiment::ReleasedConfig;
 use crate::determinism::{ConfirmedRun, confirm};
+use crate::story::prove;
 use squall_engine::trial::InvalidStep;
 use squall_engine::trial::{Minima, RunOptions, Simulator, limits};
 
@@ -176,11 +177,23 @@ impl Experiment {
     }
 
     /// Runs a plan again if it has failed or `is_repeated`: see [`confirm`]. The second run is in the system's reference simulator.
+    /// A failure of programs then gets the proof of its cause.
     pub fn confirm(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
         let reference =
             self.system.traits().reference_simulator.filter(|_| first.verdict() == Verdict::Invalid);
         let options = RunOptions { simulator: reference.unwrap_or(self.options.simulator), ..self.options };
-        confirm(&|context| self.execute_in(plan, context), options, first, is_repeated)
+        let (mut outcome, difference) =
+            confirm(&|context| self.execute_in(plan, context), options, first, is_repeated);
+        if difference.is_none() {
+            self.prove(plan, &mut outcome);
+        }
+        (outcome, difference)
+    }
+
+    /// Looks for the proof of the cause of a recorded failure in further runs, and adds it to the outcome.
+    #[doc(hidden)]
+    pub fn prove(&self, plan: &RunSpec, outcome: &mut RunResult) {
+        outcome.proof = prove(plan, outcome, &|plan| self.execute(plan));
     }
 }
 

@@ -12,7 +12,9 @@ use crate::invocation::Invocation;
 use crate::store::{build_id, files_id};
 use squall_engine::nemesis::Selection;
 use squall_engine::trial::{InvalidPlan, RunOptions, Simulator};
-use squall_engine::trial::{RunContext, RunResult, RunSpec, SeedSettings, SystemMode, SystemRules};
+use squall_engine::trial::{
+    OpenSizes, RunContext, RunResult, RunSpec, SeedSettings, SystemMode, SystemRules,
+};
 
 use super::left_out::LeftOut;
 use super::{Experiment, ExperimentConfig, ExperimentError};
@@ -193,7 +195,8 @@ impl TestedSystem {
     }
 
     /// Returns the experiment that can run a plan. A plan names its mode, so one of the built-in cluster always runs there.
-    pub(crate) fn experiment_of(&self, plan: &RunSpec) -> Result<Experiment, ExperimentError> {
+    #[doc(hidden)]
+    pub fn experiment_of(&self, plan: &RunSpec) -> Result<Experiment, ExperimentError> {
         let system = if self.has_mode(&plan.config.mode) {
             self.clone()
         } else {
@@ -201,8 +204,13 @@ impl TestedSystem {
         };
         system.subject.runner().check(plan)?;
         let config = plan.config.clone();
-        let settings =
-            SeedSettings { config, nemesis: Selection::None, steps_per_client: None, swarm: false };
+        let settings = SeedSettings {
+            config,
+            nemesis: Selection::None,
+            steps_per_client: None,
+            swarm: false,
+            open: OpenSizes::default(),
+        };
         Ok(Experiment::new(system, settings))
     }
 }

@@ -163,7 +163,11 @@ impl Subject for UserSystem {
     ) -> Result<Experiment, ExperimentError> {
         self.reject_other_flags(requested)?;
         let mut experiment = Experiment::new(system.clone(), self.usual.clone());
-        let SeedSettings { config, nemesis, steps_per_client: steps, .. } = &mut experiment.settings;
+        let SeedSettings { config, nemesis, steps_per_client: steps, open, .. } = &mut experiment.settings;
+        open.clients &= requested.clients.is_none();
+        // A number of operations and a list of faults are made for the usual duration.
+        open.duration &=
+            requested.duration_ms.is_none() && requested.operations.is_none() && requested.plan.is_none();
         config.nodes = requested.nodes.unwrap_or(config.nodes);
         config.clients = requested.clients.unwrap_or(config.clients);
         config.duration_ms = requested.duration_ms.unwrap_or(config.duration_ms);

@@ -10,7 +10,9 @@ use crate::experiment::{Experiment, ExperimentError, Runner, TrialSubject};
 use squall_engine::nemesis::PlannedDisturbance;
 use squall_engine::nemesis::{ClientSide, FAULTS_MAX, PartitionFault, Selection, Target};
 use squall_engine::trial::{InvalidPlan, RunOptions, Simulator, limits};
-use squall_engine::trial::{RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SystemMode};
+use squall_engine::trial::{
+    OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SystemMode,
+};
 
 /// Maelstrom's defaults: the number of nodes, the duration, and the time for which clients wait, in milliseconds.
 #[doc(hidden)]
@@ -31,7 +33,13 @@ pub(super) fn experiment(test: MaelstromTest, system: impl FnOnce(u32) -> Maelst
     let nodes = if is_alone { 1 } else { NODES };
     let usual = super::config(SystemMode::Maelstrom, nodes, &test);
     let settings = match test.pace() {
-        None => SeedSettings { config: usual, nemesis: Selection::All, steps_per_client: None, swarm: true },
+        None => SeedSettings {
+            config: usual,
+            nemesis: Selection::All,
+            steps_per_client: None,
+            swarm: true,
+            open: OpenSizes::default(),
+        },
         Some(pace) => {
             let of_registers = REGISTER_TIMEOUT_MS.max(REGISTER_TIMEOUT_LATENCIES * pace.latency.mean_ms());
             let config = RunSettings {
@@ -49,7 +57,13 @@ pub(super) fn experiment(test: MaelstromTest, system: impl FnOnce(u32) -> Maelst
                 latency_max_ms: 1,
                 ..usual
             };
-            SeedSettings { config, nemesis: Selection::None, steps_per_client: None, swarm: false }
+            SeedSettings {
+                config,
+                nemesis: Selection::None,
+                steps_per_client: None,
+                swarm: false,
+                open: OpenSizes::default(),
+            }
         }
     };
     let subject = MaelstromSubject { system: Arc::new(system(nodes).for_tests()), test };

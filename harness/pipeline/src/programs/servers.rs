@@ -1,17 +1,17 @@
 //! The workloads of a cluster of servers by their names, each as an experiment.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use squall_checker::transactions::ConsistencyLevel;
 use squall_workloads::{KeyValue, Workload, append, bank, counter, log, register, set, transactions};
 
-use super::server_plans::{ServerPlans, WRITE_ONCE_KEYS};
+use super::server_plans::{Failover, ServerPlans, WRITE_ONCE_KEYS};
 use super::{ClusterFile, ProgramError, ServerSystem, config};
 use crate::experiment::{Experiment, Runner, TrialSubject, UnknownName};
 use crate::model_program::ModelCommand;
 use squall_engine::nemesis::Selection;
+use squall_engine::trial::{OpenSizes, RunSettings, SeedSettings, SystemMode};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest};
-use squall_engine::trial::{RunSettings, SeedSettings, SystemMode};
 use squall_workloads::choice::WorkloadChoice;
 
 /// The number of keys that clients use at a time.
@@ -75,17 +75,20 @@ pub(super) fn experiment_of(
         }
     };
     let (actions, servers) = system.actions();
+    // Neither real time nor test commands give a measure of the failover.
+    let is_measured = servers > 1 && !is_in_real_time && steps_per_client.is_none();
     let plans = ServerPlans {
         usual: runner,
-        write_once: (name == "register").then(|| usual(system, judged(register(WRITE_ONCE_KEYS))).1),
-
+        write_once: (name == "register")
+            .then(|| usual(system, judged(register(WRITE_ONCE_KEYS).recovering(KEYS))).1),
         lacking: ["cas", "delete"].into_iter().filter(|function| !system.has_function(function)).collect(),
         actions,
         servers,
-        // Neither real time nor test commands give a measure.
-        failover_ms: if is_in_real_time || steps_per_client.is_some() { 0.into() } else { OnceLock::new() },
+        tasks: system.maintenance(),
+        failover: if is_measured { Failover::default() } else { Failover::known(0) },
     };
-    let settings = SeedSettings { config, nemesis: Selection::All, steps_per_client, swarm: true };
+    let open = OpenSizes { clients: steps_per_client.is_none(), duration: !is_in_real_time };
+    let settings = SeedSettings { config, nemesis: Selection::All, steps_per_client, swarm: true, open };
     let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
     Ok(Experiment::of_runner(Arc::new(plans), settings, options))
 }

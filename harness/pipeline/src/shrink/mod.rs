@@ -242,8 +242,9 @@ pub fn shrink_plan(
         let (plan, cause, runs, is_minimal) = shrinker.run();
         let confirming =
             experiment.for_spec(&plan).expect("candidates are checked").with_simulator(confirming);
-        let confirmed = confirming.execute_traced(&plan);
+        let mut confirmed = confirming.execute_traced(&plan);
         if cause.is_in(&confirmed) {
+            confirming.prove(&plan, &mut confirmed);
             let is_own = !traits.is_in_squall;
             return Some(ShrunkPlan { plan, outcome: confirmed, cause, runs, is_minimal, simulator, is_own });
         }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::experiment::ClusterPlan;
 use crate::shrink::PlanSize;
+use crate::story::OPEN_CAUSE;
 use squall_engine::trial::RunSpec;
 use squall_engine::trial::Story;
 
@@ -72,10 +73,9 @@ impl FailureGroup {
     /// Returns the cause of the example in one sentence.
     pub fn sentence(&self) -> &str {
         let Some(example) = &self.example else { return "No failure with this cause is stored in full." };
-        example
-            .story
-            .as_ref()
-            .map_or(&example.message, |story| story.cause.as_ref().unwrap_or(&story.headline))
+        example.story.as_ref().map_or(&example.message, |story| {
+            story.cause.as_ref().filter(|cause| *cause != OPEN_CAUSE).unwrap_or(&story.headline)
+        })
     }
 
     /// Returns the story of the example as text, or one sentence if it has none.

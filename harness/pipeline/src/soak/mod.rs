@@ -5,6 +5,7 @@
 //! only the order of the results and which of many equal failures are recorded in full. Files, output and exit codes are
 //! the caller's concern.
 
+mod activity;
 mod assertions;
 mod campaign;
 mod config;
@@ -133,7 +134,7 @@ fn run_seed(settings: &SoakSettings, seed: u64) -> SeedResult {
     let outcome = experiment.execute(&plan);
     let cpu_us = thread_cpu_us_since(cpu_began);
     let replay = experiment.system().invocation().command(&format!("run{flags} --seed {seed}"));
-    let run = RunLine::from_result(experiment.settings(), seed, &outcome, stopwatch.wall_ms(), replay);
+    let run = RunLine::from_result(&plan.config, seed, &outcome, stopwatch.wall_ms(), replay);
     let mut report = SeedResult { line: SeedLine::from_result(run, &outcome, cpu_us), failure: None };
     let (recorded, difference) = experiment.confirm(&plan, outcome, settings.check_determinism);
     if let Some(difference) = difference {

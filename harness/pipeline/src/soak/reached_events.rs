@@ -10,6 +10,7 @@ use squall_model::protocols::EVENT_KINDS;
 
 use squall_engine::nemesis::Family;
 use squall_engine::sim::{Coverage, CoverageCell};
+use squall_engine::trial::{RunResult, ServerActivity};
 
 /// The JSON key for "no fault was active".
 const NO_FAULT: &str = "none";
@@ -24,8 +25,36 @@ const _: () = assert!(EVENT_KINDS.len() <= 53, "every event needs a bit");
 ///
 /// Bit n stands for the n-th of [`EVENT_KINDS`]. In JSON, the key `none` holds the events without any active fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "BTreeMap<String, u64>", into = "BTreeMap<&'static str, u64>")]
-pub struct ReachedEvents([u64; COLUMNS]);
+#[serde(try_from = "WrittenEvents", into = "WrittenEvents")]
+pub struct ReachedEvents {
+    bits: [u64; COLUMNS],
+    /// The counts of a run of servers, whose protocol Squall does not know.
+    pub(super) servers: Option<ServerActivity>,
+}
+
+/// The reached events as JSON has them.
+#[derive(Serialize, Deserialize)]
+struct WrittenEvents {
+    #[serde(flatten)]
+    bits: BTreeMap<String, u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    servers: Option<ServerActivity>,
+}
+
+impl From<ReachedEvents> for WrittenEvents {
+    fn from(reached: ReachedEvents) -> Self {
+        let bits = BTreeMap::from(reached).into_iter().map(|(name, bits)| (name.into(), bits)).collect();
+        Self { bits, servers: reached.servers }
+    }
+}
+
+impl TryFrom<WrittenEvents> for ReachedEvents {
+    type Error = String;
+
+    fn try_from(WrittenEvents { bits, servers }: WrittenEvents) -> Result<Self, String> {
+        Ok(Self { servers, ..bits.try_into()? })
+    }
+}
 
 /// Lists the columns of the bit sets in order: "no fault", then the families.
 fn columns() -> impl Iterator<Item = Option<Family>> {
@@ -37,13 +66,17 @@ fn name(column: Option<Family>) -> &'static str {
 }
 
 impl ReachedEvents {
+    pub(super) fn from_result(outcome: &RunResult) -> Self {
+        Self { servers: outcome.activity, ..Self::from(&outcome.coverage) }
+    }
+
     /// Lists the reached pairs of event and family.
     pub fn cells(self) -> impl Iterator<Item = CoverageCell> {
         let events = |bits: u64| {
             let kinds = EVENT_KINDS.iter().enumerate();
             kinds.filter(move |(event, _)| bits >> event & 1 == 1).map(|(_, kind)| *kind)
         };
-        columns().zip(self.0).flat_map(move |(family, bits)| events(bits).map(move |kind| (kind, family)))
+        columns().zip(self.bits).flat_map(move |(family, bits)| events(bits).map(move |kind| (kind, family)))
     }
 
     /// Returns true if no event was reached, or coverage was not recorded.
@@ -59,7 +92,7 @@ impl From<&Coverage> for ReachedEvents {
             // Nodes of users also report events of their own.
             let Some(event) = EVENT_KINDS.iter().position(|known| known == kind) else { continue };
             let column = columns().position(|known| known == *family).expect("every family has a column");
-            reached.0[column] |= 1 << event;
+            reached.bits[column] |= 1 << event;
         }
         reached
     }
@@ -67,7 +100,7 @@ impl From<&Coverage> for ReachedEvents {
 
 impl From<ReachedEvents> for BTreeMap<&'static str, u64> {
     fn from(reached: ReachedEvents) -> Self {
-        columns().map(name).zip(reached.0).filter(|(_, bits)| *bits != 0).collect()
+        columns().map(name).zip(reached.bits).filter(|(_, bits)| *bits != 0).collect()
     }
 }
 
@@ -85,7 +118,7 @@ impl TryFrom<BTreeMap<String, u64>> for ReachedEvents {
                     EVENT_KINDS.len()
                 ));
             }
-            reached.0[column] = bits;
+            reached.bits[column] = bits;
         }
         Ok(reached)
     }

@@ -71,7 +71,7 @@ impl SeedLine {
             families: families(outcome),
             recovery_us: outcome.recovery_us,
             healings: outcome.recoveries(),
-            reached: ReachedEvents::from(&outcome.coverage),
+            reached: ReachedEvents::from_result(outcome),
             outside_model: outcome.outside_model,
             remarks,
             story_name: None,

@@ -16,6 +16,7 @@ use squall_engine::trial::OperationCounts;
 use squall_engine::trial::RunSettings;
 use squall_engine::trial::record::{FaultCounts, SCHEMA};
 
+use super::activity::ActivityTally;
 use super::assertions::{AssertionTally, is_about_assertions};
 use super::campaign::ALL;
 use super::config::SoakConfig;
@@ -141,6 +142,7 @@ pub struct SoakTally {
     coverage: BTreeMap<Mode, CoverageTable>,
     failures: FailureTally,
     assertions: AssertionTally,
+    activity: ActivityTally,
     not_deterministic: Vec<u64>,
     outside_model: u64,
     elapsed_ms: u64,
@@ -281,6 +283,9 @@ impl SoakTally {
             self.add_not_deterministic(run.seed);
         }
         self.failures.add(line);
+        if let Some(activity) = line.reached.servers {
+            self.activity.add(activity);
+        }
         self.assertions.add(&line.remarks);
         match &mut self.common_remarks {
             Some(common) => common.retain(|remark| line.remarks.contains(remark)),
@@ -366,6 +371,7 @@ impl SoakTally {
                 .flatten()
                 .chain(self.assertions.unmet())
                 .cloned()
+                .chain(self.activity.remark().filter(|_| verdicts.unknown < verdicts.all()))
                 .collect(),
         }
     }

@@ -152,6 +152,7 @@ fn of_node(outcome: &RunResult, event: &ServerEvent) -> Option<RunEvent> {
         Happening::RestartAfterFailedSync => format!("{node} is started again {detail}"),
         Happening::Lost(_) | Happening::LostChange { .. } => format!("{node} loses {detail}"),
         Happening::LockWait { .. } => format!("on {node}, {detail}"),
+        Happening::RareCall(_) => format!("{node} {detail}"),
         Happening::Wait(_) => format!("{node} waits: {detail}"),
         Happening::DiskError(_)
         | Happening::DiskDamage { .. }

@@ -34,12 +34,17 @@ const TELLING: [&str; 14] = [
 ];
 
 /// Returns the text of an event, if it is a line that a server has written. Of a line of JSON, that is its message and its error.
-fn line(event: &ServerEvent) -> Option<String> {
+pub(super) fn line(event: &ServerEvent) -> Option<String> {
     let Happening::Output { is_of_server: true, line: text, .. } = &event.what else { return None };
     let fields: Value = serde_json::from_str(text).unwrap_or_default();
     let parts: Vec<&str> =
         ["msg", "message", "error"].iter().filter_map(|key| fields[key].as_str()).collect();
     Some(if parts.is_empty() { text.clone() } else { parts.join(": ") })
+}
+
+/// Returns the step in which a server logs a line.
+pub(super) fn in_words(server: &str, line: &str) -> String {
+    format!("{server} logs: {}", line.chars().take(LINE_CHARS_MAX).collect::<String>())
 }
 
 /// Returns the lines among these events. A traceback of Python becomes one line, with its exception and its innermost place.
@@ -67,7 +72,9 @@ fn lines<'a>(events: impl Iterator<Item = &'a ServerEvent>) -> Vec<(&'a ServerEv
 /// one, the time before the first fault.
 pub(super) fn add_telling_lines(story: &mut Story, failing: &RunResult, passing: Option<&RunResult>) {
     let (Some(first), Some(last)) = (story.steps.first(), story.steps.last()) else { return };
-    if LOCAL_CAUSES.contains(&story.name.as_str()) {
+    // The headline of an exit has the last words of its server. Only the log says why a server hangs.
+    let kind = failing.first_violation().map(|violation| violation.kind.as_str());
+    if kind == Some("exit") || kind != Some("hang") && LOCAL_CAUSES.contains(&story.name.as_str()) {
         return;
     }
     let calm_us = failing.faults.iter().map(|fault| fault.start_us).min().unwrap_or(first.at_us);
@@ -75,7 +82,7 @@ pub(super) fn add_telling_lines(story: &mut Story, failing: &RunResult, passing:
     let usual = calm.chain(passing.iter().flat_map(|run| &run.node_events));
     let mut known: BTreeSet<String> = lines(usual).iter().map(|(_, text)| line_shape(text)).collect();
     // The last step is the wrong answer, unless there is none: that has its reason at any later time.
-    let is_hang = story.name == "no-answer";
+    let is_hang = kind == Some("hang");
     let times = first.at_us..=if is_hang { u64::MAX } else { last.at_us };
     let during = failing.node_events.iter().filter(|event| times.contains(&event.time_us));
     let rank = |text: &str| TELLING.iter().position(|word| text.to_lowercase().contains(word));
@@ -87,11 +94,10 @@ pub(super) fn add_telling_lines(story: &mut Story, failing: &RunResult, passing:
         .collect();
     ranked.sort_by_key(|(rank, ..)| rank.unwrap_or(usize::MAX));
     for (_, event, text) in ranked.into_iter().take(LINES_MAX) {
-        let text = format!(
-            "{} logs: {}",
-            failing.nodes[event.server],
-            text.chars().take(LINE_CHARS_MAX).collect::<String>()
-        );
+        let text = in_words(&failing.nodes[event.server], &text);
+        if story.steps.iter().any(|step| step.text == text) {
+            continue;
+        }
         let at = story.steps.partition_point(|step| step.at_us <= event.time_us);
         let at = if is_hang { at } else { at.min(story.steps.len() - 1) };
         story.steps.insert(at, StoryStep { at_us: event.time_us, text });

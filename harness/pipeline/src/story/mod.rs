@@ -30,6 +30,8 @@ pub use difference::difference;
 pub use events::{EventType, RunEvent, run_events, run_log};
 pub(crate) use events::{LAST_WRITE, shown_detail};
 pub use fault_words::fault_in_words;
+#[doc(hidden)]
+pub use machines::{OPEN_CAUSE, PROOF_FILE, prove, undone};
 
 pub use crate::compat::runs::{events, log_text, tell};
 pub use words::{capitalized, duration, own_operation, with_clients, with_clients_named};
@@ -109,9 +111,10 @@ pub(crate) fn find_story_against(
     }
     let run = RecordedRun::new(outcome, u64::from(config.clients));
     let missed = MissedWrite::from_violation(violation);
-    let has_programs = config.mode.nodes().has_programs;
-    let cause = has_programs.then(|| machines::find_cause(&run, violation, missed)).flatten();
-    let cause = cause.or_else(|| find_cause(&run, violation, missed));
+    let of_programs = config.mode.nodes().has_programs.then(|| machines::Failure::new(&run, violation));
+    let (cause, certainty) = of_programs.as_ref().map(machines::Failure::cause).unzip();
+    let cause = cause.flatten().or_else(|| find_cause(&run, violation, missed));
+    let cause_us = cause.as_ref().map_or(u64::MAX, |cause| cause.at_us);
     let steps = find_steps(&run, violation, missed, cause.as_ref());
     let headline = headline(&run, violation, missed);
     let Cause { name, party, text, .. } = cause.unwrap_or_default();
@@ -120,8 +123,12 @@ pub(crate) fn find_story_against(
     let text = capitalized(&text);
     // A broken invariant is its own explanation.
     let text = Some(text).filter(|text| !text.is_empty() && *text != headline);
+    let text = text.into_iter().chain(certainty).reduce(|text, certainty| format!("{text} {certainty}"));
     let party = Some(party).filter(|party| !party.is_empty());
     let mut story = Story { name, headline, cause: text, party, steps, ..Story::default() };
+    if let Some(failure) = &of_programs {
+        machines::add_facts(&mut story, failure, cause_us);
+    }
     logs::add_telling_lines(&mut story, outcome, passing);
     Some(story)
 }

@@ -10,7 +10,7 @@ use squall_engine::trial::StoryStep;
 
 use super::cause::Cause;
 use super::events::shown_detail;
-
+use super::machines::names_file;
 use super::record::{Answer, Ending, RecordedOperation, RecordedRun, is_execution};
 
 use super::{MissedWrite, fault_in_words, shown_operations};
@@ -235,10 +235,7 @@ fn lost_changes(
         .zip(all.filter(|event| (event.time_us, event.server) == (chosen.time_us, chosen.server)))
         .collect();
     // The last words of a server may name the file that it misses.
-    let plain = |text: &str| text.to_lowercase().replace(['-', '_'], " ");
-    let is_named = |path: &str| {
-        path.len() > 4 && plain(&violation.message).contains(&plain(path.rsplit('/').next().unwrap_or(path)))
-    };
+    let is_named = |path: &str| names_file(&violation.message, path);
     own.sort_by_key(
         |(_, event)| !matches!(&event.what, Happening::Lost(loss) if loss.name().is_some_and(is_named)),
     );

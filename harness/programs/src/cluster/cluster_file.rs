@@ -19,6 +19,7 @@ use crate::cluster::disk_keys::{FileSystem, survived_damage};
 use crate::cluster::leader::LeaderSign;
 use crate::cluster::life_cycle::LifeCycle;
 use crate::cluster::machine_keys::{Date, Limits};
+use crate::cluster::maintenance::Maintenance;
 use crate::cluster::operator::Operator;
 use crate::cluster::placeholders::{Mistake, Placeholders};
 use crate::cluster::ports::{PortKind, Ports};
@@ -116,6 +117,8 @@ struct Description {
     leader: Option<LeaderSign>,
     #[serde(default)]
     operator: Operator,
+    #[serde(default)]
+    maintenance: Maintenance,
     recovery_timeout_s: Option<NonZeroU32>,
     operation_timeout_s: Option<NonZeroU32>,
     #[serde(default)]
@@ -169,6 +172,9 @@ impl Description {
         if let Some(mistake) = self.operator.mistake() {
             return Err(Mistake("operator".into(), mistake));
         }
+        if let Some((task, mistake)) = self.maintenance.mistake() {
+            return Err(Mistake(task, mistake));
+        }
         let is_awaited = self.port.is_some() || self.ready.is_some() || self.after_start.is_some();
         let timeout_s = self.ready_timeout_s.map(u32::from).or(is_awaited.then_some(READY_TIMEOUT_S));
         Ok(LifeCycle {
@@ -184,6 +190,7 @@ impl Description {
                 .take()
                 .filter(|sign| !matches!(sign, LeaderSign::Text(text) if text.is_empty())),
             operator: std::mem::take(&mut self.operator),
+            maintenance: std::mem::take(&mut self.maintenance),
         })
     }
 
@@ -555,6 +562,7 @@ mod tests {
             ("nodes = 2\ncommand = 's'\noperator.stop = 'SIGSTOP'", "line 3: stop cannot be SIGSTOP; write"),
             ("nodes = 2\ncommand = 's'\n[operator]\nremove = 'r'", "line 3: a server that is removed must"),
             ("nodes = 2\ncommand = 's'\nleader = 1", "a text of the log, or { command"),
+            ("nodes = 2\ncommand = 's'\nmaintenance.'a: b' = 'c'", "line 3: \"a: b\" cannot name a task"),
             ("nodes = 2\ncomand = 's'", "unknown field `comand`"),
         ];
         for (head, expected) in cases {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::clients::client_protocol::Words;
 use crate::cluster::leader::LeaderSign;
+use crate::cluster::maintenance::Maintenance;
 use crate::cluster::operator::Operator;
 
 /// A command that runs on a node until it succeeds, before clients and faults begin.
@@ -41,6 +42,7 @@ pub(crate) struct LifeCycle {
     pub(crate) restarts: bool,
     pub(crate) leader: Option<LeaderSign>,
     pub(crate) operator: Operator,
+    pub(crate) maintenance: Maintenance,
 }
 
 impl LifeCycle {
@@ -55,6 +57,6 @@ impl LifeCycle {
         let leader =
             if let Some(LeaderSign::Command { command }) = &self.leader { Some(command) } else { None };
         let own = self.setup.iter().chain(&self.sidecars).chain(&self.ready).chain(&self.after_start);
-        own.chain(leader).chain(self.operator.commands())
+        own.chain(leader).chain(self.operator.commands()).chain(self.maintenance.commands())
     }
 }

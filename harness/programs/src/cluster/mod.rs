@@ -5,6 +5,7 @@ pub(crate) mod disk_keys;
 pub(crate) mod leader;
 pub(crate) mod life_cycle;
 pub(crate) mod machine_keys;
+pub(crate) mod maintenance;
 pub(crate) mod operator;
 pub(crate) mod placeholders;
 pub(crate) mod ports;

@@ -2,7 +2,7 @@
 //!
 //! A machine joins when its first program starts. In real time there is none, and such faults do not happen.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use squall_conductor::{DiskRules, FileDamage, Program, SealedMachine, StallChoice, Stalls, Tearing};
@@ -38,6 +38,10 @@ pub(crate) struct Hardware {
     /// True if the run records all stalls and syncs, and true if a trigger waits for a line of a log.
     is_traced: bool,
     awaits_lines: bool,
+    /// True if a trigger waits for a rare call.
+    awaits_rare_calls: bool,
+    /// The tasks of maintenance for which the operator has commands.
+    tasks: Vec<String>,
     /// The actions that the operator can take on the first nodes, which are so many.
     actions: Vec<Action>,
     servers: u32,
@@ -60,6 +64,10 @@ struct NodeHardware {
     has_rebooted: bool,
     stalls: Option<Stalls>,
     agenda: Agenda,
+    /// The tasks of maintenance that have not begun.
+    tasks: VecDeque<String>,
+    /// True if a program has ended by a defect since the last news.
+    has_defect: bool,
     /// The lines of output that the simulated world has not taken yet.
     lines: Vec<String>,
 }
@@ -72,18 +80,19 @@ impl Hardware {
         cluster: Option<&ClusterFile>,
     ) -> Arc<Self> {
         let servers = cluster.map_or(0, |cluster| cluster.servers);
-        let operator =
-            cluster.filter(|_| run.real_time.is_none()).map(|cluster| &cluster.life_cycle.operator);
+        let life_cycle = cluster.filter(|_| run.real_time.is_none()).map(|cluster| &cluster.life_cycle);
+        let cues = || plan.faults.iter().flat_map(|fault| &fault.on);
+        if let Some(undone) = &plan.config.undone {
+            run.undone.get_or_init(|| undone.clone());
+        }
         Arc::new(Self {
             run: Arc::clone(run),
             file_system: cluster.map(|cluster| cluster.disk),
             is_traced: options.trace,
-            awaits_lines: plan
-                .faults
-                .iter()
-                .flat_map(|fault| &fault.on)
-                .any(|on| matches!(on.event, CueEvent::Line { .. })),
-            actions: operator.map(|operator| operator.actions()).unwrap_or_default(),
+            awaits_lines: cues().any(|on| matches!(on.event, CueEvent::Line { .. })),
+            awaits_rare_calls: cues().any(|on| on.event.is_rare_call()),
+            tasks: life_cycle.map(|own| own.maintenance.tasks()).unwrap_or_default(),
+            actions: life_cycle.map(|own| own.operator.actions()).unwrap_or_default(),
             servers,
             traffic: Mutex::new(Traffic::new(servers)),
             sync_ns: (plan.config.sync_min_ms * 1_000_000, plan.config.sync_max_ms * 1_000_000),
@@ -112,6 +121,9 @@ impl Hardware {
             self.run.gaps.note(format!("the disk of n{node} was not simulated: {error}"));
         }
         program.follow_disk(self.sync_ns.0..=self.sync_ns.1);
+        if self.awaits_rare_calls || self.is_traced {
+            program.report_rare_calls(self.awaits_rare_calls);
+        }
     }
 
     /// Returns true if the disk of the node with this number lacks its first files: it is new, or was wiped.
@@ -149,6 +161,16 @@ impl Hardware {
     /// Reads or changes the steps of the operator on the node with this number.
     pub(crate) fn agenda<R>(&self, node: u32, act: impl FnOnce(&mut Agenda) -> R) -> R {
         act(&mut self.machines().entry(node as usize - 1).or_default().agenda)
+    }
+
+    /// Removes and returns the next task of maintenance of the node with this number.
+    pub(crate) fn take_maintenance(&self, node: u32) -> Option<String> {
+        self.machines().get_mut(&(node as usize - 1))?.tasks.pop_front()
+    }
+
+    /// Notes that a program of the node with this number has ended by a defect of its own.
+    pub(crate) fn note_defect(&self, node: u32) {
+        self.machines().entry(node as usize - 1).or_default().has_defect = true;
     }
 
     /// Notes new lines of output of the node with this number.
@@ -189,11 +211,18 @@ impl Hardware {
 
 impl ServerMachines for Hardware {
     fn supports_server_fault(&self, fault: &ServerFault) -> bool {
-        let is_possible = fault.action().is_some_and(|action| self.actions.contains(&action));
+        let (is_possible, command) = match fault {
+            ServerFault::Maintain { task, .. } => {
+                (self.tasks.contains(task), format!("{task} in [maintenance]"))
+            }
+            _ => {
+                (fault.action().is_some_and(|action| self.actions.contains(&action)), "in [operator]".into())
+            }
+        };
         if !is_possible {
             let name = fault.name();
             self.run.gaps.remark(format!(
-                "the fault {name} did not happen: it needs simulated time, and its command in [operator]"
+                "the fault {name} did not happen: it needs simulated time, and its command {command}"
             ));
         }
         is_possible
@@ -236,6 +265,9 @@ impl ServerMachines for Hardware {
             gaps.remark("in real time, a power loss only ends the processes, and loses no writes".into());
         }
         let Some(machine) = self.machine(server) else { return Vec::new() };
+        if let Some(spared) = self.run.spared() {
+            machine.spare(spared);
+        }
         if let Err(error) =
             machine.lose_power(self.decide.at("machine.power", &[node, starts]).u64(), tearing)
         {
@@ -264,8 +296,16 @@ impl ServerMachines for Hardware {
     }
 
     fn begin(&self, server: usize, id: FaultId, fault: &ServerFault) -> bool {
-        let Some(action) = fault.action().filter(|_| server < self.servers as usize) else { return false };
-        self.machines().entry(server).or_default().agenda.begin(id, action)
+        if server >= self.servers as usize {
+            return false;
+        }
+        let mut machines = self.machines();
+        let own = machines.entry(server).or_default();
+        if let ServerFault::Maintain { task, .. } = fault {
+            own.tasks.push_back(task.clone());
+            return true;
+        }
+        fault.action().is_some_and(|action| own.agenda.begin(id, action))
     }
 
     fn end(&self, server: usize, id: FaultId) {
@@ -289,14 +329,18 @@ impl ServerMachines for Hardware {
         let has_restarted =
             self.machines().get_mut(&server).is_some_and(|own| std::mem::take(&mut own.has_restarted));
         let restart = has_restarted.then_some(Happening::RestartAfterFailedSync);
+        let has_defect =
+            self.machines().get_mut(&server).is_some_and(|own| std::mem::take(&mut own.has_defect));
+        let rare_calls = machine.take_rare_calls().into_iter().map(Happening::RareCall);
         MachineNews {
+            has_defect,
             is_disk_disturbed: activity.is_disk_disturbed,
             has_unwritten_pages: self.machines()[&server].restarted_by.is_some(),
             disk_error: disk_error.map(Happening::DiskError),
             has_stalled: waits
                 .iter()
                 .any(|wait| matches!(wait.reason, WaitReason::Stall { is_by_fault: true, .. })),
-            events: waits.into_iter().map(Happening::Wait).chain(restart).collect(),
+            events: waits.into_iter().map(Happening::Wait).chain(rare_calls).chain(restart).collect(),
             lines,
             has_begun_sync: activity.has_begun_sync,
             has_synced_after_stall: activity.has_synced_after_stall,

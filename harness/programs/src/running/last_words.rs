@@ -10,7 +10,9 @@ const HEAD_BYTES_MAX: usize = 400;
 /// The time after which a program that goes on writing has survived its panic.
 const PANIC_MAX: Duration = Duration::from_secs(1);
 /// The words by which the first line of a panic is found.
-const SIGNS: [&str; 10] = [
+const SIGNS: [&str; 12] = [
+    "Traceback (most recent call last)",
+    "Sanitizer:",
     "panic",
     "PANIC",
     "fatal",
@@ -37,7 +39,11 @@ impl LastWords {
         if bytes.is_empty() {
             return;
         }
-        let text = String::from_utf8_lossy(bytes);
+        // Go and Java indent the frames of a stack by a tab.
+        let text: String = String::from_utf8_lossy(bytes)
+            .split_inclusive('\n')
+            .filter(|line| !line.starts_with('\t'))
+            .collect();
         self.panic.take_if(|(_, began, _)| now > *began + PANIC_MAX);
         let mut rest = &*text;
         if self.panic.is_none()
@@ -51,10 +57,13 @@ impl LastWords {
             head.extend(rest.char_indices().take_while(|(at, _)| *at < room).map(|(_, letter)| letter));
             *length += rest.len();
         }
-        // Go and Java indent the frames of a stack by a tab.
-        self.tail.extend(text.split_inclusive('\n').filter(|line| !line.starts_with('\t')));
+        self.tail += &text;
         let excess = self.tail.len().saturating_sub(TAIL_BYTES_MAX);
-        self.tail.drain(..(excess..).find(|at| self.tail.is_char_boundary(*at)).expect("a text ends"));
+        if excess > 0 {
+            self.tail.drain(..(excess..).find(|at| self.tail.is_char_boundary(*at)).expect("a text ends"));
+            // The rest of a line is kept only if it is the last one.
+            self.tail.drain(..self.tail.trim_end().find('\n').map_or(0, |end| end + 1));
+        }
     }
 
     /// Returns the words, to follow a sentence about the program.
@@ -64,7 +73,11 @@ impl LastWords {
             (tail, Some((head, _, length))) if *length > self.tail.len() => {
                 format!("; it wrote: {} [...] and last: {tail}", head.trim())
             }
-            (tail, _) => format!("; it wrote last: {tail}"),
+            (tail, Some((head, ..))) => {
+                let start = head.trim().lines().next().and_then(|first| tail.find(first)).unwrap_or(0);
+                format!("; it wrote last: {}", &tail[start..])
+            }
+            (tail, None) => format!("; it wrote last: {tail}"),
         }
     }
 }
@@ -88,7 +101,7 @@ mod tests {
         let (mut words, stacks) =
             (LastWords::default(), "goroutine 7 [séléct]: runtime.gopanic\n".repeat(99));
         words.add(b"started\npanic: lost entry\n", Duration::ZERO);
-        assert_eq!(words.text(), "; it wrote last: started\npanic: lost entry");
+        assert_eq!(words.text(), "; it wrote last: panic: lost entry");
         words.add(stacks.as_bytes(), Duration::from_millis(5));
         assert!(words.text().starts_with("; it wrote: panic: lost entry\ngoroutine 7"), "{}", words.text());
         assert!(words.text().len() < 1_100);

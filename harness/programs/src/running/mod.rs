@@ -1,11 +1,13 @@
 //! What every program needs while it runs, whatever it speaks: its time, its hardware, its output and its assertions.
 
+pub(crate) mod activity;
 pub(crate) mod assertion_file;
 pub(crate) mod assertions;
 pub(crate) mod disk_faults;
 pub(crate) mod gaps;
 pub(crate) mod hardware;
 pub(crate) mod last_words;
+pub(crate) mod manner_of_end;
 pub(crate) mod node_program;
 pub(crate) mod program_run;
 pub(crate) mod real_program;

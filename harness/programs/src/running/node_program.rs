@@ -8,6 +8,7 @@ use squall_engine::driven::{DrivenNode, Io};
 use squall_engine::sim::CLOCK_START;
 
 use crate::running::last_words::LastWords;
+use crate::running::manner_of_end::{MannerOfEnd, SignsOfEnd};
 use crate::running::program_run::ProgramRun;
 use crate::running::real_program::RealProgram;
 use crate::running::real_time::TURN;
@@ -50,6 +51,7 @@ pub(crate) struct NodeProgram {
     running: Option<Running>,
     /// The end of what the program has written to its standard error, and a server to both streams.
     errors: LastWords,
+    signs: SignsOfEnd,
     /// What it has written there in its last turn.
     pub(crate) new_errors: Vec<u8>,
     /// The lines that its last turn has added to its log.
@@ -71,6 +73,7 @@ impl NodeProgram {
             is_server: false,
             running: None,
             errors: LastWords::default(),
+            signs: SignsOfEnd::default(),
             new_errors: Vec::new(),
             new_lines: Vec::new(),
         }
@@ -153,6 +156,7 @@ impl NodeProgram {
                     stop.offer(self.node, || program.give_to_debugger());
                 }
                 program.set_wall_offset_ns(now.wall_ahead_ns);
+                program.skip_stalls(self.run.skips_stalls(self.node));
                 let stops = program.stops();
                 program.run(now.steady_ns());
                 self.run.standing().calls += program.stops() - stops;
@@ -190,6 +194,8 @@ impl NodeProgram {
         }
         if self.is_server {
             self.errors.add(&output, now.steady);
+            self.signs.add(&output, now.steady);
+            self.signs.add(&errors, now.steady);
         }
         self.errors.add(&errors, now.steady);
         self.new_errors = errors;
@@ -235,6 +241,11 @@ impl NodeProgram {
             }
             End::Stuck(reason) => Some(("stuck", format!("was ended: {reason}"))),
         }
+    }
+
+    /// Judges the end of a server; `None` while it runs.
+    pub(crate) fn manner_of_end(&self) -> Option<MannerOfEnd> {
+        self.end().map(|end| self.signs.judge(end))
     }
 
     /// Ends the program after a failure. Returns what it wrote last, to follow the description of the failure.

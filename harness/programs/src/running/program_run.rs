@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-use squall_conductor::{Cutoff, Preemption, Program, THREADS_MAX, WaitingLoop, take_processor_time};
-use squall_engine::trial::{CallRecord, DebuggerStop, RunContext, RunResult};
+use squall_conductor::{Cutoff, Preemption, Program, Spared, THREADS_MAX, WaitingLoop, take_processor_time};
+use squall_engine::trial::{CallRecord, DebuggerStop, RunContext, RunResult, Undoing};
 
 use crate::running::assertions::Assertions;
 
@@ -35,6 +35,8 @@ pub(crate) struct ProgramRun {
     pub(crate) sights: Sights,
     /// The loops in which threads have waited in earlier attempts at this run.
     pub(crate) loops: Vec<WaitingLoop>,
+    /// The thing that the plan undoes, if there is one.
+    pub(crate) undone: OnceLock<Undoing>,
     standing: Arc<Mutex<Standing>>,
     /// The reason why the run ends early, although its programs have done nothing wrong.
     cutoff: OnceLock<Cutoff>,
@@ -81,6 +83,7 @@ impl ProgramRun {
             debugger: context.debugger.clone(),
             sights: Sights::default(),
             loops,
+            undone: OnceLock::new(),
             standing: Standing::begin(),
             cutoff: OnceLock::new(),
             preemption: OnceLock::new(),
@@ -96,6 +99,18 @@ impl ProgramRun {
         if let Some(time) = &self.real_time {
             time.begin_turn(node, now);
         }
+    }
+
+    /// Returns true if the plan undoes the stalls that the node with this number would begin now.
+    pub(crate) fn skips_stalls(&self, node: u64) -> bool {
+        let skips =
+            |undone: &Undoing| undone.skips_stalls(usize::try_from(node - 1).expect("few nodes"), now_ms());
+        self.undone.get().is_some_and(skips)
+    }
+
+    /// Returns the changes that the plan lets survive a power loss now.
+    pub(crate) fn spared(&self) -> Option<Spared> {
+        self.undone.get()?.spared(now_ms()).cloned()
     }
 
     pub(crate) fn standing(&self) -> MutexGuard<'_, Standing> {
@@ -174,4 +189,8 @@ impl ProgramRun {
         self.gaps.complete(&mut outcome);
         outcome
     }
+}
+
+fn now_ms() -> u64 {
+    u64::try_from(squall_engine::sim::elapsed().as_millis()).expect("simulated time fits")
 }

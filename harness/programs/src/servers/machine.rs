@@ -24,7 +24,7 @@ use crate::network::shared_network::SharedNetwork;
 use crate::network::{Network, Outgoing, Side};
 use crate::running::assertion_file::AssertionFile;
 use crate::running::node_program::{NodeProgram, NodeTime};
-use crate::running::standing::Stage;
+use crate::running::standing::{Stage, lock};
 use crate::running::stream_log::SERVER;
 use crate::servers::readiness::{Lack, Readiness, Signs};
 use crate::servers::server_run::ServerRun;
@@ -281,7 +281,7 @@ impl Machine {
             if let Some(LeaderSign::Text(text)) = self.cluster().leader_sign(self.number)
                 && lines.iter().any(|line| line.contains(text))
             {
-                self.election = self.run.elections.fetch_add(1, Ordering::Relaxed) + 1;
+                self.win_election();
             }
             self.run.hardware.note_lines(self.number, lines);
         }
@@ -371,8 +371,33 @@ impl Machine {
         if !is_leading {
             self.election = 0;
         } else if !self.is_leader() {
-            self.election = self.run.elections.fetch_add(1, Ordering::Relaxed) + 1;
+            self.win_election();
         }
+    }
+
+    fn win_election(&mut self) {
+        self.election = self.run.elections.fetch_add(1, Ordering::Relaxed) + 1;
+        lock(&self.run.activity).note_leader(self.number);
+    }
+
+    /// Removes and returns the next task of maintenance, which begins now.
+    pub(crate) fn begin_maintenance(&self) -> Option<String> {
+        let task = self.run.hardware.take_maintenance(self.number)?;
+        lock(&self.run.activity).note_maintenance_begun();
+        Some(task)
+    }
+
+    /// Notes the end of a task of maintenance: its success, or words about its failure.
+    pub(crate) fn end_maintenance(&self, task: &str, result: Result<(), String>) {
+        match result {
+            Ok(()) => lock(&self.run.activity).note_maintenance_done(),
+            Err(words) => self.remark(&format!("has not completed `{task}`: {words}")),
+        }
+    }
+
+    /// Notes that a program has ended by a defect of its own.
+    pub(crate) fn note_defect(&self) {
+        self.run.hardware.note_defect(self.number);
     }
 
     /// Notes bytes that another node has sent to this one.

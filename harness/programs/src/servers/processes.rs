@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::cluster::leader::LeaderSign;
 use crate::cluster::life_cycle::Task;
 use crate::cluster::operator::Step;
+use crate::running::manner_of_end::MannerOfEnd;
 use crate::servers::errand::{Errand, Pace};
 use crate::servers::machine::{Machine, MachineProgram};
 
@@ -17,6 +18,8 @@ const QUICK_RESTART: Duration = Duration::from_millis(10);
 const CHECK: Pace = Pace { limit: Duration::from_secs(5), pause: Duration::from_millis(200) };
 /// The times of the question whether a server leads.
 const LEADER_CHECK: Pace = Pace { limit: Duration::from_secs(2), pause: Duration::from_millis(500) };
+/// The times of a command of maintenance.
+const MAINTENANCE: Pace = Pace { limit: Duration::from_secs(60), pause: Duration::ZERO };
 /// The time in which a server must end when it is asked to.
 const STOP_MAX: Duration = Duration::from_secs(5);
 /// The time between two looks at the step of an operator.
@@ -41,6 +44,8 @@ pub(crate) struct Processes {
     task: Errand,
     leader_check: Errand,
     operator: Errand,
+    /// The task of maintenance that is in progress, and its command.
+    maintenance: Option<(String, Errand)>,
     /// The time at which the server was asked to end, and true if the command for that is done.
     stopping: Option<(Duration, bool)>,
 }
@@ -53,6 +58,7 @@ impl Processes {
             task: Errand::default(),
             leader_check: Errand::default(),
             operator: Errand::default(),
+            maintenance: None,
             stopping: None,
         }
     }
@@ -73,6 +79,7 @@ impl Processes {
         self.attempt_task(machine);
         self.check_leader(machine);
         has_woken |= self.operate(machine);
+        has_woken |= self.maintain(machine);
         for errand in [&mut self.task, &mut self.leader_check, &mut self.operator] {
             has_woken |= std::mem::take(&mut errand.has_acted);
         }
@@ -96,6 +103,23 @@ impl Processes {
         {
             machine.set_leading(result.is_ok());
         }
+    }
+
+    /// Runs the commands of maintenance that are due, one after the other and each once. Returns true if one has done something.
+    fn maintain(&mut self, machine: &mut Machine) -> bool {
+        if self.maintenance.is_none() {
+            self.maintenance = machine.begin_maintenance().map(|task| (task, Errand::default()));
+        }
+        let Some((task, errand)) = &mut self.maintenance else { return false };
+        let cluster = machine.shared_cluster();
+        let result =
+            errand.advance(machine, (task, cluster.life_cycle.maintenance.command(task)), MAINTENANCE);
+        let has_acted = std::mem::take(&mut errand.has_acted);
+        if let Some(result) = result {
+            machine.end_maintenance(task, result);
+            self.maintenance = None;
+        }
+        has_acted
     }
 
     /// Works on the step of the operator. Returns true if that has changed something.
@@ -149,7 +173,7 @@ impl Processes {
         true
     }
 
-    /// Returns the failure of a process that has ended. One that starts again is no failure.
+    /// Returns the failure of a process that has ended. One that has ended in order and starts again is no failure.
     pub(crate) fn failure(&mut self, machine: &Machine) -> Option<Failure> {
         let may_end = matches!(machine.step(), Some(Step::Remove | Step::Stop));
         for (index, process) in self.services.iter_mut().enumerate() {
@@ -157,11 +181,17 @@ impl Processes {
             let failure = running.program.failure().filter(|(kind, _)| !may_end || *kind != "exit");
             let Some((kind, text)) = failure else { continue };
             let text = if index == 0 { text } else { format!("has a sidecar that {text}") };
-            if kind == "exit" && machine.take_restart() {
+            let manner = running.program.manner_of_end();
+            if manner == Some(MannerOfEnd::Defect) {
+                machine.note_defect();
+            } else if kind == "exit" && machine.take_restart() {
                 *process = Process::Due(machine.now.steady + QUICK_RESTART);
                 continue;
             }
-            if kind != "exit" || !machine.cluster().life_cycle.restarts {
+            if kind != "exit"
+                || manner != Some(MannerOfEnd::Orderly)
+                || !machine.cluster().life_cycle.restarts
+            {
                 return Some((kind, text + &running.program.stop()));
             }
             machine.remark(&format!("{text}, and was started again"));
@@ -189,7 +219,8 @@ impl Processes {
                 .min(soon)
         });
         let errands = errands.filter_map(|(errand, _)| errand.continues_at(machine));
-        self.services.iter().filter_map(next).chain(errands).chain(of_operator).min()
+        let of_maintenance = self.maintenance.as_ref().and_then(|(_, errand)| errand.continues_at(machine));
+        self.services.iter().filter_map(next).chain(errands).chain(of_maintenance).chain(of_operator).min()
     }
 
     /// Returns what the server wrote last, to follow a sentence about it.

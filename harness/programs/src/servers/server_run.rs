@@ -1,14 +1,15 @@
 //! The things that the servers of one run have in common.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 
 use squall_conductor::Routes;
 use squall_workloads::Decide;
 
 use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::ports::Ports;
+use crate::running::activity::Activity;
 use crate::running::hardware::Hardware;
 use crate::running::program_run::ProgramRun;
 use crate::servers::readiness::Readiness;
@@ -31,6 +32,7 @@ pub(crate) struct ServerRun {
     /// The number of times that a server has said that it has become the leader.
     pub(crate) elections: AtomicU64,
     pub(crate) hardware: Arc<Hardware>,
+    pub(crate) activity: Arc<Mutex<Activity>>,
 }
 
 impl ServerRun {

@@ -167,7 +167,10 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
     /// Stores and shrinks the run of a seed. Returns the message of the panic.
     fn report(&self, system: &TestedSystem, seed: u64, run: ConfirmedRun, stage: &Stage) -> String {
         stage.set(format!("seed {seed:#x} has failed, and is being shrunk and explained"));
-        let run = FinishedRun::new(system, self.spec(seed).with_json_steps(), run, 0);
+        let mut run = FinishedRun::new(system, self.spec(seed).with_json_steps(), run, 0);
+        if let (None, Ok(experiment)) = (&run.difference, system.experiment_of(&run.plan)) {
+            experiment.prove(&run.plan, &mut run.outcome);
+        }
         let results = self.results.clone().unwrap_or_else(environment::results);
         let is_blocked =
             run.outcome.node_events.iter().any(|event| matches!(event.what, Happening::LockWait { .. }));

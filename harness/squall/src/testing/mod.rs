@@ -21,10 +21,10 @@ use squall_workloads::Workload;
 use squall_engine::facts::GapCause;
 use squall_engine::nemesis::{Selection, SelectionError};
 use squall_engine::trial::own_process::Assignment;
-use squall_engine::trial::{Outcome, Plan};
 use squall_engine::trial::{
-    RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SwitchedBug, SystemMode,
+    OpenSizes, RunContext, RunResult, RunSettings, RunSpec, SeedSettings, SwitchedBug, SystemMode,
 };
+use squall_engine::trial::{Outcome, Plan};
 use squall_engine::trial::{RunOptions, Simulator, SystemUnderTest, TrialRules, limits};
 use squall_pipeline::experiment::{Experiment, ExperimentError, TestedSystem, TrialSubject};
 use squall_pipeline::invocation::Invocation;
@@ -65,7 +65,13 @@ pub fn trial<S: SystemUnderTest<W>, W: Workload + Clone + Send>(system: S, workl
         clients: if workload.run_rules().has_no_clients { 1 } else { RunSettings::default().clients },
         ..RunSettings::default().with_workload(workload.choice())
     };
-    let settings = SeedSettings { config, nemesis: Selection::All, steps_per_client: None, swarm: true };
+    let settings = SeedSettings {
+        config,
+        nemesis: Selection::All,
+        steps_per_client: None,
+        swarm: true,
+        open: OpenSizes::default(),
+    };
     let options = RunOptions { simulator: system.default_simulator(), ..RunOptions::default() };
     let mut rules = TrialRules::default();
     rules.check_max = Some(Duration::from_secs(CHECK_S));

@@ -34,7 +34,7 @@ pub(super) struct Inode {
     pub(super) length: u64,
     /// Where there is no page, or it is short, the file has zeros.
     pub(super) pages: BTreeMap<u64, Vec<u8>>,
-    entries: BTreeMap<OsString, u64>,
+    pub(super) entries: BTreeMap<OsString, u64>,
     /// The target of a symbolic link.
     target: PathBuf,
     attributes: Attributes,

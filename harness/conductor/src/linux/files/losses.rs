@@ -86,13 +86,24 @@ fn lost_bytes(file: &File, durable: Option<&Inode>) -> io::Result<(Option<(u64, 
             continue;
         };
         range = Some((range.map_or(start + first as u64, |(first, _)| first), start + last as u64));
-        for byte in page[first..=last].iter().map(|byte| if byte.is_ascii_graphic() { *byte } else { b' ' }) {
-            if bytes.len() < TEXT_BYTES_MAX
-                && (byte != b' ' || bytes.last().is_some_and(|last| *last != b' '))
-            {
+        for byte in page[first..=last].iter().copied().map(printable) {
+            let is_repeated_gap = !byte.is_ascii_graphic() && bytes.last() == Some(&byte);
+            if bytes.len() < TEXT_BYTES_MAX && !is_repeated_gap {
                 bytes.push(byte);
             }
         }
     }
+    if !bytes.iter().any(u8::is_ascii_graphic) {
+        bytes.clear();
+    }
     Ok((range, String::from_utf8_lossy(bytes.trim_ascii()).into()))
+}
+
+/// Returns the byte that stands for a lost one in the text of a [`Loss`].
+fn printable(byte: u8) -> u8 {
+    match byte {
+        _ if byte.is_ascii_graphic() => byte,
+        _ if byte.is_ascii_whitespace() => b' ',
+        _ => 0,
+    }
 }

@@ -5,7 +5,7 @@
 //! what is durable. The crate `squall-durability` has the rules for that, and reaches the files through [`disk_files`].
 //!
 //! At a power loss, those rules decide which of the other changes reach the image. The files are then written anew from it, and
-//! their differences are reported as [`losses`].
+//! their differences are reported as [`losses`]. Faults are aimed at the [`rare_calls`].
 //!
 //! The disk has every file that a program can write, apart from those in `/run` and `/dev/shm`: see [`places`].
 //!
@@ -21,6 +21,7 @@ mod losses;
 mod names;
 pub(crate) mod paths;
 pub(crate) mod places;
+pub(crate) mod rare_calls;
 pub(crate) mod synced_files;
 pub(crate) mod times;
 pub(crate) mod writes;

@@ -16,8 +16,8 @@ use crate::linux::files::times::FileTimes;
 use crate::linux::network::interfaces;
 use crate::linux::random::Random;
 use crate::{
-    DISK_BYTES, DiskConditions, DiskError, DiskRules, FileDamage, LaunchError, Loss, MachineActivity, Span,
-    SpanKind, Stalls, Tearing, Wait, WaitReason,
+    DISK_BYTES, DiskConditions, DiskError, DiskRules, FileDamage, LaunchError, Loss, MachineActivity,
+    RareCall, Span, SpanKind, Spared, Stalls, Tearing, Wait, WaitReason,
 };
 
 use super::boot::Boot;
@@ -140,6 +140,16 @@ impl SealedMachine {
         self.reboot(&mut disk)
     }
 
+    /// Lets these changes survive every power loss from now on.
+    pub fn spare(&self, changes: Spared) {
+        self.disk().spared = Some(changes);
+    }
+
+    /// Removes and returns the rare calls of the programs that [report](crate::Program::report_rare_calls) them.
+    pub fn take_rare_calls(&self) -> Vec<RareCall> {
+        std::mem::take(&mut self.disk().rare_calls)
+    }
+
     /// Removes and returns the changes that the last power loss has taken.
     pub fn take_lost_changes(&self) -> Vec<Loss> {
         std::mem::take(&mut self.disk().losses)
@@ -148,7 +158,9 @@ impl SealedMachine {
     /// Like [`take_lost_changes`](Self::take_lost_changes), but returns a phrase for each change, such as "bytes 3 to 6 of log",
     /// with the words that stood there.
     pub fn take_losses(&self) -> Vec<(String, String)> {
-        self.take_lost_changes().iter().map(|loss| (loss.to_string(), loss.text().to_owned())).collect()
+        let words =
+            |loss: &Loss| loss.text().replace('\0', " ").split_whitespace().collect::<Vec<_>>().join(" ");
+        self.take_lost_changes().iter().map(|loss| (loss.to_string(), words(loss))).collect()
     }
 
     /// Makes the files of the disk durable as they are now, also those that it has not followed, and sets its rules. No program

@@ -45,6 +45,7 @@ use super::calls::record::CallRecord;
 use super::descriptors::readiness::Readiness;
 use super::descriptors::streams::Streams;
 use super::files::follower::DiskFollower;
+use super::files::rare_calls::RareCalls;
 use super::files::synced_files::SyncedFiles;
 use super::machine::boot::Boot;
 use super::machine::host_reads::HostReads;
@@ -91,6 +92,8 @@ pub struct Program {
     /// `None` unless the program allows stalls.
     staller: Option<Staller>,
     waits: WaitReporter,
+    /// `None` unless the program reports them.
+    rare_calls: Option<RareCalls>,
     record: CallRecord,
     reads: HostReads,
     /// The loops in which threads wait, in the order of their times. `None` if the run cannot begin again for a new one.
@@ -192,6 +195,7 @@ impl Program {
             follower: DiskFollower::new(machine),
             membership: None,
             staller: None,
+            rare_calls: None,
             waits: WaitReporter::new(machine.cloned()),
             record: CallRecord::default(),
             reads: HostReads::default(),
@@ -363,6 +367,22 @@ impl Program {
     #[doc(hidden)]
     pub fn describe_spans(&mut self) {
         self.waits.describe_all();
+    }
+
+    /// Reports the [rare calls](SealedMachine::take_rare_calls) of the program to its machine. If it `halts`, all its threads stand
+    /// still for a step of the simulation before and after each.
+    #[doc(hidden)]
+    pub fn report_rare_calls(&mut self, halts: bool) {
+        let machine = self.machine.clone().expect("only a sealed machine has a disk");
+        self.rare_calls = Some(RareCalls::new(machine, halts));
+    }
+
+    /// Sets whether the stalls that are drawn are left out. That changes no other decision.
+    #[doc(hidden)]
+    pub fn skip_stalls(&mut self, skips: bool) {
+        if let Some(staller) = &mut self.staller {
+            staller.skips = skips;
+        }
     }
 
     /// Makes the program a part of a node. Its connections to other nodes end at the port `relay`, where the caller listens.

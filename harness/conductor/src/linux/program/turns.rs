@@ -165,6 +165,12 @@ impl Program {
             return Handled::CutOff(Cutoff::Loop(found));
         }
         thread.call = Call::read(thread.id);
+        if let Some(rare_calls) = &mut self.rare_calls
+            && rare_calls.note_stop(thread, &mut self.waits)
+        {
+            self.clock.pass_step();
+            return Handled::Stops(State::AtCall);
+        }
         if !self.scheduler.count_stop(&self.clock) {
             return Handled::Stops(State::AtCall);
         }

@@ -44,6 +44,8 @@ pub(crate) struct Staller {
     /// The time until which the program runs freely after the last stall of a fault.
     rest_end_ns: u64,
     checkpoints: Checkpoints,
+    /// True if stalls are drawn as usual, and then left out.
+    pub(crate) skips: bool,
 }
 
 impl Staller {
@@ -57,6 +59,7 @@ impl Staller {
             awaits_reading: false,
             rest_end_ns: 0,
             checkpoints: Checkpoints::default(),
+            skips: false,
         }
     }
 
@@ -121,6 +124,9 @@ impl Staller {
             return None;
         }
         let length_ns = self.draw_length_ns(USUAL_NS_MAX);
+        if self.skips {
+            return None;
+        }
         if waits.describes_all() {
             waits.report(
                 thread,
@@ -153,6 +159,9 @@ impl Staller {
         // A crash behind a stalled message would only repeat its loss.
         if !is_sending(thread) {
             self.checkpoints.note_stall(end_ns);
+        }
+        if self.skips {
+            return None;
         }
         waits.report(thread, WaitReason::Stall { is_by_fault: true, before: next_step(thread) }, length_ns);
         Some(Event::Stall.until(end_ns))

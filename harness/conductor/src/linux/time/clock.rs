@@ -77,6 +77,11 @@ impl Clock {
         self.page.set_ns(self.after_ns(length_ns));
     }
 
+    /// Moves the program's time so far ahead that it cannot run again in this step of the simulation.
+    pub(crate) fn pass_step(&self) {
+        self.page.set_ns(self.now_ns().max(self.conductor_ns + 2 * AHEAD_NS_MAX));
+    }
+
     /// Returns what a clock of the program shows now.
     pub(crate) fn show_ns(&self, clock: c_int) -> u64 {
         self.page.show_ns(clock, self.now_ns())

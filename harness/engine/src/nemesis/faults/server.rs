@@ -40,6 +40,13 @@ pub enum ServerFault {
         /// The server.
         target: Target,
     },
+    /// The operator runs a command of the table `[maintenance]` on a server.
+    Maintain {
+        /// The server.
+        target: Target,
+        /// The key of the command.
+        task: String,
+    },
 }
 
 /// An action for which the file of a cluster has a command.
@@ -94,6 +101,7 @@ impl ServerFault {
             Self::Transfer { .. } => "the operator hands the leadership to another server",
             Self::Rejoin { .. } => "the operator removes a server from the cluster, and adds it again",
             Self::Upgrade { .. } => "the operator replaces the program of one server after the other",
+            Self::Maintain { .. } => "the operator runs a command of maintenance, such as a compaction",
         }
     }
 
@@ -104,6 +112,7 @@ impl ServerFault {
             Self::Transfer { .. } => format!("the operator takes the leadership from {server}"),
             Self::Rejoin { .. } => format!("the operator removes {server} from the cluster {time}"),
             Self::Upgrade { .. } => format!("the operator stops {server} {time}, and upgrades it"),
+            Self::Maintain { task, .. } => format!("the operator runs {task} on {server}"),
         }
     }
 
@@ -113,7 +122,8 @@ impl ServerFault {
             Self::Stop { target }
             | Self::Transfer { target }
             | Self::Rejoin { target }
-            | Self::Upgrade { target } => *target,
+            | Self::Upgrade { target }
+            | Self::Maintain { target, .. } => *target,
         }
     }
 
@@ -135,6 +145,9 @@ impl FaultDefinition for ServerFault {
             | Self::Transfer { target }
             | Self::Rejoin { target }
             | Self::Upgrade { target } => vec![FaultField::Target(target)],
+            Self::Maintain { target, task } => {
+                vec![FaultField::Target(target), FaultField::Word("with"), FaultField::Name(task)]
+            }
         }
     }
 
@@ -148,7 +161,7 @@ impl FaultDefinition for ServerFault {
 
     fn impact(&self, for_ms: u64, topology: &Topology) -> ServiceImpact {
         let stopped = match self {
-            Self::Transfer { .. } => 0,
+            Self::Transfer { .. } | Self::Maintain { .. } => 0,
             Self::Stop { .. } | Self::Rejoin { .. } | Self::Upgrade { .. } => 1,
         };
         ServiceImpact {

@@ -1,8 +1,8 @@
 //! The machines of nodes that are programs: their disks and threads live outside of the simulated world, which sends them its
 //! faults and takes their events.
 //!
-//! A server that has got an error from its disk may exit or refuse to work. So its machine is restarted when the fault ends, as its
-//! operator would do. A server whose synced data was damaged may exit, and then stays down.
+//! A server that has got an error from its disk may exit on purpose, or refuse to work. So its machine is restarted when the fault
+//! ends, as its operator would do. A server whose synced data was damaged may end in any way, and then stays down.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -11,8 +11,8 @@ use squall_model::node::{NodeId, Output};
 
 use crate::facts::{Happening, TraceEvent, TraceStep};
 use crate::nemesis::{
-    DiskEffect, DiskLoss, Fault, FaultId, Moment, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN,
-    ServerFault, Surface,
+    AFTER_RARE_CALL, BEFORE_RARE_CALL, DiskEffect, DiskLoss, Fault, FaultId, Moment, RENAMED,
+    REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN, ServerFault, Surface,
 };
 
 use super::World;
@@ -68,6 +68,8 @@ pub struct MachineNews {
     pub disk_error: Option<Happening>,
     /// True if the server has started again on files that a power loss will damage, because a sync of them has failed.
     pub has_unwritten_pages: bool,
+    /// True if a program has ended by a defect of its own, which no error of its disk excuses.
+    pub has_defect: bool,
     /// The other events, such as the waits of threads that have begun.
     pub events: Vec<Happening>,
     /// True if a fault has caused one of the stalls.
@@ -207,8 +209,13 @@ impl<N: Server> World<N> {
             own.failed_by = own.disk.iter().find(|(_, effect)| fails(effect)).map(|(fault, _)| *fault);
         }
         own.is_damaged |= report.has_unwritten_pages;
-        let (failed_by, may_exit) = (own.failed_by, own.failed_by.is_some() || own.is_damaged);
+        let failed_by = own.failed_by;
+        let may_exit = own.is_damaged || failed_by.is_some() && !report.has_defect;
         for what in error.into_iter().chain(report.events) {
+            if let Happening::RareCall(call) = &what {
+                let kind = if call.has_returned { AFTER_RARE_CALL } else { BEFORE_RARE_CALL };
+                self.triggers.on_event(server, Moment::After, &kind);
+            }
             self.add_node_event(server, what);
         }
         report.lines.iter().for_each(|line| self.triggers.on_line(server, line));

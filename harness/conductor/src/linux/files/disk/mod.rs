@@ -5,6 +5,7 @@
 
 mod damage;
 mod room;
+mod sparing;
 
 use std::collections::VecDeque;
 use std::ffi::OsStr;
@@ -18,13 +19,14 @@ use squall_durability::{Journal, Rules, SyncTicket, Tearing};
 
 use crate::linux::machine::layout::{FOLLOWED, NURSERY, VOLATILE};
 use crate::linux::random::Random;
-use crate::{DiskConditions, DiskError, FailingSyncs, Loss, MachineActivity, Wait};
+use crate::{DiskConditions, DiskError, FailingSyncs, Loss, MachineActivity, RareCall, Spared, Wait};
 
 use super::disk_files::{DiskFiles, Unnoted};
 use super::image::{Image, Name};
 use super::losses;
 use super::paths::path_of;
 use super::places::{self, Places};
+use super::rare_calls::CallCounts;
 
 /// The number of last writes that damage can take back.
 const RECENT_WRITES_MAX: usize = 1_000;
@@ -39,6 +41,10 @@ pub(crate) struct Disk {
     pub(crate) conditions: DiskConditions,
     pub(crate) activity: MachineActivity,
     pub(crate) waits: Vec<Wait>,
+    pub(crate) rare_calls: Vec<RareCall>,
+    pub(super) call_counts: CallCounts,
+    /// The changes that no power loss takes.
+    pub(crate) spared: Option<Spared>,
     /// The first error that the conditions have caused.
     pub(crate) error: Option<DiskError>,
     /// The last writes, each with its file.
@@ -95,6 +101,9 @@ impl Disk {
             conditions: DiskConditions::default(),
             activity: MachineActivity::default(),
             waits: Vec::new(),
+            rare_calls: Vec::new(),
+            call_counts: CallCounts::default(),
+            spared: None,
             error: None,
             recent_writes: VecDeque::new(),
             last_synced: 0,
@@ -269,6 +278,7 @@ impl Disk {
         for path in self.files.all()?.into_values() {
             self.files.image.describe(&path, &fs::symlink_metadata(&path)?);
         }
+        self.keep_spared()?;
         let files = &self.files;
         let name_of = |path: &Path| places::name_of(&files.shown(path));
         let mut losses = losses::find(&files.image, Some(self.root), &files.path, &name_of)?;

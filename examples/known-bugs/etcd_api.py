@@ -1,0 +1,26 @@
+"""The JSON API of etcd on bare sockets, because a client starts often and http.client takes long to import."""
+
+import json
+import socket
+from binascii import b2a_base64
+from typing import Any
+
+
+def encode(text: object) -> str:
+    return b2a_base64(str(text).encode(), newline=False).decode()
+
+
+def call(host: str, path: str, timeout: float = 1, **body: object) -> Any:
+    """Returns the answer of a server. Every failure is an OSError or a ValueError."""
+    text = json.dumps(body)
+    with socket.socket() as connection:
+        connection.settimeout(timeout)
+        connection.connect((host, 2379))
+        connection.sendall(f"POST /v3/{path} HTTP/1.0\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode())
+        with connection.makefile("rb") as lines:
+            while lines.readline().strip():
+                pass
+            answer = json.loads(lines.readline())
+    if "error" in answer:
+        raise OSError(answer["error"])
+    return answer

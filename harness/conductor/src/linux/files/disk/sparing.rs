@@ -1,0 +1,62 @@
+//! Spares unsynced changes at a power loss. If a failing plan then passes, their loss was its cause.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::{DirEntryExt, MetadataExt};
+use std::path::Path;
+
+use crate::Spared;
+use crate::linux::files::image::{Image, Name};
+use crate::linux::files::places;
+
+use super::Disk;
+
+impl Disk {
+    /// Adds the spared changes to what a power loss has left. All others stay as that has decided.
+    pub(super) fn keep_spared(&mut self) -> io::Result<()> {
+        let Some(spared) = self.spared.clone() else { return Ok(()) };
+        for (file, path) in self.files.all()? {
+            let name = places::name_of(&self.files.shown(&path));
+            let is_spared = match &spared {
+                Spared::Directory(own) | Spared::File(own) => *own == name,
+                Spared::Everything => true,
+            };
+            if !is_spared {
+                continue;
+            }
+            let metadata = fs::symlink_metadata(&path)?;
+            self.keep_path(&path)?;
+            if metadata.is_dir() {
+                keep_entries(&mut self.files.image, file, &path)?;
+            } else {
+                self.files.image.inode(file).pages.clear();
+                self.files.image.adopt(&path, &metadata)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the names durable that lead to a file.
+    fn keep_path(&mut self, path: &Path) -> io::Result<()> {
+        let (mut directory, mut walked) = (self.root, self.files.path.clone());
+        for name in path.strip_prefix(&self.files.path).expect("a file of the disk") {
+            walked.push(name);
+            let file = fs::symlink_metadata(&walked)?.ino();
+            self.files.image.rename(vec![Name { directory, name: name.into(), file: Some(file) }]);
+            directory = file;
+        }
+        Ok(())
+    }
+}
+
+/// Makes the names in a directory durable as they are now.
+fn keep_entries(image: &mut Image, directory: u64, path: &Path) -> io::Result<()> {
+    let old = image.inode(directory).entries.keys();
+    let mut names: Vec<Name> = old.map(|name| Name { directory, name: name.clone(), file: None }).collect();
+    for entry in fs::read_dir(path)? {
+        let entry = entry?;
+        names.push(Name { directory, name: entry.file_name(), file: Some(entry.ino()) });
+    }
+    image.rename(names);
+    Ok(())
+}

@@ -1,0 +1,305 @@
+//! The plans of servers. A seed of servers costs seconds, so each is of one of four kinds, and only heavy ones have the full load.
+//!
+//! | kind | clients | faults |
+//! |---|---|---|
+//! | heavy | all | those of every system, and those of [`heavy`] |
+//! | lean | one for each server, for a few failovers | those of every system |
+//! | rare work | the same | those of [`rare_work`] |
+//! | long | the same number, nearly idle | [`outages`] |
+//!
+//! Any seed may also have other [`scripts`], and an action of the operator. If the user has set the duration, all seeds are heavy.
+
+mod failover;
+mod heavy;
+mod outages;
+mod rare_work;
+mod scripts;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::sync::Arc;
+
+use serde_json::json;
+use squall_engine::nemesis::{
+    Action, ClientSide, Cue, DiskLoss, Disturbance, PartitionFault, PlannedDisturbance, SYNC_AFTER_STALL,
+    Selection, ServerFault, Target,
+};
+use squall_engine::trial::{InvalidPlan, RunContext, RunResult, RunSpec, SeedSettings};
+use squall_workloads::Decide;
+use squall_workloads::decide::Draw;
+
+use crate::experiment::{ExperimentError, Runner};
+
+pub(super) use failover::Failover;
+pub(super) use scripts::WRITE_ONCE_KEYS;
+
+/// The shares of heavy seeds among those whose faults need load, and among all others, in parts per million.
+const LOADED_HEAVY_PPM: u32 = 600_000;
+const HEAVY_PPM: u32 = 80_000;
+/// The share of long seeds among those that are not heavy.
+const LONG_PPM: u32 = 200_000;
+/// The shares of the remaining seeds that aim at rare work, without and with commands of maintenance.
+const RARE_WORK_PPM: u32 = 200_000;
+const MAINTAINED_PPM: u32 = 500_000;
+/// The shares of the seeds that have write-once keys, without and with aimed crashes, in parts per million.
+const WRITE_ONCE_PPM: u32 = 200_000;
+const AIMED_WRITE_ONCE_PPM: u32 = 800_000;
+/// The shares of the seeds that have bursts, stretched faults, a late return and an action.
+const BURSTS_PPM: u32 = 250_000;
+const STRETCHED_PPM: u32 = 400_000;
+const LATE_RETURN_PPM: u32 = 120_000;
+const ACTION_PPM: u32 = 400_000;
+/// The numbers of operations of a client in a burst.
+const BURST_LENGTHS: [usize; 3] = [2, 4, 8];
+/// The fewest clients of a seed that is not heavy.
+const CLIENTS_MIN: u32 = 3;
+/// The time for the faults of a lean seed: so many failovers, and at least so many milliseconds.
+const LEAN_FAILOVERS: u64 = 2;
+const LEAN_MS_MIN: u64 = 3_000;
+/// The time before its first fault, in which its few clients write something that can be lost, in milliseconds.
+const LEAN_CALM_MS: u64 = 500;
+/// The most operations of a client in a long seed.
+const LONG_STEPS_MAX: usize = 50;
+/// One in so many planned operations must succeed in a seed that is not heavy.
+const STEPS_PER_SUCCESS: u64 = 20;
+
+/// Servers under a workload.
+pub(super) struct ServerPlans {
+    pub(super) usual: Arc<dyn Runner>,
+    /// The same servers with [`WRITE_ONCE_KEYS`] keys, if their workload overwrites values.
+    pub(super) write_once: Option<Arc<dyn Runner>>,
+    /// The functions of registers for which the clients have no request.
+    pub(super) lacking: Vec<&'static str>,
+    /// The actions for which the operator has commands.
+    pub(super) actions: Vec<Action>,
+    /// The number of nodes that are no monitors.
+    pub(super) servers: u32,
+    /// The tasks of maintenance for which the operator has commands.
+    pub(super) tasks: Vec<String>,
+    pub(super) failover: Failover,
+}
+
+impl fmt::Debug for ServerPlans {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ServerPlans").finish_non_exhaustive()
+    }
+}
+
+impl ServerPlans {
+    fn system_of(&self, plan: &RunSpec) -> &dyn Runner {
+        &**self
+            .write_once
+            .as_ref()
+            .filter(|_| plan.config.workload_settings.write_once_from.is_some())
+            .unwrap_or(&self.usual)
+    }
+
+    /// Returns the plan that every system gets, with a write in place of each operation that the clients cannot issue.
+    fn usual_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        let mut plan = self.usual.plan(settings, seed);
+        for scripted in plan.script.iter_mut().flat_map(|script| &mut script.steps) {
+            if self.lacking.iter().any(|function| scripted.step["f"] == *function) {
+                scripted.step["f"] = json!("write");
+            }
+        }
+        plan
+    }
+
+    /// Returns the plan of a seed with the faults of its kind.
+    fn plan_of_kind(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        let (mut plan, decide) = (self.usual_plan(settings, seed), Decide::new(seed));
+        let late_return = lot(&decide, "servers.late-return", LATE_RETURN_PPM)
+            .filter(|_| settings.nemesis == Selection::All);
+        let has_stalls = plan
+            .faults
+            .iter()
+            .flat_map(|planned| &planned.on)
+            .any(|on| on.event.name() == Some(SYNC_AFTER_STALL));
+        let heavy_ppm = if has_stalls || late_return.is_some() { LOADED_HEAVY_PPM } else { HEAVY_PPM };
+        let is_heavy = !settings.open.duration
+            || plan.faults.is_empty()
+            || lot(&decide, "servers.heavy", heavy_ppm).is_some();
+        if !is_heavy {
+            return self.long_plan(settings, seed).unwrap_or_else(|| self.lean_plan(settings, seed));
+        }
+        // Crashes after stalls need no election, and would only become fewer.
+        if lot(&decide, "servers.stretched", STRETCHED_PPM).is_some() && !has_stalls {
+            self.stretch_faults(&mut plan, settings, &decide);
+        }
+        if let Some(mut draw) = late_return {
+            self.return_late(&mut plan, settings, &mut draw);
+        }
+        plan
+    }
+
+    /// Returns the plan of a seed that is long; `None` for other seeds.
+    fn long_plan(&self, settings: &SeedSettings, seed: u64) -> Option<RunSpec> {
+        let mut draw = lot(&Decide::new(seed), "servers.long", LONG_PPM)?;
+        let outages = self.draw_outages(settings, &mut draw)?;
+        let mut plan = self.usual_plan(&self.with_few_clients(settings, outages.duration_ms), seed);
+        if settings.steps_per_client.is_none() {
+            scripts::spread(&mut plan, LONG_STEPS_MAX);
+        }
+        outages.replace_faults(&mut plan);
+        Some(with_lean_minima(plan))
+    }
+
+    fn lean_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        // Test commands have a number of their own, and take their own time.
+        let faults_ms = match settings.steps_per_client {
+            Some(_) => settings.config.duration_ms,
+            None => (self.capped_failover_ms(settings) * LEAN_FAILOVERS).max(LEAN_MS_MIN),
+        };
+        let mut plan = self.usual_plan(&self.with_few_clients(settings, LEAN_CALM_MS + faults_ms), seed);
+        plan.faults = self.usual_plan(&self.with_few_clients(settings, faults_ms), seed).faults;
+        plan.faults.iter_mut().for_each(|planned| planned.at_ms += LEAN_CALM_MS);
+
+        let tasks = if settings.nemesis == Selection::All { &self.tasks[..] } else { &[] };
+        let ppm = if tasks.is_empty() { RARE_WORK_PPM } else { MAINTAINED_PPM };
+        if is_selected(settings, &rare_work::crash(Target::Leader, DiskLoss::Nothing))
+            && let Some(mut draw) = lot(&Decide::new(seed), "servers.rare-work", ppm)
+        {
+            plan.faults.clear();
+            self.add_rare_work(&mut plan, settings, tasks, &mut draw);
+        }
+        with_lean_minima(plan)
+    }
+
+    /// Returns the settings of a seed that is not heavy. Each server keeps a client, which makes its final reads.
+    fn with_few_clients(&self, settings: &SeedSettings, duration_ms: u64) -> SeedSettings {
+        let mut settings = settings.clone();
+        settings.config.duration_ms = duration_ms;
+        if settings.open.clients {
+            settings.config.clients = self.servers.max(CLIENTS_MIN);
+        }
+        settings
+    }
+
+    fn any_server(&self, draw: &mut Draw) -> Target {
+        Target::Server(u32::try_from(draw.below(self.servers.into())).expect("few servers"))
+    }
+
+    /// Adds one of these actions in the first half of the run. An upgrade goes from server to server.
+    fn add_action(&self, plan: &mut RunSpec, actions: &[Action], draw: &mut Draw) {
+        let (servers, half_ms) = (self.servers, plan.config.duration_ms / 2);
+        if actions.is_empty() || half_ms < u64::from(servers) {
+            return;
+        }
+        let any = self.any_server(draw);
+        let action = *draw.pick(actions);
+        let targets = match action {
+            Action::Upgrade => (0..servers).map(Target::Server).collect(),
+            Action::Transfer => vec![Target::Leader],
+            _ => vec![*draw.pick(&[Target::Leader, any])],
+        };
+        let each_ms = half_ms / targets.len() as u64;
+        let (first_ms, for_ms) = (draw.below(each_ms), draw.range(1..=each_ms.div_ceil(4)));
+        for (nth, target) in (0..).zip(targets) {
+            add_fault(
+                plan,
+                (first_ms + nth * each_ms, for_ms),
+                None,
+                Disturbance::Server(action.aimed_at(target)),
+            );
+        }
+    }
+
+    /// Adds what the operator does: whatever the selection names, and an action for some seeds under `all`.
+    fn add_operator(&self, plan: &mut RunSpec, settings: &SeedSettings, decide: &Decide) {
+        let under_all = |site, ppm| lot(decide, site, ppm).filter(|_| settings.nemesis == Selection::All);
+        if let Some(mut draw) = under_all("servers.action", ACTION_PPM) {
+            self.add_action(plan, &self.actions, &mut draw);
+        }
+        let named = settings.nemesis.named_server_faults();
+        let actions: Vec<Action> = named.iter().filter_map(ServerFault::action).collect();
+        self.add_action(plan, &actions, &mut decide.at("servers.named-action", &[]));
+        // If all seeds are heavy, some of them have the maintenance.
+        let is_maintained = named.iter().any(|fault| matches!(fault, ServerFault::Maintain { .. }))
+            || !settings.open.duration && under_all("servers.maintained", MAINTAINED_PPM).is_some();
+        if is_maintained && !self.tasks.is_empty() {
+            self.add_rare_work(plan, settings, &self.tasks, &mut decide.at("servers.maintenance", &[]));
+        }
+        if !named.is_empty() {
+            plan.minima.iter_mut().for_each(|minima| minima.effective_faults = 1);
+        }
+    }
+}
+
+/// Draws whether a seed has something that this share of the seeds has. If so, returns the source of its further decisions.
+fn lot(decide: &Decide, site: &'static str, ppm: u32) -> Option<Draw> {
+    let mut draw = decide.at(site, &[]);
+    draw.chance(ppm).then_some(draw)
+}
+
+fn is_selected(settings: &SeedSettings, fault: &Disturbance) -> bool {
+    settings.nemesis.kinds(&settings.config.topology()).iter().any(|kind| kind.name == fault.name())
+}
+
+/// Adds a fault to a plan, with its beginning and its length in milliseconds.
+fn add_fault(plan: &mut RunSpec, (at_ms, for_ms): (u64, u64), on: Option<Cue>, fault: Disturbance) {
+    let id = plan.faults.iter().map(|planned| planned.id).max().unwrap_or(0) + 1;
+    plan.faults.push(PlannedDisturbance { id, at_ms, for_ms, on, fault });
+    plan.faults.sort_by_key(|planned| planned.at_ms);
+}
+
+/// Fits the minima to a plan with few clients. Their operations seldom overlap, and one election may take most of their time.
+fn with_lean_minima(mut plan: RunSpec) -> RunSpec {
+    let steps: u64 = plan.script.iter().map(|script| script.steps.len() as u64).sum();
+    if let Some(minima) = &mut plan.minima {
+        minima.ok = minima.ok.min(steps.div_ceil(STEPS_PER_SUCCESS));
+        minima.ok_percent = 100 / STEPS_PER_SUCCESS;
+        minima.concurrent_percent = 0;
+    }
+    plan
+}
+
+fn cut_leader() -> Disturbance {
+    PartitionFault::Isolate { target: Target::Leader, clients: ClientSide::Follow }.into()
+}
+
+impl Runner for ServerPlans {
+    fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        let (mut plan, decide) = (self.plan_of_kind(settings, seed), Decide::new(seed));
+        self.add_operator(&mut plan, settings, &decide);
+        if let Some(mut draw) = lot(&decide, "servers.bursts", BURSTS_PPM) {
+            scripts::gather_in_bursts(&mut plan, *draw.pick(&BURST_LENGTHS));
+        }
+        // A crash inside a step takes a single write.
+        let is_aimed = plan.faults.iter().any(|planned| planned.on.is_some());
+        let ppm = if is_aimed { AIMED_WRITE_ONCE_PPM } else { WRITE_ONCE_PPM };
+        if self.write_once.is_some() && lot(&decide, "servers.write-once", ppm).is_some() {
+            scripts::write_once(&mut plan);
+        }
+        plan
+    }
+
+    fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError> {
+        self.system_of(plan).check(plan)
+    }
+
+    fn bugs(&self) -> &[String] {
+        &[]
+    }
+
+    fn run(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
+        self.system_of(plan).run(plan, context)
+    }
+
+    fn check_selection(&self, selection: &Selection) -> Result<(), InvalidPlan> {
+        for fault in selection.named_server_faults() {
+            let name = fault.name();
+            let lack = match fault.action() {
+                Some(action) if !self.actions.contains(&action) => {
+                    format!("for {name} in the table [operator]")
+                }
+                None if self.tasks.is_empty() => "in the table [maintenance]".into(),
+                _ => continue,
+            };
+            return Err(InvalidPlan::Contradiction(format!(
+                "--nemesis {name} needs simulated time, and a command {lack} of the cluster file"
+            )));
+        }
+        Ok(())
+    }
+}

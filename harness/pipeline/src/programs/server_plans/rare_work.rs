@@ -1,0 +1,90 @@
+//! Draws faults inside the rare work of a server: its maintenance, its recovery from a crash, and what it begins by itself.
+//!
+//! Such work takes milliseconds, so a fault at a random time does not meet it. Each round gives a server an occasion for it, and
+//! waits for one of its rare calls.
+
+use squall_engine::nemesis::{
+    AFTER_RARE_CALL, BEFORE_RARE_CALL, Cue, DiskFault, DiskLoss, Disturbance, ProcessFault, ServerFault,
+    Target,
+};
+use squall_engine::trial::{RunSpec, SeedSettings};
+use squall_workloads::decide::Draw;
+
+use super::{ServerPlans, add_fault, is_selected};
+
+/// The number of rounds of a run. They follow a time without faults, which is half as long as one of them.
+const ROUNDS: u64 = 3;
+/// The shortest round, in milliseconds.
+const ROUND_MS_MIN: u64 = 100;
+/// The numbers of the calls at which a fault begins. Most work has few such calls, and a defragmentation of etcd has about ten.
+const NTH_MAX: [u64; 3] = [3, 6, 12];
+/// The share of the rounds that run maintenance if there is any, and the share of the others that restart a server, in parts per
+/// million.
+const MAINTENANCE_PPM: u32 = 800_000;
+const RESTART_PPM: u32 = 750_000;
+/// The share of the rounds whose fault comes when the work is over, and clients have built on it.
+const AFTERWARDS_PPM: u32 = 200_000;
+
+impl ServerPlans {
+    /// Adds the rounds of a run. `tasks` are the commands of maintenance that it may use.
+    pub(super) fn add_rare_work(
+        &self,
+        plan: &mut RunSpec,
+        settings: &SeedSettings,
+        tasks: &[String],
+        draw: &mut Draw,
+    ) {
+        let round_ms = plan.config.duration_ms * 2 / (2 * ROUNDS + 1);
+        if round_ms < ROUND_MS_MIN {
+            return;
+        }
+        let short_ms = (round_ms / 10).min(200);
+        for round in 0..ROUNDS {
+            let (at_ms, target) = (round_ms / 2 + round * round_ms, self.any_server(draw));
+            let restart = crash(target, *draw.pick(&[DiskLoss::Nothing, DiskLoss::Unsynced]));
+            // The first round has an occasion, so that something happens in every run.
+            let is_first = round == 0;
+            let mut of = Some(target);
+            if !tasks.is_empty() && (is_first || draw.chance(MAINTENANCE_PPM)) {
+                let maintain = ServerFault::Maintain { target, task: draw.pick(tasks).clone() };
+                add_fault(plan, (at_ms, 1), None, Disturbance::Server(maintain));
+            } else if is_selected(settings, &restart) && (is_first || draw.chance(RESTART_PPM)) {
+                add_fault(plan, (at_ms, draw.range(short_ms..=round_ms / 2)), None, restart);
+            } else {
+                of = None;
+            }
+
+            let power_loss = crash(target, DiskLoss::Unsynced);
+            if is_selected(settings, &power_loss) && draw.chance(AFTERWARDS_PPM) {
+                add_fault(plan, (at_ms + round_ms * 3 / 4, short_ms), None, power_loss);
+            } else if let Some((cue, fault)) = draw_fault_at_call(settings, draw) {
+                add_fault(plan, (at_ms, short_ms), Some(Cue { of, ..cue }), fault);
+            }
+        }
+    }
+}
+
+pub(super) fn crash(target: Target, loss: DiskLoss) -> Disturbance {
+    ProcessFault::Crash { target, loss }.into()
+}
+
+/// Draws a fault of the server that makes a rare call. Returns `None` if no such fault is selected.
+fn draw_fault_at_call(settings: &SeedSettings, draw: &mut Draw) -> Option<(Cue, Disturbance)> {
+    let target = Target::Actor;
+    let mut choices = vec![
+        (BEFORE_RARE_CALL, crash(target, DiskLoss::Nothing)),
+        (BEFORE_RARE_CALL, crash(target, DiskLoss::Torn)),
+        (AFTER_RARE_CALL, crash(target, DiskLoss::Nothing)),
+        (AFTER_RARE_CALL, crash(target, DiskLoss::Unsynced)),
+        (BEFORE_RARE_CALL, DiskFault::DiskFull { target }.into()),
+        (BEFORE_RARE_CALL, DiskFault::FailedSync { target }.into()),
+    ];
+    choices.retain(|(_, fault)| is_selected(settings, fault));
+    if choices.is_empty() {
+        return None;
+    }
+    let (event, fault) = draw.pick(&choices).clone();
+    let nth_max = *draw.pick(&NTH_MAX);
+    let nth = u32::try_from(draw.range(1..=nth_max)).expect("a small number");
+    Some((Cue { nth, ..Cue::first(event) }, fault))
+}

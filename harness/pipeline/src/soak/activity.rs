@@ -1,0 +1,42 @@
+//! Adds up what the seeds of a soak have put servers through. A clean soak says nothing about a thing that never happened in it.
+
+use squall_engine::trial::ServerActivity;
+use squall_engine::trial::run_summary::pluralize;
+
+/// The sums of all seeds; `None` while no seed has had servers.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ActivityTally(Option<ServerActivity>);
+
+impl ActivityTally {
+    /// Adds the counts of a seed. The sums saturate, because the lines of a soak may have been edited.
+    pub(super) fn add(&mut self, seed: ServerActivity) {
+        let all = self.0.get_or_insert_default();
+        if let Some(changes) = seed.leader_changes {
+            all.leader_changes = Some(all.leader_changes.unwrap_or(0).saturating_add(changes));
+        }
+        all.crashes = all.crashes.saturating_add(seed.crashes);
+        all.faults_at_rare_calls = all.faults_at_rare_calls.saturating_add(seed.faults_at_rare_calls);
+        all.maintenance_begun = all.maintenance_begun.saturating_add(seed.maintenance_begun);
+        all.maintenance_done = all.maintenance_done.saturating_add(seed.maintenance_done);
+    }
+
+    /// Returns the sums as one remark; `None` if the soak had no servers.
+    pub(super) fn remark(&self) -> Option<String> {
+        let all = self.0?;
+        let leader = all.leader_changes.map(|changes| match changes {
+            0 => "the leader never changed".into(),
+            _ => format!("the leader changed {}", pluralize(changes, "time")),
+        });
+        let crashes = match all.crashes {
+            0 => "no server crashed".into(),
+            crashes => format!("servers crashed {}", pluralize(crashes, "time")),
+        };
+        let aimed = format!("{} began at rare calls", pluralize(all.faults_at_rare_calls, "fault"));
+        let maintenance = match (all.maintenance_begun, all.maintenance_done) {
+            (0, _) => "no maintenance ran".into(),
+            (_, 0) => "maintenance never succeeded: see the remarks in seeds.jsonl".into(),
+            (begun, done) => format!("maintenance succeeded {done} of {}", pluralize(begun, "time")),
+        };
+        Some(leader.into_iter().chain([crashes, aimed, maintenance]).collect::<Vec<String>>().join("; "))
+    }
+}

@@ -1,0 +1,118 @@
+//! The facts around the crash or the error of a disk that comes before a failure: its trigger, and what its server did last.
+
+use squall_engine::facts::{DiskAct, Happening, ServerEvent, WaitReason};
+use squall_engine::nemesis::{CueEvent, Disturbance, ServerFault};
+use squall_engine::trial::{FaultEpisode, Story, StoryStep};
+
+use super::Failure;
+use super::events::{events, name};
+use crate::story::cause::Cause;
+use crate::story::words::duration;
+use crate::story::{fault_in_words, logs};
+
+/// The time before a crash from which the acts of its server are shown, in microseconds.
+const RECENT_US: u64 = 1_000_000;
+/// The most calls that are shown.
+const CALLS_MAX: usize = 2;
+/// The time by which the record of a fault follows the crash that it causes, in microseconds.
+const STEP_US: u64 = 1_000;
+
+/// Returns the crash or the error of a server's disk that belongs to a failure: the first since its writes, or else the last.
+fn blow<'a>(failure: &Failure<'a>, server: &str, until_us: u64) -> Option<&'a ServerEvent> {
+    let is_blow = |event: &&ServerEvent| {
+        name(failure.run, event) == server
+            && matches!(event.what, Happening::Crash { .. } | Happening::DiskError(_))
+    };
+    let last = events(failure.run, (0, until_us)).rfind(is_blow)?;
+    match failure.writes.iter().map(|write| write.invoked_us).min() {
+        Some(written_us) if last.time_us < until_us => {
+            events(failure.run, (written_us, until_us)).find(is_blow)
+        }
+        _ => Some(last),
+    }
+}
+
+/// A server has ended by itself after a crash or an error of its disk. The steps then show what that has taken.
+pub(super) fn exit_after_fault(failure: &Failure<'_>) -> Option<Cause> {
+    let (server, exit_us) = (failure.server()?, failure.at_us());
+    let blow = blow(failure, server, exit_us)?;
+    let what = if blow.what.is_crash() { "a crash" } else { "an error of its disk" };
+    let text = format!("{server} ended {} after {what}", duration((exit_us - blow.time_us).max(1_000)));
+    Some(Cause::new(server.into(), text, blow.time_us))
+}
+
+/// Adds the facts about the server of a failure to its story. `until_us` is the time of the cause.
+pub(in crate::story) fn add_facts(story: &mut Story, failure: &Failure<'_>, until_us: u64) {
+    add_last_acts(story, failure, until_us);
+    if let Some(server) = failure.server().filter(|_| failure.is_exit()) {
+        story.steps.push(StoryStep { at_us: failure.at_us(), text: format!("{server} ends") });
+    }
+}
+
+/// Adds to a story what has struck the server of its failure before `until_us`, and what that server did last before it.
+fn add_last_acts(story: &mut Story, failure: &Failure<'_>, until_us: u64) {
+    let Some(server) = story.party.clone().or(failure.server().map(str::to_owned)) else { return };
+    let outcome = failure.run.outcome;
+    let Some(blow) = blow(failure, &server, until_us.min(failure.at_us())) else { return };
+    let from_us = blow.time_us.saturating_sub(RECENT_US);
+    let before = outcome.node_events.iter().take_while(|event| !std::ptr::eq(*event, blow));
+    let recent: Vec<_> =
+        before.filter(|event| event.server == blow.server && event.time_us >= from_us).collect();
+
+    let mut faults = outcome.faults.iter().filter(|fault| {
+        fault.targets.contains(&server) && (from_us..=blow.time_us + STEP_US).contains(&fault.start_us)
+    });
+    let maintenance = faults.clone().rfind(|fault| is_maintenance(fault));
+    let last = faults.rfind(|fault| !is_maintenance(fault));
+    let is_at_call = last.is_some_and(|fault| fault.cue.as_ref().is_some_and(CueEvent::is_rare_call));
+    // Each step becomes the first of its millisecond, so the latest one is added first.
+    if let Happening::DiskError(error) = &blow.what {
+        insert(story, blow.time_us, format!("on {server}, {error}"));
+    }
+    for fault in last.into_iter().chain(maintenance) {
+        let words = fault_in_words(fault, &outcome.nodes);
+        story.steps.retain(|step| (step.at_us, &step.text) != (fault.start_us, &words));
+        let trigger = fault.cue.as_ref().map(|cue| format!("; its trigger is {cue}")).unwrap_or_default();
+        insert(story, fault.start_us, words + &trigger);
+    }
+    let calls =
+        recent.iter().rev().filter_map(|event| Some((event.time_us, call(event, &server, is_at_call)?)));
+    let line = recent
+        .iter()
+        .rev()
+        .find_map(|event| Some((event.time_us, logs::in_words(&server, &logs::line(event)?))));
+    for (at_us, text) in calls.take(CALLS_MAX).chain(line) {
+        insert(story, at_us, text);
+    }
+}
+
+/// Returns the time at which a story shows a loss. A power loss comes at the end of a step, and its fault has the next time.
+pub(super) fn shown_us(loss: &ServerEvent) -> u64 {
+    loss.time_us + STEP_US
+}
+
+fn is_maintenance(fault: &FaultEpisode) -> bool {
+    matches!(fault.fault, Some(Disturbance::Server(ServerFault::Maintain { .. })))
+}
+
+/// Describes a sync or a rare call. If `is_at_call`, a rare call has triggered the fault, and only such calls count.
+fn call(event: &ServerEvent, server: &str, is_at_call: bool) -> Option<String> {
+    match &event.what {
+        Happening::RareCall(call) if is_at_call || call.act != DiskAct::Sync && !call.has_returned => {
+            Some(format!("{server} {call}"))
+        }
+        Happening::Wait(wait) if !is_at_call && matches!(wait.reason, WaitReason::Sync { .. }) => {
+            Some(format!("{server}: {wait}"))
+        }
+        _ => None,
+    }
+}
+
+/// Adds a step unless the story has it. It becomes the first of its millisecond.
+fn insert(story: &mut Story, at_us: u64, text: String) {
+    let step = StoryStep { at_us, text };
+    if !story.steps.contains(&step) {
+        let position = story.steps.partition_point(|other| other.at_us < at_us);
+        story.steps.insert(position, step);
+    }
+}

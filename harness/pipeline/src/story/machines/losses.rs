@@ -1,0 +1,237 @@
+//! A power loss as the cause of a failure: which of the lost changes to spare first, and the words for the one that is proved.
+
+use squall_engine::facts::{DiskAct, DiskError, Happening, Loss, ServerEvent, Spared};
+use squall_engine::nemesis::{DiskFault, Disturbance, Fault};
+use squall_engine::trial::{FaultEpisode, StoryStep};
+
+use super::crashes::shown_us;
+use super::events::{events, holds, name, spans};
+use super::{Failure, SHOWN_MAX};
+use crate::story::MissedWrite;
+use crate::story::cause::Cause;
+use crate::story::events::shown_detail;
+use crate::story::record::RecordedOperation;
+use crate::story::words::duration;
+
+pub(super) const BEFORE_SYNC: &str = "acknowledged-before-sync";
+pub(super) const WITHOUT_SYNC: &str = "acknowledged-without-sync";
+pub(super) const AFTER_FAILED_SYNC: &str = "acknowledged-after-failed-sync";
+pub(super) const UNSYNCED_DIRECTORY: &str = "directory-not-synced";
+pub(super) const IN_MEMORY: &str = "kept-in-memory";
+
+/// A change that a power loss has taken before the failure.
+#[derive(Clone, Copy)]
+struct Lost<'a> {
+    event: &'a ServerEvent,
+    loss: &'a Loss,
+    file: &'a str,
+    /// The acknowledged write of the violation that stood in the lost bytes.
+    write: Option<&'a RecordedOperation>,
+}
+
+/// The lost changes that may have caused a failure.
+pub(super) struct LossSuspects {
+    /// The time of the first of their power losses, in milliseconds.
+    pub(super) from_ms: u64,
+    /// The changes, the most likely first. A directory comes before its file, because sparing it changes less.
+    pub(super) changes: Vec<Spared>,
+    /// True if the record itself connects the failure with a loss: the lost bytes held the write, or their server has ended.
+    pub(super) is_connected: bool,
+}
+
+/// Returns the changes that were lost before a failure, the most likely cause first.
+fn ranked<'a>(failure: &Failure<'a>) -> Vec<Lost<'a>> {
+    let Failure { run, violation, writes, .. } = failure;
+    // The same bug may have taken an earlier write than that of the story.
+    let missed = run.outcome.findings.violations().filter_map(MissedWrite::from_violation);
+    let from_us = missed.filter_map(|missed| Some(run.operations.get(missed.write)?.invoked_us)).min();
+    let lost = |event: &'a ServerEvent| {
+        let Happening::Lost(loss) = &event.what else { return None };
+        let is_held =
+            |write: &&RecordedOperation| acknowledged_us(write) <= event.time_us && holds(loss.text(), write);
+        Some(Lost { event, loss, file: loss.name()?, write: writes.iter().copied().find(is_held) })
+    };
+    let mut all: Vec<_> = events(run, (from_us.unwrap_or(0), failure.at_us())).filter_map(lost).collect();
+    let is_witness = |one: &Lost<'_>| Some(name(run, one.event)) == failure.server();
+    all.retain(|one| !failure.is_exit() || is_witness(one));
+    let written_us = failure.missed.map_or(0, acknowledged_us);
+    all.sort_by_cached_key(|one| {
+        let is_too_early = one.event.time_us < written_us;
+        (one.write.is_none(), !names_file(&violation.message, one.file), is_too_early, !is_witness(one))
+    });
+    all
+}
+
+fn acknowledged_us(write: &RecordedOperation) -> u64 {
+    write.answer.as_ref().map_or(u64::MAX, |answer| answer.at_us)
+}
+
+/// Returns true if the last words of a server name a file, as `node ID` names `data/node-id`.
+pub(in crate::story) fn names_file(words: &str, path: &str) -> bool {
+    let plain = |text: &str| text.to_lowercase().replace(['-', '_'], " ");
+    path.len() > 4 && plain(words).contains(&plain(path.rsplit('/').next().unwrap_or(path)))
+}
+
+impl Lost<'_> {
+    /// Returns the ways to spare this change, the smallest first. A directory above it may be among the `others`.
+    fn sparings(&self, others: &[Self]) -> Vec<Spared> {
+        let parent =
+            |path: &str| Spared::Directory(path.rsplit_once('/').map_or("", |(parent, _)| parent).into());
+        let is_above = |other: &&Self| {
+            matches!(other.loss, Loss::Directory { .. })
+                && std::path::Path::new(self.file).starts_with(other.file)
+        };
+        let outermost = others.iter().filter(is_above).map(|other| other.file).min();
+        let (directory, file) = (parent(outermost.unwrap_or(self.file)), Spared::File(self.file.into()));
+        match self.loss {
+            Loss::Bytes { .. } => vec![file],
+            Loss::File { .. } | Loss::Replacement { .. } => vec![directory, file],
+            Loss::Directory { .. } => vec![directory],
+            Loss::InMemory { .. } | Loss::MoreFiles { .. } => Vec::new(),
+        }
+    }
+
+    /// Returns the last recorded call that gave the file its name.
+    fn naming(&self, failure: &Failure<'_>) -> Option<StoryStep> {
+        let own =
+            events(failure.run, (0, self.event.time_us)).filter(|event| event.server == self.event.server);
+        own.rev().find_map(|event| {
+            let Happening::RareCall(call) = &event.what else { return None };
+            let named = match &call.act {
+                DiskAct::Create => &call.file,
+                DiskAct::Rename { to } => to,
+                DiskAct::Resize | DiskAct::Sync | DiskAct::Remove => return None,
+            };
+            (named == self.file).then(|| StoryStep {
+                at_us: event.time_us,
+                text: format!("{} {call}", name(failure.run, event)),
+            })
+        })
+    }
+
+    fn step(&self, failure: &Failure<'_>) -> StoryStep {
+        let what = match self.write {
+            Some(write) => format!("{}, which held {}", self.loss, write.call),
+            None => shown_detail(self.event),
+        };
+        StoryStep {
+            at_us: shown_us(self.event),
+            text: format!("{} loses {what}", name(failure.run, self.event)),
+        }
+    }
+}
+
+/// Returns the lost changes that may have caused a failure; `None` if there are none.
+pub(super) fn suspects(failure: &Failure<'_>) -> Option<LossSuspects> {
+    // A disk that lies loses what the server has synced, so that no sentence about a missing sync would be true.
+    let lies = |episode: &FaultEpisode| {
+        matches!(episode.fault, Some(Disturbance::Common(Fault::Disk(DiskFault::LyingSync { .. }))))
+    };
+    let (mut all, mut changes) = (ranked(failure), Vec::new());
+    all.retain(|one| !matches!(one.loss, Loss::InMemory { .. }));
+    for spared in all.iter().flat_map(|one| one.sparings(&all)) {
+        if !changes.contains(&spared) {
+            changes.push(spared);
+        }
+    }
+    let from_ms = all.iter().map(|one| one.event.time_us / 1_000).min()?;
+    let is_connected = all[0].write.is_some() || failure.is_exit();
+    (!failure.run.outcome.faults.iter().any(lies)).then_some(LossSuspects { from_ms, changes, is_connected })
+}
+
+/// Describes the cause of a failure whose plan passes if these changes are spared.
+pub(super) fn cause(failure: &Failure<'_>, spared: &Spared) -> Option<Cause> {
+    let all = ranked(failure);
+    let is_spared =
+        |one: &&Lost<'_>| one.sparings(&all).iter().any(|own| own == spared || *spared == Spared::Everything);
+    let proved: Vec<_> = all.iter().filter(is_spared).collect();
+    let first = *proved.first()?;
+    let (server, lost_us) = (name(failure.run, first.event), first.event.time_us);
+    let cause = match spared {
+        Spared::Directory(directory) => {
+            let text = format!(
+                "{} was not synced when {server} lost power, so the change of the name {} was undone",
+                directory_in_words(directory),
+                first.file
+            );
+            let cause = Cause { name: UNSYNCED_DIRECTORY.into(), ..Cause::new(server.into(), text, lost_us) };
+            Cause { evidence: first.naming(failure).into_iter().collect(), ..cause }
+        }
+        Spared::Everything if first.write.is_none() => {
+            Cause::new(server.into(), "a power loss took changes that were not synced".into(), lost_us)
+        }
+        Spared::File(_) | Spared::Everything => unsynced_file(failure, first),
+    };
+    let is_shown =
+        |one: &&&Lost<'_>| one.write.is_some() || first.write.is_none() && one.event.time_us == lost_us;
+    let losses = proved.iter().filter(is_shown).take(SHOWN_MAX).map(|one| one.step(failure)).collect();
+    Some(Cause { losses, ..cause })
+}
+
+pub(super) fn directory_in_words(directory: &str) -> String {
+    if directory.is_empty() { "the data directory".into() } else { format!("the directory {directory}") }
+}
+
+/// Says why the lost changes of a file were not durable: its sync had failed, was in flight, or had not begun.
+fn unsynced_file(failure: &Failure<'_>, lost: &Lost<'_>) -> Cause {
+    let (run, file, lost_us) = (failure.run, lost.file, lost.event.time_us);
+    let server = name(run, lost.event);
+    let write = lost.write.or(failure.missed).filter(|write| acknowledged_us(write) <= lost_us);
+    let is_failed_sync = |event: &ServerEvent| {
+        matches!(&event.what, Happening::DiskError(DiskError::FailedSync { file: failed }) if failed == file)
+            && event.server == lost.event.server
+    };
+    let last = spans(run, server, (0, lost_us)).into_iter().rfind(|span| span.syncs_file(file));
+    let is_in_flight = last.is_some_and(|sync| sync.end_us() >= lost_us);
+    let (kind, text) = if let Some(write) = write {
+        let (call, later) = (&write.call, later(write, lost_us));
+        if events(run, (write.invoked_us, acknowledged_us(write))).any(is_failed_sync) {
+            let text = format!(
+                "{call} was acknowledged after an fsync of {file} had failed on {server}. Linux never writes those pages, even if a \
+                 later fsync succeeds, and a power loss took them {later} later"
+            );
+            (AFTER_FAILED_SYNC, text)
+        } else if is_in_flight {
+            let text = format!(
+                "{call} was acknowledged before {server} had finished the fsync of {file}, and the power failed {later} later"
+            );
+            (BEFORE_SYNC, text)
+        } else {
+            let what = if lost.write.is_some() { "it" } else { file };
+            (
+                WITHOUT_SYNC,
+                format!(
+                    "{call} was acknowledged, but {server} had not synced {what} when it lost power {later} later"
+                ),
+            )
+        }
+    } else if is_in_flight {
+        ("", format!("{server} lost power during an fsync of {file}"))
+    } else {
+        ("", format!("{server} lost power before an fsync had made its changes of {file} durable"))
+    };
+    let cause = Cause { name: kind.into(), ..Cause::new(server.into(), text, lost_us) };
+    last.into_iter().fold(cause, |cause, sync| sync.shown_in(cause))
+}
+
+/// Returns the time from the answer to a write until a power loss, in words.
+fn later(write: &RecordedOperation, lost_us: u64) -> String {
+    duration((lost_us - acknowledged_us(write)).max(1_000))
+}
+
+/// The missing write stood in a directory that every boot empties.
+pub(super) fn kept_in_memory(failure: &Failure<'_>) -> Option<Cause> {
+    let lost = ranked(failure).into_iter().find(|one| matches!(one.loss, Loss::InMemory { .. }))?;
+    let (write, server, lost_us) = (lost.write?, name(failure.run, lost.event), lost.event.time_us);
+    let text = format!(
+        "{} was acknowledged, but {server} kept it in {}, which a power loss emptied {} later",
+        write.call,
+        lost.file,
+        later(write, lost_us)
+    );
+    Some(Cause {
+        name: IN_MEMORY.into(),
+        losses: vec![lost.step(failure)],
+        ..Cause::new(server.into(), text, lost_us)
+    })
+}

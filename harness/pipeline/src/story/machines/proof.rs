@@ -1,0 +1,94 @@
+//! Proves the cause of a failure of programs: runs its plan again with one suspect undone, until such a run passes.
+//!
+//! Any change moves the later events of a run, so a failure that needs luck may vanish for no reason. If the record does not connect
+//! a loss with the failure, the failure must therefore survive another change at the same time.
+
+use squall_checker::Verdict;
+use squall_engine::facts::Spared;
+use squall_engine::trial::{RunResult, RunSpec, Undoing};
+
+use super::losses::{self, LossSuspects};
+use super::{Failure, stalls};
+use crate::story::record::RecordedRun;
+
+/// The name of the file that has the passing plan.
+pub const PROOF_FILE: &str = "proof.json";
+/// The most single files and directories that are spared, each in a run of its own.
+const CHANGES_MAX: usize = 4;
+
+/// Returns a plan with one thing undone.
+pub fn undone(plan: &RunSpec, undoing: &Undoing) -> RunSpec {
+    let mut plan = RunSpec { minima: None, ..plan.clone() };
+    plan.config.undone = Some(undoing.clone());
+    plan
+}
+
+/// Returns the undoing with which the plan of a recorded failure passes; `None` if none does. It calls `execute` up to seven times.
+pub fn prove(
+    plan: &RunSpec,
+    outcome: &RunResult,
+    execute: &dyn Fn(&RunSpec) -> RunResult,
+) -> Option<Undoing> {
+    let can_undo = plan.config.mode.nodes().has_programs && plan.config.undone.is_none();
+    if !can_undo || !outcome.is_repeatable || outcome.verdict() != Verdict::Invalid {
+        return None;
+    }
+    let run = RecordedRun::new(outcome, plan.config.clients.into());
+    let failure = Failure::new(&run, outcome.first_violation()?);
+    let verdict = |undoing: &Undoing| execute(&undone(plan, undoing)).verdict();
+    let of_loss = losses::suspects(&failure).and_then(|suspects| prove_loss(suspects, &verdict));
+    of_loss.or_else(|| Some(stalls::suspect(&failure)?.0).filter(|stall| verdict(stall) == Verdict::Valid))
+}
+
+/// Returns the smallest change whose loss is the cause.
+fn prove_loss(suspects: LossSuspects, verdict: &dyn Fn(&Undoing) -> Verdict) -> Option<Undoing> {
+    let LossSuspects { from_ms, changes, is_connected } = suspects;
+    let passing =
+        |spared| Some(Undoing::Loss { spared, from_ms }).filter(|loss| verdict(loss) == Verdict::Valid);
+    let mut changes = changes.into_iter().take(CHANGES_MAX);
+    let mut proof = passing(changes.next()?);
+    if proof.is_none() {
+        // If sparing everything does not help, no further change is worth a run.
+        let everything = passing(Spared::Everything)?;
+        proof = changes.find_map(passing).or(Some(everything));
+    }
+    let unrelated = Undoing::Stall { server: 0, at_ms: from_ms, last_ms: from_ms };
+    proof.filter(|_| is_connected || verdict(&unrelated) == Verdict::Invalid)
+}
+
+/// Says what the passing run has undone, in one sentence.
+pub(super) fn in_words(proof: &Undoing) -> String {
+    let condition = match proof {
+        Undoing::Loss { spared: Spared::File(file), .. } => format!("if {file} survives the power loss"),
+        Undoing::Loss { spared: Spared::Directory(directory), .. } => {
+            format!("if the names in {} survive the power loss", losses::directory_in_words(directory))
+        }
+        Undoing::Loss { spared: Spared::Everything, .. } => "if all files survive the power loss".into(),
+        Undoing::Stall { .. } => "without that stall".into(),
+    };
+    format!("The same plan passes {condition}.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns what is proved if the plan passes with these changes spared, and with an unrelated change if it `needs_luck`.
+    fn proved(passing: &[Spared], needs_luck: bool) -> Option<Spared> {
+        let changes = ["a", "b"].map(|name| Spared::File(name.into())).into();
+        let verdict = |undoing: &Undoing| {
+            let passes = undoing.spared(0).map_or(needs_luck, |spared| passing.contains(spared));
+            if passes { Verdict::Valid } else { Verdict::Invalid }
+        };
+        prove_loss(LossSuspects { from_ms: 0, changes, is_connected: false }, &verdict)?.spared(0).cloned()
+    }
+
+    #[test]
+    fn the_smallest_passing_change_is_the_proof_unless_any_change_passes() {
+        let passing = [Spared::File("b".into()), Spared::Everything];
+        assert_eq!(proved(&passing, false), Some(Spared::File("b".into())));
+        assert_eq!(proved(&passing[1..], false), Some(Spared::Everything));
+        assert_eq!(proved(&[], false), None);
+        assert_eq!(proved(&passing, true), None);
+    }
+}

@@ -1,0 +1,81 @@
+//! The stall of a thread as the cause of a failure: before a checkpoint and a crash, or between two operations.
+
+use std::collections::BTreeSet;
+
+use squall_engine::trial::Undoing;
+
+use super::events::{Span, events, name, spans};
+use super::{Failure, SHOWN_MAX};
+use crate::story::cause::Cause;
+use crate::story::record::{RecordedOperation, RecordedRun};
+
+pub(super) const AFTER_STALL: &str = "crash-after-stall";
+pub(super) const RACE: &str = "race";
+/// The longest time from the end of a stall to a crash that counts as following it, in microseconds.
+const AFTER_STALL_US: u64 = 200_000;
+
+/// Returns the stall that may have caused a failure: the undoing that tests it, and the cause if that passes.
+pub(super) fn suspect(failure: &Failure<'_>) -> Option<(Undoing, Cause)> {
+    let Failure { run, writes, reader, named, .. } = failure;
+    let mut missing = writes.iter().filter(|_| !failure.is_duplicate());
+    missing.find_map(|write| crash_after_stall(run, write, (*reader)?)).or_else(|| race(run, named))
+}
+
+/// Returns the undoing of a stall whose harm is done at `harm_us`.
+fn undoing(run: &RecordedRun<'_>, stall: Span<'_>, harm_us: u64) -> Option<Undoing> {
+    let server = run.outcome.nodes.iter().position(|node| node == stall.server)?;
+    Some(Undoing::Stall { server, at_ms: stall.start_us / 1_000, last_ms: harm_us / 1_000 })
+}
+
+/// The server that lacks a write has synced a file while one of its threads was stalled, and has crashed right after that.
+fn crash_after_stall(
+    run: &RecordedRun<'_>,
+    write: &RecordedOperation,
+    reader: &RecordedOperation,
+) -> Option<(Undoing, Cause)> {
+    let answer = reader.answer.as_ref()?;
+    let (server, call) = (&answer.server, &write.call);
+    let crashes = events(run, (write.invoked_us, answer.at_us))
+        .filter(|event| event.what.is_crash() && name(run, event) == server);
+    let (crash, stall) = crashes.take(2).find_map(|crash| {
+        let is_recent_stall =
+            |span: &Span<'_>| span.is_stall() && span.end_us() + AFTER_STALL_US >= crash.time_us;
+        let stalls =
+            spans(run, server, (write.invoked_us, crash.time_us)).into_iter().filter(is_recent_stall);
+        Some((crash, stalls.max_by_key(|stall| stall.wait.length_ns)?))
+    })?;
+    let mut files = BTreeSet::new();
+    let mut syncs = spans(run, server, (stall.start_us + 1, crash.time_us));
+    syncs.retain(|span| span.synced().is_some_and(|file| files.insert(file)));
+    let place = stall.wait.stack.first().map_or(String::new(), |function| format!(" in {function}"));
+    let files = syncs.iter().filter_map(|sync| sync.synced()).collect::<Vec<_>>().join(" and ");
+    let text = format!(
+        "after {call} had begun, a thread of {server} stalled{place}; {server} then synced {files}, crashed, and \
+         started again without that write"
+    );
+    let cause = Cause { name: AFTER_STALL.into(), ..Cause::new(server.clone(), text, crash.time_us) };
+    let shown = [stall].into_iter().chain(syncs.iter().copied().take(SHOWN_MAX));
+    let cause = shown.fold(cause, |cause, span| span.shown_in(cause));
+    let cause = cause.shown_by(crash.time_us, format!("{server} crashes"));
+    (!syncs.is_empty()).then_some((undoing(run, stall, crash.time_us)?, cause))
+}
+
+/// One operation reached a server while a thread there was stalled in the middle of another.
+fn race(run: &RecordedRun<'_>, named: &[&RecordedOperation]) -> Option<(Undoing, Cause)> {
+    let pairs = named.iter().flat_map(|first| named.iter().map(move |second| (*first, *second)));
+    pairs
+        .filter(|(first, second)| first.client != second.client && first.invoked_us <= second.invoked_us)
+        .find_map(|(first, second)| {
+            let (one, other) = (first.answer.as_ref()?, second.answer.as_ref()?);
+            let during = spans(run, &one.server, (first.invoked_us, one.at_us.min(other.at_us)));
+            let stall = during.into_iter().find(|span| {
+                span.is_stall() && span.end_us() >= second.invoked_us && one.server == other.server
+            })?;
+            let text = format!(
+                "a thread of {} stalled while it had both {} of client {} and {} of client {} in progress",
+                one.server, first.call, first.client, second.call, second.client
+            );
+            let cause = Cause { name: RACE.into(), ..Cause::new(one.server.clone(), text, other.at_us) };
+            Some((undoing(run, stall, one.at_us.max(other.at_us))?, stall.shown_in(cause)))
+        })
+}

@@ -1,0 +1,38 @@
+//! The table `[maintenance]` of a cluster's file: commands that keep a running server in shape, and change nothing that clients see.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use crate::clients::client_protocol::Words;
+
+/// The commands of maintenance, by the names of their tasks.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(crate) struct Maintenance(BTreeMap<String, Words>);
+
+impl Maintenance {
+    pub(crate) fn tasks(&self) -> Vec<String> {
+        self.0.keys().cloned().collect()
+    }
+
+    pub(crate) fn command(&self, task: &str) -> &Words {
+        self.0.get(task).expect("only tasks with commands begin")
+    }
+
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &Words> {
+        self.0.values()
+    }
+
+    /// Returns a name that cannot stand in a plan, with a sentence about it.
+    pub(crate) fn mistake(&self) -> Option<(String, String)> {
+        let is_word = |task: &str| {
+            task.starts_with(|first: char| first.is_ascii_alphabetic())
+                && task.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter))
+        };
+        let task = self.0.keys().find(|task| !is_word(task))?;
+        let words = format!(
+            "{task:?} cannot name a task of maintenance; begin with a letter, and use letters, digits, - and _"
+        );
+        Some((task.clone(), words))
+    }
+}

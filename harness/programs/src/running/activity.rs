@@ -1,0 +1,48 @@
+//! Counts what a run puts its servers through, so that a soak can say what it has reached.
+
+use squall_engine::nemesis::CueEvent;
+use squall_engine::trial::{RunResult, ServerActivity};
+
+/// The counts of a run that its result does not show by itself.
+#[derive(Debug, Default)]
+pub(crate) struct Activity {
+    /// The number of the node that has said last that it leads.
+    leader: Option<u32>,
+    counts: ServerActivity,
+}
+
+impl Activity {
+    /// Begins to count. `shows_leader` is true if there are several servers, and they say which one leads.
+    pub(crate) fn new(shows_leader: bool) -> Self {
+        let counts =
+            ServerActivity { leader_changes: shows_leader.then_some(0), ..ServerActivity::default() };
+        Self { leader: None, counts }
+    }
+
+    pub(crate) fn note_leader(&mut self, node: u32) {
+        let has_changed = self.leader.replace(node).is_some_and(|before| before != node);
+        if let Some(changes) = &mut self.counts.leader_changes {
+            *changes += u64::from(has_changed);
+        }
+    }
+
+    pub(crate) fn note_maintenance_begun(&mut self) {
+        self.counts.maintenance_begun += 1;
+    }
+
+    pub(crate) fn note_maintenance_done(&mut self) {
+        self.counts.maintenance_done += 1;
+    }
+
+    /// Adds the counts to the result of the run.
+    pub(crate) fn complete(&self, outcome: &mut RunResult) {
+        let crashes = outcome.node_events.iter().filter(|event| event.what.is_crash());
+        let effective = outcome.faults.iter().filter(|fault| fault.effective > 0);
+        let aimed = effective.filter(|fault| fault.cue.as_ref().is_some_and(CueEvent::is_rare_call));
+        outcome.activity = Some(ServerActivity {
+            crashes: crashes.count() as u64,
+            faults_at_rare_calls: aimed.count() as u64,
+            ..self.counts
+        });
+    }
+}
