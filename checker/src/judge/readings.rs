@@ -105,14 +105,12 @@ impl Comparison<'_> {
         let mut all =
             self.readings(recording, later, Reading { columns, unlikely: unlikely(0), ..usual.clone() });
         let usual_count = all.len();
+        let has_results = recording.remarks.has_certain_result || !recording.remarks.write_results.is_empty();
         let mut has_alternative = false;
         for (index, choice) in doubt.choices.iter().enumerate().skip(1) {
             let is_always = |verdict| all[..usual_count].iter().all(|reading| reading.verdict == verdict);
             let is_implied = match choice.strictness {
-                Strictness::Laxer => {
-                    is_always(Verdict::Valid) && recording.remarks.has_certain_result
-                        || is_always(Verdict::Vacuous)
-                }
+                Strictness::Laxer => is_always(Verdict::Valid) && has_results || is_always(Verdict::Vacuous),
                 Strictness::Stricter => is_always(Verdict::Invalid),
                 Strictness::Unrelated => false,
             };
