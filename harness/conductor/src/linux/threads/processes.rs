@@ -97,9 +97,17 @@ impl Processes {
 
     /// Returns a sentence if the program uses more memory than it may.
     pub(crate) fn excess(&self) -> Option<String> {
-        let exceeds = |bytes: fn(pid_t) -> u64| {
-            self.all.keys().copied().map(bytes).sum::<u64>() > self.memory_bytes_max
-        };
+        self.excess_over(self.memory_bytes_max)
+    }
+
+    /// Does the same for twice the limit. It protects the host while a thread computes: such a look comes by real time, so it must
+    /// leave a smaller excess to the next look that is the same in every run.
+    pub(crate) fn runaway(&self) -> Option<String> {
+        self.excess_over(self.memory_bytes_max.saturating_mul(2))
+    }
+
+    fn excess_over(&self, bytes_max: u64) -> Option<String> {
+        let exceeds = |bytes: fn(pid_t) -> u64| self.all.keys().copied().map(bytes).sum::<u64>() > bytes_max;
         // The first sum is cheap, and never smaller than the second.
         let is_too_large = exceeds(resident_bytes) && exceeds(charged_bytes);
         is_too_large.then(|| format!("it uses more than {} MB of memory", self.memory_bytes_max >> 20))

@@ -189,7 +189,7 @@ impl<'a> Runner<'a> {
             )));
         }
         if watch.ticks.is_multiple_of(TICKS_PER_LOOK)
-            && let Some(reason) = self.processes.excess()
+            && let Some(reason) = self.processes.runaway()
         {
             return Err(Handled::Stuck(reason));
         }
