@@ -109,6 +109,24 @@ fn known_bug_etcd_stores_its_index_before_the_write() {
 
 #[test]
 #[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_etcd_applies_entries_twice_after_a_defragmentation() {
+    assert_found("known-bugs/etcd-maintained.toml", "etcd-3.5.1", 40, "twice", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_etcd_has_no_transaction_after_a_failed_defragmentation() {
+    assert_found("known-bugs/etcd-maintained.toml", "gallery", 60, "nil pointer", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_redis_does_not_sync_the_directory_after_a_rewrite() {
+    assert_found("known-bugs/redis-1.toml", "redis-6.2.5", 60, "directory was not synced", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
 fn known_bug_nats_answers_without_a_sync() {
     let fixed = Some(("nats-2.12.1", "known-bugs/nats-synced.toml"));
     assert_found("servers/nats.toml", "nats-2.12.1", 20, "had not synced it", fixed);

@@ -71,7 +71,11 @@ pub(super) fn find_steps(
         events.extend(lock_waits(run));
         events.extend(unanswered(run));
     }
-    let from_us = events.iter().map(|event| event.at_us).min().filter(|_| !is_panic).unwrap_or(0);
+    // A test command may run for seconds, and any fault of that time may have made it fail.
+    let commands = shown_operations(run, violation).into_iter().filter(|_| violation.kind == "exit");
+    let begun = commands.filter_map(|id| Some(run.operations.get(id)?.invoked_us));
+    let from_us =
+        events.iter().map(|event| event.at_us).chain(begun).min().filter(|_| !is_panic).unwrap_or(0);
     let to_us = cause.map_or(u64::MAX, |cause| cause.at_us);
     if let Some((write, cause)) = missed_by {
         events.extend(roles(run, write, cause));

@@ -67,7 +67,14 @@ fn add_last_acts(story: &mut Story, failure: &Failure<'_>, until_us: u64) {
     let is_at_call = last.is_some_and(|fault| fault.cue.as_ref().is_some_and(CueEvent::is_rare_call));
     // Each step becomes the first of its millisecond, so the latest one is added first.
     if let Happening::DiskError(error) = &blow.what {
+        let mut later = events(failure.run, (blow.time_us, failure.at_us()));
+        if let Some(crash) = later.find(|event| event.server == blow.server && event.what.is_crash()) {
+            insert(story, crash.time_us, format!("{server} crashes after that error"));
+        }
         insert(story, blow.time_us, format!("on {server}, {error}"));
+    }
+    if last.is_none() && blow.what.is_crash() {
+        insert(story, blow.time_us, format!("{server} crashes"));
     }
     for fault in last.into_iter().chain(maintenance) {
         let words = fault_in_words(fault, &outcome.nodes);

@@ -63,8 +63,9 @@ impl<'a> Failure<'a> {
         Self { run, violation, writes, missed, reader: reader.or(named.last().copied()), named }
     }
 
+    /// Returns true if a server has ended. The exit of a test command names its operation.
     fn is_exit(&self) -> bool {
-        self.violation.kind == "exit"
+        self.violation.kind == "exit" && self.named.is_empty()
     }
 
     fn is_duplicate(&self) -> bool {

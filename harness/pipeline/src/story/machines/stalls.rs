@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use squall_checker::transactions;
 use squall_engine::trial::Undoing;
 
 use super::events::{Span, events, name, spans};
@@ -17,8 +18,12 @@ const AFTER_STALL_US: u64 = 200_000;
 /// Returns the stall that may have caused a failure: the undoing that tests it, and the cause if that passes.
 pub(super) fn suspect(failure: &Failure<'_>) -> Option<(Undoing, Cause)> {
     let Failure { run, writes, reader, named, .. } = failure;
+    // Transactions are meant to overlap, so a stall that lets them do so explains nothing.
+    let may_race = failure.violation.check != transactions::NAME;
     let mut missing = writes.iter().filter(|_| !failure.is_duplicate());
-    missing.find_map(|write| crash_after_stall(run, write, (*reader)?)).or_else(|| race(run, named))
+    missing
+        .find_map(|write| crash_after_stall(run, write, (*reader)?))
+        .or_else(|| race(run, named).filter(|_| may_race))
 }
 
 /// Returns the undoing of a stall whose harm is done at `harm_us`.
@@ -56,7 +61,6 @@ fn crash_after_stall(
     let cause = Cause { name: AFTER_STALL.into(), ..Cause::new(server.clone(), text, crash.time_us) };
     let shown = [stall].into_iter().chain(syncs.iter().copied().take(SHOWN_MAX));
     let cause = shown.fold(cause, |cause, span| span.shown_in(cause));
-    let cause = cause.shown_by(crash.time_us, format!("{server} crashes"));
     (!syncs.is_empty()).then_some((undoing(run, stall, crash.time_us)?, cause))
 }
 
