@@ -28,7 +28,7 @@ fn a_crash_falls_between_two_calls_without_a_wait() {
 fn seeds_find_a_mistake_in_maintenance_and_say_what_they_have_reached() {
     let soak = |mode| {
         Replicas::compacting(mode, "")
-            .map(|server| server.squall("soak --nemesis maintain,crash --duration 1s --seeds 0..8 --clients 3 --shrink 0s --vacuous-max 100"))
+            .map(|server| server.squall("soak --nemesis maintain,crash --duration 1s --seeds 15..30 --clients 3 --shrink 0s --vacuous-max 100"))
     };
     let Some((code, text)) = soak("correct") else { return };
     assert_eq!(code, 0, "{text}");

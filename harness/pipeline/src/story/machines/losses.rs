@@ -111,6 +111,9 @@ impl Lost<'_> {
 
     fn step(&self, failure: &Failure<'_>) -> StoryStep {
         let what = match self.write {
+            Some(write) if matches!(self.loss, Loss::Replacement { .. }) => {
+                format!("{}; the lost one held {}", self.loss, write.call)
+            }
             Some(write) => format!("{}, which held {}", self.loss, write.call),
             None => shown_detail(self.event),
         };
