@@ -10,7 +10,7 @@ use crate::common::Random;
 use crate::common::judged::judged;
 
 /// Returns the verdict on a history with this map, or the message that refuses it.
-fn attempt(text: &str, map: &str) -> Result<String, String> {
+pub(crate) fn attempt(text: &str, map: &str) -> Result<String, String> {
     let options = JudgeOptions { columns: map.parse().unwrap(), ..JudgeOptions::default() };
     match judged("h", text, &options, &Bounds::default()) {
         Ok((_, judged)) => Ok(judged.outcome.verdict.to_string()),
@@ -19,7 +19,7 @@ fn attempt(text: &str, map: &str) -> Result<String, String> {
 }
 
 /// Returns the verdict. For a refusal it returns `refused`, and the verdict under each flag that the message names.
-fn verdicts(text: &str) -> String {
+pub(crate) fn verdicts(text: &str) -> String {
     attempt(text, "").unwrap_or_else(|message| {
         let maps = message.split("--map ").skip(1).map(|rest| match rest.strip_prefix('\'') {
             Some(quoted) => quoted.split('\'').next().unwrap(),
@@ -40,13 +40,13 @@ fn verdicts(text: &str) -> String {
 }
 
 /// Writes a table whose rows run one after the other.
-fn table(header: &str, rows: &[&str]) -> String {
+pub(crate) fn table(header: &str, rows: &[&str]) -> String {
     let rows = (1..).zip(rows).map(|(at, row)| format!("{at}0,{at}5,{row}\n"));
     format!("start,end,{header}\n{}", rows.collect::<String>())
 }
 
 /// Writes JSON objects that run one after the other. `'` stands for `"`.
-fn objects(rows: &[&str]) -> String {
+pub(crate) fn objects(rows: &[&str]) -> String {
     let rows = (1..).zip(rows).map(|(at, row)| format!("{{'start':{at}0,'end':{at}5,{row}}}\n"));
     rows.collect::<String>().replace('\'', "\"")
 }

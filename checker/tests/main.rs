@@ -20,6 +20,7 @@ mod format_layers;
 mod format_properties;
 mod format_raw;
 mod format_readings;
+mod format_recorders;
 mod format_renaming;
 mod hostile;
 mod initial_values;

@@ -47,6 +47,8 @@ pub(crate) enum RecordedValues {
 /// A reader's omissions, assumptions and observations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Remarks {
+    /// The unknown functions whose records have an expected value.
+    pub(crate) expecting: Vec<Arc<str>>,
     pub(crate) log_messages: usize,
     pub(crate) lacks_invocations: bool,
     pub(crate) lacks_times: bool,

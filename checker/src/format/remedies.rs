@@ -14,7 +14,7 @@ use crate::verdict::Verdict;
 const TRIALS_MAX: usize = 96;
 /// The number of bytes that these trials may read together. A larger file still gets [`TRIALS_MIN`].
 const TRIAL_BYTES_MAX: usize = 1 << 29;
-const TRIALS_MIN: usize = 4;
+const TRIALS_MIN: usize = 6;
 
 /// Reads a file with a map. Returns its verdict, or `None` if it is only read.
 pub(crate) type Trial<'t> = &'t dyn Fn(&Columns) -> Result<Option<Verdict>, Refusal>;

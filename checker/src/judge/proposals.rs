@@ -81,12 +81,37 @@ fn meanings(used: &UsedFunctions<'_, '_>) -> Vec<MapPairs> {
     if functions.is_empty() {
         let inputs =
             || used.recording.operations().filter(|raw| raw.function == *name).map(|raw| raw.input.clone());
-        let takes_value = inputs().all(|input| input != Some(Value::Nil));
-        let takes_pair = inputs().all(|input| input.as_ref().and_then(pair).is_some());
+        let takes_value = inputs().all(|input| input != Some(Value::Nil) && input != Some(Value::text("")));
+        let takes_pair = used.recording.remarks.expecting.contains(name)
+            || inputs().all(|input| input.as_ref().and_then(pair).is_some());
         functions.extend(takes_pair.then_some("cas"));
+        functions.extend((takes_value && is_appended(used.recording, name)).then_some("append"));
+        // A file has one name for its reads.
+        functions.extend((!takes_value && used.functions.contains_key("read")).then_some("delete"));
         functions.extend(FUNCTIONS[usize::from(!takes_value)]);
         // A table may have one column for the argument and the result.
         functions.extend(FUNCTIONS[1].iter().take(3).filter(|_| takes_value));
     }
     functions.into_iter().map(|function| vec![(function, name.to_string())]).collect()
+}
+
+/// Returns true if other operations show many texts of this function behind another recorded text.
+fn is_appended(recording: &Recording<'_>, function: &str) -> bool {
+    /// The number of first operations that are looked at.
+    const OPERATIONS_MAX: usize = 256;
+    let (mut own, mut others) = (Vec::new(), Vec::new());
+    for raw in recording.operations().take(OPERATIONS_MAX) {
+        let text = [&raw.input, &raw.output].into_iter().find_map(|value| match value {
+            Some(Value::Text(text)) if !text.is_empty() => Some(Arc::clone(text)),
+            _ => None,
+        });
+        if *raw.function == *function { own.extend(text) } else { others.extend(text) }
+    }
+    // A read of "11" is no sign of an append if that text was written as a whole.
+    others.retain(|other| !own.contains(other));
+    let is_behind_another = |text: &&Arc<str>| {
+        let mut heads = others.iter().filter_map(|other| other.strip_suffix(&***text));
+        heads.any(|head| own.iter().chain(&others).any(|earlier| head.ends_with(&**earlier)))
+    };
+    own.iter().filter(is_behind_another).count() * 8 > own.len()
 }

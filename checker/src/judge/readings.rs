@@ -52,7 +52,8 @@ pub(super) fn compare(recording: &Recording<'_>, outcome: &CheckOutcome, judge: 
     let mut comparison = Comparison { judge, readings_left: READINGS_MAX, decisive: None, unchecked: None };
     let usual = Reading::new(recording, recording.columns(), outcome, 0);
     let mut readings = comparison.readings(recording, &recording.remarks.doubts, usual);
-    readings.sort_shared_by_key(|reading| reading.unlikely);
+    // No test is written to observe nothing.
+    readings.sort_shared_by_key(|reading| (reading.verdict == Verdict::Vacuous, reading.unlikely));
     if let Some(doubt) = comparison.decisive {
         let cause = format!("{}, and the verdict depends on it", doubt.question);
         let mut error = recording.source.error(doubt.offset, cause);
@@ -114,6 +115,10 @@ impl Comparison<'_> {
                 Strictness::Stricter => is_always(Verdict::Invalid),
                 Strictness::Unrelated | Strictness::OtherOutcomes => false,
             };
+            if is_implied && index == doubt.likely {
+                // The usual readings stand for the likely ones, which are not judged.
+                all[..usual_count].iter_mut().for_each(|reading| reading.unlikely -= 1);
+            }
             let others = match answered(index) {
                 _ if is_implied => Vec::new(),
                 Some(columns) => self.read_again(recording, columns, unlikely(index), doubt),

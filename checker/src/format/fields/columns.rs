@@ -44,6 +44,8 @@ const FUNCTIONS: &str = "read write append cas delete enqueue dequeue drain push
 const IGNORE: &str = "ignore";
 /// The word in `--map` that says whether the strings of JSON are `text`, or are read as `cells`.
 const STRINGS: &str = "strings";
+/// The word in `--map` that says whether an expected empty text is a `text`, or means `absent`.
+pub(crate) const EMPTY: &str = "empty";
 /// The beginning of a name in `--map` that stands for the results of an operation, as in `previous=result-of-put`.
 const RESULT_OF: &str = "result-of-";
 
@@ -61,7 +63,7 @@ pub struct Columns(BTreeMap<String, String>);
 fn words() -> impl Iterator<Item = &'static str> {
     let parts = PARTS.iter().map(|(_, name, _)| *name).chain(["previous"]);
     let outcomes = OutcomeReading::ALL.map(OutcomeReading::name);
-    parts.chain(FUNCTIONS.split(' ')).chain(outcomes).chain([STRINGS, IGNORE])
+    parts.chain(FUNCTIONS.split(' ')).chain(outcomes).chain([STRINGS, EMPTY, IGNORE])
 }
 
 /// Returns true if a name of `--map` means a field.
@@ -123,6 +125,11 @@ impl Columns {
         self.given(STRINGS).last().map(|given| given == "cells")
     }
 
+    /// Returns true if a compare-and-set that expects the empty text expects an absent key. `None` if that is not given.
+    pub(crate) fn empty_is_absent(&self) -> Option<bool> {
+        self.given(EMPTY).last().map(|given| given == "absent")
+    }
+
     /// Returns all that is given.
     pub(crate) fn pairs(&self) -> MapPairs {
         words().flat_map(|word| self.given(word).map(move |name| (word, name.to_owned()))).collect()
@@ -173,6 +180,9 @@ impl FromStr for Columns {
             let unknown = || UnknownName::new("part of an operation", pair, &words().collect::<Vec<_>>());
             if word == Some(STRINGS) && !["text", "cells"].contains(&name.trim()) {
                 return Err(UnknownName::new("way to read strings", name, &["text", "cells"]));
+            }
+            if word == Some(EMPTY) && !["text", "absent"].contains(&name.trim()) {
+                return Err(UnknownName::new("meaning of the empty text", name, &["text", "absent"]));
             }
             let names = columns.entry(word.ok_or_else(unknown)?.to_owned()).or_default();
             *names += if names.is_empty() { "" } else { "," };

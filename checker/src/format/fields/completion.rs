@@ -256,6 +256,8 @@ impl CompletionReader<'_, '_> {
         // A read with a value has succeeded, and a result such as OK stands for the flag.
         let has_result = match self.signature {
             Signature::Query => completed.output.as_ref().is_some_and(|output| !is_zero(output)),
+            // It may return the value that it has seen, whether it swaps or not.
+            Signature::Cas if completed.result.is_some() => false,
             _ => field.is_some_and(|field| !field.datum.is_zero()),
         };
         if flag.is_empty() && (has_result || completed.signals.success.is_some()) {

@@ -47,12 +47,16 @@ pub(crate) struct Conventions {
     pub(crate) outcome_words: IndexSet<Arc<str>>,
     /// True if the two values of a compare-and-set such as `"1:2"` are texts, because writes have such texts.
     pub(crate) swaps_texts: bool,
+    /// True if completions leave out the function or the process of their invocation. The file is then read in one part.
+    pub(crate) has_short_completions: bool,
 }
 
 /// What some records show of the habits of their recorder.
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {
     pub(crate) functions: IndexSet<Arc<str>>,
+    /// The unknown functions whose records have an expected value.
+    pub(crate) expecting: IndexSet<Arc<str>>,
     /// For each function, the names of its flags that were true. The empty name stands for a record without one.
     flags: IndexMap<Arc<str>, IndexSet<String>>,
     read_words: IndexSet<Arc<str>>,
@@ -60,6 +64,9 @@ pub(crate) struct Evidence {
     /// True if a write has a text that a cell would have as a number.
     writes_digits: bool,
     pub(crate) splits_swaps: bool,
+    /// True if a compare-and-set may expect the empty text.
+    pub(crate) expects_empty: bool,
+    pub(crate) has_short_completions: bool,
     /// The name and the byte offset of the first field with a result that stands beside another value of its read.
     beside_value: Option<(String, usize)>,
     /// The results of such reads, and those of writes.
@@ -89,6 +96,11 @@ impl Evidence {
         remember(&mut self.functions, Arc::clone(function));
     }
 
+    /// Adds an unknown function that has an expected value.
+    pub(crate) fn add_expecting(&mut self, function: &str) {
+        remember(&mut self.expecting, function.into());
+    }
+
     /// Adds a completion without an error: the name of its flag of success, or the empty text if it has none.
     pub(crate) fn add_flag(&mut self, function: &Arc<str>, name: &str) {
         match self.flags.get_mut(function) {
@@ -109,6 +121,7 @@ impl Evidence {
             Value::List(pair) if pair.len() == 2 => {
                 let is_word = |item: &Value| matches!(item, Value::Text(text) if is_outcome_word(text));
                 self.writes_words = self.writes_words || is_word(&pair[1]);
+                self.expects_empty |= matches!(&pair[0], Value::Text(text) if text.is_empty());
             }
             _ => {}
         }
@@ -135,6 +148,7 @@ impl Evidence {
     /// Adds the evidence of a later part of the file.
     pub(crate) fn merge(&mut self, later: Self) {
         self.functions.extend(later.functions);
+        self.expecting.extend(later.expecting);
         for (function, names) in later.flags {
             self.flags.entry(function).or_default().extend(names);
         }
@@ -142,6 +156,8 @@ impl Evidence {
         self.writes_words |= later.writes_words;
         self.writes_digits |= later.writes_digits;
         self.splits_swaps |= later.splits_swaps;
+        self.expects_empty |= later.expects_empty;
+        self.has_short_completions |= later.has_short_completions;
         self.beside_value = self.beside_value.take().or(later.beside_value);
         self.results.iter_mut().zip(later.results).for_each(|(results, later)| results.extend(later));
     }
@@ -149,6 +165,8 @@ impl Evidence {
     /// Adds the habits that the evidence shows. Returns a doubt if it also allows the opposite of one.
     pub(crate) fn conclude(&self, conventions: &mut Conventions, given: &Columns) -> Option<Doubt> {
         self.add_dependent_names(conventions, given);
+        // Transactions have no function in either event.
+        conventions.has_short_completions |= self.has_short_completions && !self.functions.is_empty();
         for (function, names) in self.flags.iter().filter(|(_, names)| names.len() > 1) {
             // Of `swapped` and `ok`, the first is the flag, and the second says that there was a reply.
             let rank = |name: &&String| match given.role(Scope::Top, name) {

@@ -12,6 +12,7 @@ use super::conventions::{Conventions, Evidence};
 use super::drafts::{Draft, SuccessFlag, interval};
 use super::names::{Part, normalized};
 use super::numbered;
+use super::open_invocations::OpenInvocations;
 use super::outcome::Outcome;
 use super::outcome_log::OutcomeLog;
 use super::profile::{Context, Fact, Profile, Tally};
@@ -92,12 +93,20 @@ struct Mapped<'g, 'a> {
     profiles: Vec<Profile>,
     /// Recorded names of operations, with their known names and signatures.
     functions: Vec<(String, Arc<str>, Signature)>,
+    invocations: OpenInvocations<'a>,
 }
 
 impl<'g, 'a> Mapper<'g, 'a> {
     pub(crate) fn new(layout: Layout<'g>) -> Self {
         let (events, findings) = (Events::default(), Findings::default());
-        let mapped = Mapped { layout, events, findings, profiles: Vec::new(), functions: Vec::new() };
+        let mapped = Mapped {
+            layout,
+            events,
+            findings,
+            profiles: Vec::new(),
+            functions: Vec::new(),
+            invocations: OpenInvocations::default(),
+        };
         Self { names: FieldNames::default(), mapped }
     }
 
@@ -163,6 +172,11 @@ impl<'a> Mapped<'_, 'a> {
     /// Returns the argument of an operation, or the value of a completion.
     #[inline]
     fn argument(&mut self, view: &View<'_, '_>, function: &str, signature: Signature) -> Option<Value> {
+        if signature == Signature::Other
+            && view.peek(Part::Expected).is_some_and(|expected| !expected.is_zero())
+        {
+            self.findings.evidence.add_expecting(function);
+        }
         let value = view.argument(function, signature)?;
         let Value::Text(text) = &value else { return Some(value) };
         if signature != Signature::Cas {
@@ -177,6 +191,7 @@ impl<'a> Mapped<'_, 'a> {
     fn begin(&mut self, view: &View<'_, '_>, signature: Signature, argument: Option<&Value>) -> Tally {
         if let Some(argument) = argument.filter(|_| signature != Signature::Query) {
             self.findings.evidence.add_written(argument);
+            self.findings.usage.written.add(view.record.offset, argument);
         }
         beginning_tally(view, signature, argument)
     }
@@ -192,8 +207,8 @@ impl<'a> Mapped<'_, 'a> {
         CompletionReader { view, function, signature, given, conventions, evidence, is_nested, is_json }
     }
 
-    fn add_event(&mut self, view: &View<'_, 'a>, process: Process<'a>) -> Result<(), String> {
-        let (Phase { is_invocation, signals, function }, key) = match (view.phase(), view.key()) {
+    fn add_event(&mut self, view: &View<'_, 'a>, mut process: Process<'a>) -> Result<(), String> {
+        let (Phase { is_invocation, signals, mut function }, key) = match (view.phase(), view.key()) {
             (Ok(phase), Ok(key)) => (phase, key),
             (Err(error), _) | (_, Err(error)) => {
                 // The event of a fault may have anything in its fields.
@@ -207,6 +222,13 @@ impl<'a> Mapped<'_, 'a> {
                 "the event has no type; add invoke, ok, fail or info, or name its field: {flag}"
             ));
         };
+        let id = view.take(Part::Id).map_or(0, |id| rustc_hash::FxBuildHasher.hash_one(id.to_value()));
+        if self.layout.conventions.has_short_completions {
+            self.invocations.fill_in(is_invocation, id, &mut process, &mut function);
+        } else if !is_invocation {
+            let lacks_process = view.has(Part::Id) && process == Process::UNNAMED;
+            self.findings.evidence.has_short_completions |= function.is_none() || lacks_process;
+        }
         let (function, signature) = function.map(|name| self.function(&name)).unzip();
         let (name, signature) =
             (function.as_deref().unwrap_or(TRANSACTION), signature.unwrap_or(Signature::Other));
@@ -229,7 +251,6 @@ impl<'a> Mapped<'_, 'a> {
         tally.facts.note(Fact::Invokes, is_invocation);
         tally.facts.note(Fact::IsNoMismatch, is_invocation);
         let time = view.event_time(is_invocation);
-        let id = view.take(Part::Id).map_or(0, |id| rustc_hash::FxBuildHasher.hash_one(id.to_value()));
         self.account(view, &Context { tally, offset, process: &process, signature, outcome });
         self.events.add(Some(RawEvent {
             line: view.record.line,

@@ -152,6 +152,27 @@ impl Role {
     }
 }
 
+/// Returns the part of which an unknown name speaks, as `cas_applied` does of the success. This only orders guesses.
+pub(crate) fn hinted_part(name: &str) -> Option<Part> {
+    let mut spaced = String::new();
+    for letter in name.rsplit('.').next()?.chars() {
+        if letter.is_uppercase() && spaced.ends_with(char::is_lowercase) {
+            spaced.push(' ');
+        }
+        spaced.push(letter);
+    }
+    let part = |word: &str| match word.to_lowercase().as_str() {
+        "read" | "got" | "seen" | "observed" | "out" => Some(Part::Output),
+        "written" | "in" => Some(Part::Value),
+        word => Some(MEANINGS.get(word)?.0),
+    };
+    // The last word says what a name means, unless it is as general as `value`.
+    spaced
+        .split(|letter: char| !letter.is_alphabetic())
+        .filter_map(part)
+        .max_by_key(|part| *part != Part::Value)
+}
+
 /// Returns a name in lower case, without blanks and marks.
 pub(crate) fn normalized(name: &str) -> String {
     name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()

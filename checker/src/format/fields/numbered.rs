@@ -33,6 +33,8 @@ struct Evidence<'d> {
     function: &'d str,
     is_mixed: bool,
     has_argument: bool,
+    /// True if an operation that was taken for a compare-and-set has a new value.
+    has_new_value: bool,
     has_result: bool,
     /// The texts among the arguments.
     texts: HashSet<&'d str>,
@@ -46,7 +48,10 @@ pub(crate) fn check(source: Source<'_>, drafts: &[Draft<'_>]) -> Result<Option<S
         let evidence = numbers.entry(number).or_insert_with(new);
         evidence.is_mixed |= evidence.function != &*draft.function;
         let argument = match &draft.input {
-            Some(Value::List(swap)) if &*draft.function == "cas" => swap.first(),
+            Some(Value::List(swap)) if &*draft.function == "cas" => {
+                evidence.has_new_value |= !swap.last().is_some_and(is_zero);
+                swap.first()
+            }
             other => other.as_ref(),
         };
         evidence.has_argument |= !argument.is_some_and(is_zero);
@@ -110,6 +115,7 @@ fn likely_meanings(numbers: &BTreeMap<&str, Evidence<'_>>) -> [MapPairs; 2] {
         evidence.has_result,
         evidence.function,
     ) {
+        (false, _, _) if evidence.has_new_value => "write",
         (false, true, _) | (false, false, "read") | (true, true, "read") => "read",
         (false, false, _) => "delete",
         (_, _, "append") => append,

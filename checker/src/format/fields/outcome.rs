@@ -165,6 +165,10 @@ impl Signals {
             (Signature::Query, ErrorKind::Absent | ErrorKind::HintsAtAbsence) => {
                 Plausible::between(Failed, Failed, Absent, Ground::Hint)
             }
+            (Signature::Cas, ErrorKind::Mismatch) => Plausible::only(Mismatch),
+            (Signature::Cas, ErrorKind::HintsAtMismatch) if !self.is_vague => {
+                Plausible::between(Failed, Failed, Mismatch, Ground::Hint)
+            }
             _ if !self.is_vague => Plausible::only(Failed),
             (_, ErrorKind::Absent | ErrorKind::Rejected) | (Signature::Query, ErrorKind::Transient) => {
                 Plausible::only(Failed)

@@ -215,6 +215,10 @@ impl OutcomeLog {
         let question = format!("`{}` may mean {strictest} or {laxest}{others}", shortened(&first.text, 100));
         // A write that is said to have failed, and is then read, has most likely timed out.
         let is_denial = open.iter().all(|(wording, _)| wording.plausible.ground == Ground::Denial);
+        // But if no plain write has failed, the flag of a delete or a compare-and-set is its result.
+        let is_conditional =
+            |wording: &Wording| matches!(wording.signature, Signature::Delete | Signature::Cas);
+        let is_denial = is_denial && !open.iter().all(|(wording, _)| is_conditional(wording));
         (choices.len() > 1)
             .then(|| Doubt { likely: usize::from(is_denial), ..Doubt::new(*offset, question, choices) })
     }

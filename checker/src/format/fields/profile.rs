@@ -1,5 +1,6 @@
 //! Collects facts about the records of a file and about its unknown fields. The facts of several parts can be merged.
 
+use super::names::Part;
 use super::outcome::Outcome;
 use super::words::{ErrorKind, StatusWord, first_word};
 use crate::format::assembly::events::Process;
@@ -39,6 +40,8 @@ pub(crate) enum Fact {
     LacksStatus,
     /// It is not that of a failure with a mismatch.
     IsNoMismatch,
+    /// It does not complete a compare-and-set.
+    CompletesNoCas,
     /// The content of the field is a collection.
     Collection,
     /// It is neither a word nor zero.
@@ -118,6 +121,40 @@ pub(crate) struct Context<'c> {
     pub(crate) outcome: Option<Outcome>,
 }
 
+/// The first contents of a field in some records, each with the byte offset of its record.
+#[derive(Debug, Default)]
+pub(crate) struct Sample(Vec<(usize, Value)>);
+
+impl Sample {
+    const RECORDS_MAX: usize = 256;
+
+    #[inline]
+    pub(crate) fn add(&mut self, offset: usize, value: &Value) {
+        if self.0.len() < Self::RECORDS_MAX {
+            self.0.push((offset, value.clone()));
+        }
+    }
+
+    /// Adds the sample of a later part of the file.
+    pub(crate) fn merge(&mut self, later: &Self) {
+        later.0.iter().for_each(|(offset, value)| self.add(*offset, value));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns true if a record is in both samples.
+    pub(crate) fn meets(&self, other: &Self) -> bool {
+        self.0.iter().any(|(offset, _)| other.0.binary_search_by_key(offset, |(own, _)| *own).is_ok())
+    }
+
+    /// Returns the contents, with the elements of a list in its place.
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Value> {
+        self.0.iter().flat_map(|(_, value)| value.as_list().unwrap_or(std::slice::from_ref(value)))
+    }
+}
+
 /// The facts about a field that the reader does not use.
 #[derive(Debug, Default)]
 pub(crate) struct Profile {
@@ -125,6 +162,10 @@ pub(crate) struct Profile {
     pub(crate) offset: Option<usize>,
     /// The records in which the field is filled. Empty if its name is known.
     pub(crate) tally: Tally,
+    /// The contents in the records that lack an argument, a result, and a value of a compare-and-set.
+    arguments: Sample,
+    results: Sample,
+    swaps: Sample,
     first: Option<Option<Value>>,
     /// The first and the latest time.
     times: Option<(Moment, Moment)>,
@@ -135,6 +176,28 @@ pub(crate) struct Profile {
 }
 
 impl Profile {
+    /// Returns the contents in the records that lack a part, which is an argument or a result.
+    pub(crate) fn where_lacking(&self, part: Part) -> &Sample {
+        match part {
+            Part::Value => &self.arguments,
+            Part::Output => &self.results,
+            _ => &self.swaps,
+        }
+    }
+
+    fn add_to_samples(&mut self, value: &Value, context: &Context<'_>) {
+        let is = |fact| context.tally.facts.has(fact);
+        if is(Fact::LacksArgument) && is(Fact::TakesValue) {
+            self.arguments.add(context.offset, value);
+        }
+        if is(Fact::LacksResult) {
+            self.results.add(context.offset, value);
+        }
+        if is(Fact::LacksSwap) {
+            self.swaps.add(context.offset, value);
+        }
+    }
+
     /// Adds the content of the field in a record.
     pub(crate) fn add(&mut self, datum: &Datum<'_>, context: &Context<'_>) {
         if datum.is_nil() || datum.word() == Some("") {
@@ -142,7 +205,12 @@ impl Profile {
         }
         self.offset.get_or_insert(context.offset);
         self.tally.add(context.tally);
-        let (value, time, facts) = (datum.to_value(), Moment::parse(datum), &mut self.tally.facts);
+        let (value, time) = (datum.to_value(), Moment::parse(datum));
+        if let Some(value) = &value {
+            self.add_to_samples(value, context);
+        }
+        let facts = &mut self.tally.facts;
+        facts.note(Fact::CompletesNoCas, context.signature != Signature::Cas || context.outcome.is_none());
         facts.note(Fact::Collection, datum.scalar().is_none());
         facts.note(Fact::Quantity, datum.word().is_none() && !datum.is_zero());
         facts.note(Fact::Sentence, datum.word().is_some_and(|word| word.contains(' ')));
@@ -170,6 +238,9 @@ impl Profile {
     pub(crate) fn merge(&mut self, later: Self) {
         self.offset = self.offset.or(later.offset);
         self.tally.add(later.tally);
+        self.arguments.merge(&later.arguments);
+        self.results.merge(&later.results);
+        self.swaps.merge(&later.swaps);
         let known = self.begun.len() + later.begun.len();
         self.begun.extend(later.begun);
         self.tally.facts.note(Fact::Repeats, self.begun.len() < known);

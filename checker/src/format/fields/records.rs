@@ -9,7 +9,7 @@ use super::mapping::{Findings, Layout, Mapper};
 use super::names::{Part, normalized};
 use super::record::{Record, Records, Scope};
 use super::survey::{Survey, misnamed};
-use super::{drafts, kept, numbered, texts, write_results};
+use super::{drafts, empty_texts, kept, numbered, texts, write_results};
 use crate::format::assembly::event_stream::EventStream;
 use crate::format::assembly::intervals;
 use crate::format::assembly::pairing::{Matching, NO_COMPLETION};
@@ -22,7 +22,7 @@ use crate::format::recording::Recording;
 use crate::format::source::Source;
 
 /// The largest number of passes over a file. One habit may uncover another one.
-const PASSES_MAX: usize = 3;
+const PASSES_MAX: usize = 5;
 /// The names of fields by which an invocation and its completion may find each other.
 const ID_NAMES: [&str; 8] =
     ["id", "opid", "operationid", "requestid", "reqid", "callid", "seq", "correlationid"];
@@ -86,7 +86,10 @@ impl<'a> RecordFile<'_, 'a> {
             let columns = given.with(&conventions.pairs()).unwrap_or_else(|| given.clone());
             let pass = self.pass(&columns, &conventions)?;
             let mut shown = conventions.clone();
-            if !self.source.keeps_fields {
+            if let Some(name) = pass.survey.end_among_results().filter(|_| !given.names(Part::Output)) {
+                let sentence = format!("the field {} holds the time of the return", quote(&name));
+                shown.assumed.insert((Part::End.name(), name), sentence);
+            } else if !self.source.keeps_fields {
                 doubts.extend(pass.findings.evidence.conclude(&mut shown, &columns));
             }
             passes += 1;
@@ -137,7 +140,8 @@ impl<'a> RecordFile<'_, 'a> {
             }
             () => Matching::Process,
         };
-        let (parts, events) = EventStream::read(source, self.is_whole, matching, &map)
+        let is_whole = self.is_whole || conventions.has_short_completions;
+        let (parts, events) = EventStream::read(source, is_whole, matching, &map)
             .map_err(|error| misnamed_first().unwrap_or(error))?;
         let findings = parts.into_iter().reduce(Findings::merged).unwrap_or_default();
         Ok(Pass { survey, findings, events })
@@ -164,6 +168,7 @@ impl<'a> RecordFile<'_, 'a> {
             recording.map_err(|other| doubts.first().map_or(other, |doubt| doubt.refusal(source)))?;
         recording.remarks.doubts = doubts;
         recording.remarks.unused_fields = usage.unused();
+        recording.remarks.expecting = findings.evidence.expecting.into_iter().collect();
         if usage.lacks(Part::Process) && (survey.has_intervals() || survey.has(Part::Id)) {
             let what = "process, and the level depends on the order of each client's operations";
             let refusal = survey.no_field(source, what, &given.flag_with("process=FIELD"));
@@ -178,6 +183,9 @@ impl<'a> RecordFile<'_, 'a> {
         // A model program gets results as they are.
         if !source.keeps_fields {
             write_results::interpret(&mut recording, findings.results, columns)?;
+            if findings.evidence.expects_empty {
+                empty_texts::interpret(&mut recording, columns);
+            }
         }
         findings.outcomes.add_uncompleted(NO_COMPLETION, recording.remarks.uncompleted);
         findings.outcomes.finish(&mut recording.remarks);

@@ -150,12 +150,44 @@ impl<'a> Survey<'a> {
         numbers.map(|number| vec![(part, self.name(number))]).collect()
     }
 
+    /// Returns true for the names that some recorders give to a result, and others to its time.
+    fn is_named_like_an_end(&self, number: usize) -> bool {
+        ["returned", "ret", "response"].iter().any(|name| self.name(number).eq_ignore_ascii_case(name))
+    }
+
+    /// Returns such a field if it is a time: events have either it or a start, and it does not precede the first start.
+    pub(crate) fn end_among_results(&self) -> Option<String> {
+        if !self.has_invocations || self.has(Part::End) || self.has(Part::Time) {
+            return None;
+        }
+        let holding = |part| {
+            (0..self.contents.len()).filter(move |number| self.names.roles[*number].part() == Some(part))
+        };
+        let time = |number: usize, record: usize| *self.contents[number].times.get(record)?;
+        let start = holding(Part::Start).next()?;
+        let first = *self.contents[start].times.iter().flatten().min()?;
+        let records = self.contents.iter().map(|contents| contents.times.len()).max()?;
+        let is_end = |end: &usize| {
+            (0..records).all(|record| match (time(start, record), time(*end, record)) {
+                (None, Some(end)) => end >= first,
+                (start, end) => start.is_some() && end.is_none(),
+            })
+        };
+        holding(Part::Output)
+            .filter(|number| self.is_named_like_an_end(*number))
+            .find(is_end)
+            .map(|number| self.name(number))
+    }
+
     /// Returns the pairs for the two fields that are most like a start and an end: the second is never before the first, and
     /// close behind it. Only these are proposed, because wider intervals would make more histories valid.
     pub(crate) fn times(&self) -> Vec<MapPairs> {
         let may_be = |part: Part| {
             let fits = move |number: &usize| match self.names.roles[*number] {
                 Role::Holds { part: held, .. } if self.has(part) => held == part,
+                Role::Holds { part: Part::Output, .. } => {
+                    part == Part::End && self.is_named_like_an_end(*number)
+                }
                 // `from` and `to` usually hold the values of a compare-and-set.
                 Role::Holds { part: held, .. } => matches!(held, Part::Time | Part::Expected | Part::New),
                 Role::Unknown => !self.has(part),

@@ -9,9 +9,10 @@
 //! nothing, so a field that may hold them is a reason to refuse the file at once.
 
 use super::columns::Columns;
-use super::names::{Part, normalized};
-use super::profile::{Fact, Profile, Tally};
+use super::names::{Part, hinted_part, normalized};
+use super::profile::{Fact, Profile, Sample, Tally};
 use super::record::Scope;
+use super::rivals::Rivals;
 use crate::format::doubt::{Choice, Doubt, MapPairs, Refusal, Strictness};
 use crate::format::error::{quote, shortened};
 use crate::format::source::Source;
@@ -32,6 +33,8 @@ pub(crate) struct FieldUsage {
     pub(crate) parts: u32,
     /// All records of clients.
     pub(crate) tally: Tally,
+    /// The first arguments of writes.
+    pub(crate) written: Sample,
 }
 
 impl FieldUsage {
@@ -39,6 +42,7 @@ impl FieldUsage {
     pub(crate) fn merge(&mut self, later: Self) {
         self.parts |= later.parts;
         self.tally.add(later.tally);
+        self.written.merge(&later.written);
         for (name, profile) in later.fields {
             self.fields.entry(name).or_default().merge(profile);
         }
@@ -79,8 +83,12 @@ impl FieldUsage {
             }
             let (outcome, value) = (self.outcome(field), self.value(*scope, field));
             let others = [outcome, self.label(field, has_intervals), self.detail(*scope, field)];
-            let parts: IndexSet<Part> = others.into_iter().flatten().chain(self.flags(field)).collect();
+            // The input of an operation cannot say how it ends.
+            let flags = self.flags(field).into_iter().filter(|_| *scope != Scope::Input);
+            let parts: IndexSet<Part> = others.into_iter().flatten().chain(flags).collect();
             let mut parts: Vec<Part> = parts.into_iter().collect();
+            let hint = hinted_part(short_name).or(is_flag_of_swaps(field).then_some(Part::Success));
+            parts.sort_shared_by_key(|part| Some(*part) != hint);
             // A number or a flag in the input or the output of an operation is a part of it that no model would see.
             let is_quantity = *scope != Scope::Top && field.facts.has(Fact::Quantity);
             if let Some(part) = value {
@@ -88,9 +96,9 @@ impl FieldUsage {
                     usize::from(outcome.is_some())..usize::from(outcome.is_some()),
                     value_parts(part, &name, field),
                 );
-                needed.push(NeededField { offset, name, parts });
+                needed.push(NeededField { offset, name, parts, profile });
             } else if is_quantity {
-                needed.push(NeededField { offset, name, parts });
+                needed.push(NeededField { offset, name, parts, profile });
             } else if !parts.is_empty() {
                 let ignored = Choice::new(vec![("ignore", name.clone())]);
                 let choices =
@@ -99,9 +107,8 @@ impl FieldUsage {
                 doubts.push(Doubt { likely: 1, drops_field: true, ..Doubt::new(offset, question, choices) });
             }
         }
-        needed.truncate(NAMED_MAX);
         if !needed.is_empty() {
-            return Err(refusal_of_needed(source, &needed));
+            return Err(refusal_of_needed(source, &needed, self.likeliest(&needed)));
         }
         let lacks_values = [Part::Value, Part::New].into_iter().all(|part| self.lacks(part));
         if lacks_values && self.tally.facts.has(Fact::Stores) {
@@ -109,6 +116,30 @@ impl FieldUsage {
             return Err(refusal.with_advice(format!("name it: {}", given.flag_with("value=FIELD"))));
         }
         Ok(doubts)
+    }
+
+    /// Returns the pairs for the first missing part. Reading the file with them shows which of the other fields are still needed.
+    fn likeliest(&self, needed: &[NeededField<'_>]) -> Option<MapPairs> {
+        let choose = |(part, is_present): (Part, bool)| {
+            let may_hold = |field: &&NeededField<'_>| match part {
+                Part::Value | Part::Output => !is_present,
+                _ => {
+                    !is_present
+                        && field.parts.iter().find(|own| matches!(own, Part::Expected | Part::New))
+                            == Some(&part)
+                }
+            };
+            let fields =
+                needed.iter().filter(may_hold).map(|field| (field.name.as_str(), field.profile)).collect();
+            Rivals { fields, written: &self.written, file: self.tally }.choose(part)
+        };
+        let parts = [
+            (Part::Value, self.tally.facts.has(Fact::HasArgument)),
+            (Part::Output, self.tally.facts.has(Fact::HasResult)),
+            (Part::Expected, !self.lacks(Part::Expected)),
+            (Part::New, !self.lacks(Part::New)),
+        ];
+        parts.into_iter().map(choose).find(|pairs| !pairs.is_empty()).filter(|_| needed.len() > 1)
     }
 
     /// Returns the part if a field has words that say how operations ended.
@@ -171,6 +202,8 @@ impl FieldUsage {
         // Jepsen's tests add flags to operations that have simply succeeded.
         let is_remark = is(Fact::DeniesSuccess) && self.tally.facts.has(Fact::Invokes);
         match is(Fact::LacksResult) && !is(Fact::Stores) {
+            // Go leaves out a flag that is false.
+            _ if !is(Fact::Denial) && is_flag_of_swaps(field) => vec![Part::Success],
             _ if !is(Fact::Denial) || is(Fact::NoFlag) || is_remark => Vec::new(),
             true => vec![Part::Found, Part::Success, Part::Unknown],
             false => vec![Part::Success, Part::Found, Part::Unknown],
@@ -189,6 +222,13 @@ impl FieldUsage {
     }
 }
 
+/// Returns true for a flag that only the completions of compare-and-sets have.
+fn is_flag_of_swaps(field: Tally) -> bool {
+    !field.facts.has(Fact::NoFlag)
+        && !field.facts.has(Fact::CompletesNoCas)
+        && field.facts.has(Fact::IsNoMismatch)
+}
+
 /// Returns the answer that an unknown field holds a part.
 fn read_as(part: Part, name: &str) -> Choice {
     let strictness = match part {
@@ -199,7 +239,8 @@ fn read_as(part: Part, name: &str) -> Choice {
 }
 
 /// An unknown field without which the file is not read.
-struct NeededField {
+struct NeededField<'p> {
+    profile: &'p Profile,
     offset: usize,
     name: String,
     /// The parts that it may hold, the most likely first.
@@ -221,7 +262,9 @@ fn value_parts(part: Part, name: &str, field: Tally) -> Vec<Part> {
 }
 
 /// Returns the refusal of a file with fields that may hold arguments or results.
-fn refusal_of_needed(source: Source<'_>, fields: &[NeededField]) -> Refusal {
+fn refusal_of_needed(source: Source<'_>, fields: &[NeededField<'_>], likeliest: Option<MapPairs>) -> Refusal {
+    let ignored = fields.iter().map(|field| ("ignore", field.name.clone())).collect();
+    let fields = &fields[..fields.len().min(NAMED_MAX)];
     let names = fields.iter().map(|field| quote(&field.name)).collect::<Vec<_>>().join(", ");
     let (subject, it, purposes) = match fields.len() {
         1 => (format!("field {names} is"), "it", ["to use it", "to judge without it"]),
@@ -239,10 +282,10 @@ fn refusal_of_needed(source: Source<'_>, fields: &[NeededField]) -> Refusal {
         |pairs: &MapPairs| (1..pairs.len()).any(|at| pairs[..at].iter().any(|pair| pair.0 == pairs[at].0));
     uses.retain(|pairs| !pairs.is_empty());
     uses.sort_shared_by_key(repeats);
+    uses.splice(0..0, likeliest);
     if uses.is_empty() {
         cause += &format!(", because no built-in model has {it}");
     }
-    let ignored = fields.iter().map(|field| ("ignore", field.name.clone())).collect();
     Refusal::from(source.error(fields[0].offset, cause))
         .with_remedies(purposes[0], uses)
         .with_remedies(purposes[1], [ignored])

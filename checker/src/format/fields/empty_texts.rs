@@ -1,0 +1,64 @@
+//! A compare-and-set that expects the empty text, in a file in which no operation writes one.
+//!
+//! ```text
+//! cas x "" oak      In one store this creates x, because Go has "" for an absent value. In another it always fails.
+//! ```
+//!
+//! The models take an empty text for absent if there are appends. For the other reading, the operations are rewritten.
+
+use super::columns::{Columns, EMPTY};
+use crate::format::doubt::{Choice, Doubt};
+use crate::format::keys::pair;
+use crate::format::raw::{Ending, RawOperation};
+use crate::format::recording::Recording;
+use crate::value::Value;
+
+/// Returns the new value of a compare-and-set that expects the empty text.
+fn new_after_empty(raw: &RawOperation) -> Option<Value> {
+    let (expected, new) = raw.input.as_ref().and_then(pair)?;
+    (&*raw.function == "cas" && *expected == Value::text("")).then(|| new.clone())
+}
+
+fn writes_empty(raw: &RawOperation) -> bool {
+    let written = raw.input.as_ref().map(|input| pair(input).map_or(input, |(_, new)| new));
+    matches!(&*raw.function, "write" | "put" | "w" | "cas") && written == Some(&Value::text(""))
+}
+
+/// Gives such operations the meaning that `--map` names. Without one, it raises a doubt.
+pub(crate) fn interpret(recording: &mut Recording<'_>, given: &Columns) {
+    if recording.operations().any(|raw| writes_empty(&raw)) {
+        return;
+    }
+    let is_usually_absent = recording.operations().any(|raw| &*raw.function == "append");
+    match given.empty_is_absent() {
+        None => {
+            let doubt = doubt(recording, is_usually_absent);
+            recording.remarks.doubts.extend(doubt);
+        }
+        Some(is_absent) if is_absent == is_usually_absent => {}
+        Some(true) => recording.change_operations(&mut |raw| {
+            let Some(new) = new_after_empty(raw) else { return false };
+            if raw.output == raw.input {
+                raw.output = Some(Value::Nil);
+            }
+            raw.input = Some(Value::List([Value::Nil, new].into()));
+            true
+        }),
+        // Its mismatch is then right in every state.
+        Some(false) => recording
+            .change_operations(&mut |raw| new_after_empty(raw).is_some() && raw.failure.take().is_some()),
+    }
+}
+
+fn doubt(recording: &Recording<'_>, is_usually_absent: bool) -> Option<Doubt> {
+    let swaps = || recording.operations().filter(|raw| new_after_empty(raw).is_some());
+    let offset = swaps().next()?.invocation.offset;
+    let meanings = if is_usually_absent { ["absent", "text"] } else { ["text", "absent"] };
+    let choices = meanings.map(|meaning| Choice::new(vec![(EMPTY, meaning.to_owned())]));
+    let question = "a cas expects the empty text, which may stand for an absent key".to_owned();
+    let is_likely_absent = swaps().any(|raw| raw.ending == Ending::Ok);
+    Some(Doubt {
+        likely: usize::from(is_likely_absent != is_usually_absent),
+        ..Doubt::new(offset, question, choices.into())
+    })
+}

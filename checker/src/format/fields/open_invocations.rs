@@ -1,0 +1,42 @@
+//! Gives a completion the function and the process that only its invocation has. An outcome means nothing without its function:
+//!
+//! ```text
+//! {"id": 7, "type": "invoke", "worker": 1, "op": "get", "key": "x"}
+//! {"id": 7, "type": "return", "error": "not found"}        a read has observed that x is absent; a write would have failed
+//! ```
+
+use std::borrow::Cow;
+
+use crate::format::assembly::events::Process;
+use crate::hash::HashMap;
+
+/// The name of an operation as it is recorded.
+type Function<'a> = Option<Cow<'a, str>>;
+
+/// The functions of the invocations without a completion, by the hash of their id and by their process.
+#[derive(Default)]
+pub(crate) struct OpenInvocations<'a>(HashMap<u64, HashMap<Process<'a>, Function<'a>>>);
+
+impl<'a> OpenInvocations<'a> {
+    /// Remembers an invocation, or adds to a completion what it lacks.
+    pub(crate) fn fill_in(
+        &mut self,
+        is_invocation: bool,
+        id: u64,
+        process: &mut Process<'a>,
+        function: &mut Function<'a>,
+    ) {
+        let open = self.0.entry(id).or_default();
+        if is_invocation {
+            open.insert(process.clone(), function.clone());
+            return;
+        }
+        if *process == Process::UNNAMED && open.len() == 1 {
+            *process = open.keys().next().expect("one process").clone();
+        }
+        *function = function.take().or(open.remove(process).flatten());
+        if open.is_empty() {
+            self.0.remove(&id);
+        }
+    }
+}

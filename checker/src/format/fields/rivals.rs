@@ -1,0 +1,75 @@
+//! Chooses among unknown fields that could all hold a missing argument or result.
+//!
+//! ```text
+//! op,value,region,got
+//! put,oak,east,
+//! get,,west,oak        `region` and `got` are both filled for reads, but only `got` repeats what was written
+//! ```
+//!
+//! The choice only orders remedies. No file is judged with it unless the user gives the flag.
+
+use super::names::{Part, hinted_part};
+use super::profile::{Fact, Profile, Sample, Tally};
+use crate::format::doubt::MapPairs;
+use crate::hash::HashSet;
+use crate::value::Value;
+
+/// The unknown fields of a file, with what the known ones hold.
+pub(crate) struct Rivals<'r> {
+    pub(crate) fields: Vec<(&'r str, &'r Profile)>,
+    /// The first arguments of writes.
+    pub(crate) written: &'r Sample,
+    pub(crate) file: Tally,
+}
+
+/// The signs that a field holds a part, the strongest first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Fit {
+    /// True if it has results that were written before.
+    repeats_writes: bool,
+    has_fitting_name: bool,
+    names_no_other_part: bool,
+    is_no_flag: bool,
+    is_sometimes_empty: bool,
+    /// The number of different contents that are both written and read.
+    shared: usize,
+}
+
+impl Rivals<'_> {
+    /// Returns the pairs for the fields that hold a part most likely. No record fills two of them.
+    pub(crate) fn choose(&self, part: Part) -> MapPairs {
+        let mut left = self.fields.clone();
+        left.retain(|(_, field)| !field.where_lacking(part).is_empty());
+        let mut pairs = MapPairs::new();
+        while let Some(&(name, best)) =
+            left.iter().rev().max_by_key(|(name, field)| self.fit(name, field, part))
+        {
+            pairs.push((part.name(), name.to_owned()));
+            // Appends may have another field than writes. A field of the reads without a result says why they have none.
+            left.retain(|(_, other)| {
+                part == Part::Value && !other.where_lacking(part).meets(best.where_lacking(part))
+            });
+        }
+        pairs
+    }
+
+    fn fit(&self, name: &str, field: &Profile, part: Part) -> Fit {
+        let counterparts: HashSet<&Value> = match part {
+            Part::Value => {
+                self.fields.iter().flat_map(|(_, any)| any.where_lacking(Part::Output).values()).collect()
+            }
+            Part::Output => self.written.values().collect(),
+            _ => HashSet::default(),
+        };
+        let own: HashSet<&Value> = field.where_lacking(part).values().collect();
+        let (shared, hint) = (own.intersection(&counterparts).count(), hinted_part(name));
+        Fit {
+            repeats_writes: part == Part::Output && shared * 4 > own.len(),
+            has_fitting_name: hint == Some(part),
+            names_no_other_part: hint.is_none_or(|hint| hint == Part::Value),
+            is_no_flag: field.tally.facts.has(Fact::NoFlag),
+            is_sometimes_empty: field.tally.records < self.file.records,
+            shared,
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! Habits of recorders that hide a violation or invent one, if a field or an outcome is taken for the wrong thing.
+
+use crate::format_readings::{attempt, objects, table, verdicts};
+
+/// Returns the first map that the refusal of a history names.
+fn first_map(text: &str) -> String {
+    let message = attempt(text, "").unwrap_err();
+    let rest = message.split_once("--map ").unwrap_or_else(|| panic!("{message}")).1;
+    rest.split([' ', ';']).next().unwrap().to_owned()
+}
+
+/// Writes one JSON object for each line. `'` stands for `"`.
+fn lines(fields: &[&str]) -> String {
+    fields.iter().map(|fields| format!("{{{fields}}}\n")).collect::<String>().replace('\'', "\"")
+}
+
+#[test]
+fn the_field_that_repeats_the_writes_is_proposed_as_the_output() {
+    let rows = ["put,a,ash,north,", "put,a,elm,south,", "get,a,,north,elm", "get,a,,south,ash"];
+    for rival in ["zone", "result_zone"] {
+        let text = table(&format!("op,key,value,{rival},answer"), &rows);
+        assert_eq!(first_map(&text), "output=answer");
+    }
+}
+
+#[test]
+fn names_choose_among_many_unknown_fields() {
+    let rows = ["put,a,1,5,7,2,ash,,", "cas,a,2,6,8,3,elm,ash,", "get,a,3,7,9,4,,,elm"];
+    let text = table("op,key,aa,bb,cc,dd,inputData,expected_data,output_data", &rows);
+    assert_eq!(first_map(&text), "value=inputData,expected=expected_data,output=output_data");
+}
+
+#[test]
+fn a_completion_has_the_function_and_the_process_of_its_invocation() {
+    for process in ["", ",'worker':3"] {
+        for (call, ending) in [
+            ("'op':'get'", "'error':'not found'"),
+            ("'op':'get'", "'value':1,'found':false"),
+            ("'op':'cas','value':[1,2]", "'swapped':false"),
+        ] {
+            let text = lines(&[
+                "'id':1,'type':'call','worker':3,'op':'put','value':1",
+                &format!("'id':1,'type':'return'{process}"),
+                &format!("'id':2,'type':'call','worker':3,{call}"),
+                &format!("'id':2,'type':'return',{ending}{process}"),
+            ]);
+            assert_eq!(verdicts(&text), "invalid", "{text}");
+        }
+    }
+}
+
+#[test]
+fn returned_may_be_a_time() {
+    let events = [
+        "'type':'call','op':'put','value':1,'invoked':5",
+        "'type':'ok','returned':6",
+        "'type':'call','op':'get','invoked':7",
+        "'type':'ok','returned':8,'value':1",
+    ];
+    assert_eq!(verdicts(&lines(&events)), "valid");
+    assert_eq!(first_map("op,value,call,ret\nput,1,5,6\nget,1,7,8\n"), "end=ret");
+}
+
+#[test]
+fn a_failed_cas_that_names_a_mismatch_has_observed_one() {
+    let ending = |error: &str| {
+        verdicts(&table(
+            "op,value,status,error",
+            &["put,1,ok,", &format!("cas,1:2,fail,{error}"), "get,1,ok,"],
+        ))
+    };
+    assert_eq!(ending("cas_mismatch"), "invalid");
+    assert_eq!(ending("compare failed at the store"), "refused: valid invalid");
+    assert_eq!(ending("not sent"), "valid");
+}
+
+#[test]
+fn a_cas_without_its_flag_has_not_swapped() {
+    let history = |flag: &str, rest: &str| {
+        let (swaps, fails) =
+            (format!("'op':'cas','value':[1,2],'{flag}':true"), format!("'op':'cas','value':[7,8]{rest}"));
+        objects(&["'op':'put','value':1", &swaps, &fails, "'op':'get','value':2"])
+    };
+    assert_eq!(verdicts(&history("swapped", ",'output':2")), "valid");
+    assert_eq!(verdicts(&history("won", "")), "refused: valid invalid");
+}
+
+#[test]
+fn an_expected_empty_text_may_mean_absent() {
+    let creates = objects(&["'op':'cas','old':'','new':'a'", "'op':'get','value':'a'"]);
+    assert_eq!(
+        (verdicts(&creates), first_map(&creates)),
+        ("refused: valid invalid".into(), "empty=absent".into())
+    );
+    let fails = objects(&[
+        "'op':'cas','old':'','new':'a','swapped':false",
+        "'op':'append','value':'b'",
+        "'op':'get','value':'b'",
+    ]);
+    assert_eq!((verdicts(&fails), first_map(&fails)), ("refused: valid invalid".into(), "empty=text".into()));
+    let twice = objects(&["'op':'cas','old':'','new':'a'", "'op':'cas','old':'','new':'b'"]);
+    assert_eq!(verdicts(&twice), "invalid");
+}
+
+#[test]
+fn a_numbered_operation_whose_text_grows_a_value_appends() {
+    let text = table("op,value", &["7,", "8,ash", "9,elm", "7,ashelm", "8,oak", "7,oak"]);
+    assert_eq!(first_map(&text), "read=7,write=8,append=9");
+}
+
+#[test]
+fn numbers_from_one_get_their_meanings_from_the_fields_that_they_fill() {
+    let row = |(kind, value, expected, read): (u8, &str, &str, &str)| {
+        format!(
+            "'input':{{'kind':{kind},'value':'{value}','expect':'{expected}'}},'output':{{'value':'{read}'}}"
+        )
+    };
+    let rows =
+        [(2, "a", "", ""), (4, "b", "a", ""), (1, "", "", "b"), (3, "", "", ""), (1, "", "", "")].map(row);
+    assert_eq!(first_map(&objects(&rows.each_ref().map(String::as_str))), "read=1,write=2,cas=4,delete=3");
+}
+
+#[test]
+fn the_first_remedy_lets_no_refused_delete_excuse_a_lost_write() {
+    let text = table("op,value,ok", &["delete,,false", "put,1,true", "get,1,true", "get,,true"]);
+    assert_eq!(verdicts(&text), "refused: invalid valid");
+}
