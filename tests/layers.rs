@@ -80,7 +80,10 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("harness/host", &["disk links wakeups", "kernel process", "fs hosts net"]),
-    ("harness/images", &["bundle tree", "layer manifests", "image", "accounts cache", "engine", "search"]),
+    (
+        "harness/images",
+        &["frames", "bundle tree", "layer manifests", "image", "accounts cache", "engine", "search"],
+    ),
     ("harness/conductor", &["container", "command limits machine_faults writers", "linux other_platforms"]),
     (
         "harness/programs",

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::Write;
 use std::process::Command;
 
+use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 use serde_json::json;
 use tar::EntryType::{GNULongName, Link, Regular, Symlink};
 
@@ -33,6 +34,22 @@ fn a_layer_may_end_with_the_last_byte_of_its_file() {
     let Some(project) = project("cat a", Vec::new()) else { return };
     let layer = Layer::new().file("a", "text\n").bytes()[..512 + 5].to_vec();
     project.write("images.tar", archive(&[base().bytes(), layer], &json!({})));
+    project.run(0, "");
+    assert_eq!(project.output("a"), ["text"]);
+}
+
+#[test]
+fn zstandard_may_have_many_frames() {
+    let Some(project) = project("cat a", vec![Layer::new().file("a", "text\n")]) else { return };
+    let frames = |part: &[u8]| {
+        let skipped = b"\x50\x2a\x4d\x18\x02\0\0\0ab".to_vec();
+        [compress_to_vec(part, CompressionLevel::Uncompressed), skipped].concat()
+    };
+    let packed: Vec<u8> =
+        fs::read(project.path("images.tar")).unwrap().chunks(300_000).flat_map(frames).collect();
+    project.write("images.tar", &packed[..packed.len() - 100]);
+    project.run(2, "");
+    project.write("images.tar", packed);
     project.run(0, "");
     assert_eq!(project.output("a"), ["text"]);
 }

@@ -9,6 +9,8 @@ use std::path::{Component, Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 
+use crate::frames::Frames;
+
 /// The most bytes of an unpacked archive, and of all files of an image.
 pub(crate) const BYTES_MAX: u64 = 32 << 30;
 /// The most bytes of a manifest, of a configuration, and of the headers of an entry.
@@ -133,9 +135,7 @@ fn normal(path: &Path) -> Option<PathBuf> {
 pub(crate) fn unpacked(mut reader: impl BufRead + 'static) -> io::Result<Box<dyn Read>> {
     Ok(match reader.fill_buf()? {
         head if head.starts_with(GZIP) => Box::new(flate2::bufread::MultiGzDecoder::new(reader)),
-        head if head.starts_with(ZSTANDARD) => {
-            Box::new(ruzstd::decoding::StreamingDecoder::new(reader).map_err(io::Error::other)?)
-        }
+        head if head.starts_with(ZSTANDARD) => Box::new(Frames::new(reader)),
         _ => Box::new(reader),
     })
 }

@@ -10,6 +10,7 @@ mod accounts;
 mod bundle;
 mod cache;
 mod engine;
+mod frames;
 mod image;
 mod layer;
 mod manifests;

@@ -1,0 +1,43 @@
+//! Unpacks all frames of a Zstandard stream. A layer in the format `zstd:chunked` has one for each file, and some without content.
+
+use std::io::{self, BufRead, Read};
+
+use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
+use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
+
+pub(crate) struct Frames<R> {
+    packed: R,
+    decoder: FrameDecoder,
+}
+
+impl<R: BufRead> Frames<R> {
+    pub(crate) fn new(packed: R) -> Self {
+        Self { packed, decoder: FrameDecoder::new() }
+    }
+
+    /// Begins the next frame, or skips it if it has no content.
+    fn begin_frame(&mut self) -> io::Result<()> {
+        match self.decoder.reset(&mut self.packed) {
+            Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
+                length, ..
+            })) => io::copy(&mut (&mut self.packed).take(length.into()), &mut io::sink()).map(drop),
+            result => result.map_err(io::Error::other),
+        }
+    }
+}
+
+impl<R: BufRead> Read for Frames<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.decoder.can_collect() == 0 {
+            if !self.decoder.is_finished() {
+                let one_block = BlockDecodingStrategy::UptoBlocks(1);
+                self.decoder.decode_blocks(&mut self.packed, one_block).map_err(io::Error::other)?;
+            } else if self.packed.fill_buf()?.is_empty() {
+                return Ok(0);
+            } else {
+                self.begin_frame()?;
+            }
+        }
+        self.decoder.read(buffer)
+    }
+}
