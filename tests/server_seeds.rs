@@ -9,6 +9,27 @@ use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 /// A seed that strikes the first boot of a single server.
 const FIRST_BOOT: u64 = 65;
 
+/// Runs the plan of the last run with a rule switched on.
+fn again_with_rule(server: &Replicas, rule: &str) -> (i32, String) {
+    let mut plan: Value = serde_json::from_str(&server.file("plan.json")).expect("a plan");
+    plan["config"]["rules"] = json!({rule: true});
+    fs::write(server.0.path().join("plan.json"), plan.to_string()).expect("a file");
+    server.squall("run --plan plan.json --shrink 0s --check-determinism")
+}
+
+#[test]
+fn a_durable_boot_shows_the_bug_behind_an_unsynced_identity() {
+    let Some(server) = Replicas::of_command(1, "sh start.sh", "") else { return };
+    let script = format!(
+        "[ -e id ] || echo 1 >>id; [ -s id ] || {{ echo no identity; exit 1; }}; exec {SAMPLES}/compacting.py no-sync"
+    );
+    fs::write(server.0.path().join("start.sh"), script).unwrap();
+    let (_, text) = server.run("at 900ms: crash n1 losing unsynced for 50ms", "");
+    assert_in_order(&text, &["no identity"]);
+    let (_, text) = again_with_rule(&server, "durable_boot");
+    assert_in_order(&text, &["had not synced log", "passes if log survives"]);
+}
+
 #[test]
 fn a_crash_in_the_first_boot_finds_a_setup_that_cannot_be_repeated() {
     let script = format!(
@@ -30,10 +51,7 @@ fn a_stall_at_any_call_finds_a_race_around_a_rename() {
     let Some(server) = Replicas::of_command(1, &format!("{SAMPLES}/renaming.py"), "") else { return };
     let (code, text) = server.run("at 0ms: slow n1 by 100000us for 1900ms", "");
     assert_eq!(code, 0, "{text}");
-    let mut plan: Value = serde_json::from_str(&server.file("plan.json")).unwrap();
-    plan["config"]["rules"] = json!({"stalls_anywhere": true});
-    fs::write(server.0.path().join("plan.json"), plan.to_string()).unwrap();
-    let (code, text) = server.squall("run --plan plan.json --shrink 0s --check-determinism");
+    let (code, text) = again_with_rule(&server, "stalls_anywhere");
     assert!(code == 1 && text.contains("the file is away"), "{text}");
 }
 

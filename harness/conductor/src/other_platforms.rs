@@ -205,6 +205,16 @@ impl SealedMachine {
         match self.0 {}
     }
 
+    /// Makes the changes of the disk durable.
+    ///
+    /// # Errors
+    ///
+    /// Never, because there is no such machine on this platform.
+    #[doc(hidden)]
+    pub fn write_back_disk(&self) -> io::Result<()> {
+        match self.0 {}
+    }
+
     /// Damages the files of the disk.
     ///
     /// # Errors

@@ -99,6 +99,9 @@ pub struct SystemRules {
     /// True if faults and clients begin while servers boot for the first time.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub from_boot: bool,
+    /// True if the disks of servers are written back when the cluster first serves, as if it had booted long ago.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub durable_boot: bool,
     /// True if a fault may stall the threads of servers at calls of every kind.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub stalls_anywhere: bool,
@@ -316,8 +319,9 @@ impl RunSettings {
         if !self.names.is_empty() && *mode != SystemMode::Servers {
             return Some(format!("names is for servers, not for mode {mode}: remove it"));
         }
-        let SystemRules { from_boot, stalls_anywhere, slow_clients, keys_per_second, .. } = self.rules;
-        if (from_boot || stalls_anywhere || slow_clients || keys_per_second.is_some())
+        let SystemRules { from_boot, durable_boot, stalls_anywhere, slow_clients, keys_per_second, .. } =
+            self.rules;
+        if (from_boot || durable_boot || stalls_anywhere || slow_clients || keys_per_second.is_some())
             && *mode != SystemMode::Servers
         {
             return Some(format!("these rules are for servers, not for mode {mode}: remove them"));

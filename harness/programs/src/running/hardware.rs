@@ -3,7 +3,7 @@
 //! A machine joins when its first program starts. In real time there is none, and such faults do not happen.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Once};
 
 use squall_conductor::{DiskRules, FileDamage, Program, SealedMachine, StallChoice, Stalls, Tearing};
 use squall_engine::facts::{Happening, WaitReason};
@@ -48,6 +48,7 @@ pub(crate) struct Hardware {
     actions: Vec<Action>,
     servers: u32,
     traffic: Mutex<Traffic>,
+    first_success: Once,
     machines: Mutex<BTreeMap<usize, NodeHardware>>,
 }
 
@@ -97,6 +98,7 @@ impl Hardware {
             actions: life_cycle.map(|own| own.operator.actions()).unwrap_or_default(),
             servers,
             traffic: Mutex::new(Traffic::new(servers)),
+            first_success: Once::new(),
             sync_ns: (plan.config.sync_min_ms * 1_000_000, plan.config.sync_max_ms * 1_000_000),
             decide: Decide::new(plan.key),
             rules: plan.config.rules,
@@ -134,6 +136,22 @@ impl Hardware {
             let choice = StallChoice::Messages;
             machine.set_stalls(Some(Stalls { key: 0, longest_ns: CLIENT_STALL_NS, choice }));
             program.allow_stalls();
+        }
+    }
+
+    /// Notes that an operation has succeeded. The first one makes the files of the boot durable, if the plan says so.
+    pub(crate) fn note_success(&self) {
+        if self.rules.durable_boot {
+            self.first_success.call_once(|| self.write_back_disks());
+        }
+    }
+
+    fn write_back_disks(&self) {
+        for (server, own) in &*self.machines() {
+            if let Some(Err(error)) = own.machine.as_ref().map(SealedMachine::write_back_disk) {
+                let name = self.run.name(*server as u64 + 1);
+                self.run.gaps.note(format!("the disk of {name} was not written back: {error}"));
+            }
         }
     }
 

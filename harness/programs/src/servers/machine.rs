@@ -146,6 +146,7 @@ impl Machine {
         self.signs(|signs| signs.note_result(result));
         if result.is_ok() {
             self.run.programs.standing().stage = Stage::Work;
+            self.run.hardware.note_success();
         }
     }
 

@@ -194,6 +194,16 @@ impl SealedMachine {
         self.disk().settle(rules)
     }
 
+    /// Makes the changes of the disk durable, while programs run on the machine.
+    ///
+    /// # Errors
+    ///
+    /// If the files cannot be read.
+    #[doc(hidden)]
+    pub fn write_back_disk(&self) -> io::Result<()> {
+        self.disk().write_back()
+    }
+
     /// Damages the files of the disk, as `seed` decides. No program may run on the machine. Returns the damage in words; `None`
     /// if there was nothing to damage.
     ///

@@ -55,6 +55,8 @@ const RELAY_PPM: u32 = 250_000;
 const FIRST_BOOT_PPM: u32 = 70_000;
 const CONTENTION_PPM: u32 = 60_000;
 const TRANSACTIONS_CONTENTION_PPM: u32 = 500_000;
+/// The share of the seeds in which no power loss takes the files of the boot. A server that loses these shows no other bug.
+const DURABLE_BOOT_PPM: u32 = 500_000;
 /// The share of the seeds with stalls in which these come at calls of every kind.
 const ANYWHERE_PPM: u32 = 250_000;
 /// The shares of the remaining seeds that aim at rare work, without and with commands of maintenance.
@@ -316,6 +318,10 @@ impl Runner for ServerPlans {
         plan.config.rules.stalls_anywhere = plan.faults.iter().any(|planned| {
             matches!(planned.fault, Disturbance::Common(Fault::Process(ProcessFault::Slow { .. })))
         }) && lot(&decide, "servers.anywhere", ANYWHERE_PPM).is_some();
+        plan.config.rules.durable_boot = settings.open.duration
+            && !plan.faults.is_empty()
+            && !plan.config.rules.from_boot
+            && lot(&decide, "servers.durable-boot", DURABLE_BOOT_PPM).is_some();
         if self.needs_clocks && settings.nemesis == Selection::All {
             plan.faults.retain(|planned| planned.fault.family() != Family::Clock);
             let has_faults = !plan.faults.is_empty();

@@ -239,6 +239,13 @@ impl Disk {
         Ok(PendingSync { ticket: self.journal.begin_sync_of_all(&mut self.files)?, file: None })
     }
 
+    /// Makes all changes durable, as the kernel does by itself after a while.
+    pub(crate) fn write_back(&mut self) -> io::Result<()> {
+        let sync = self.begin_sync_of_all()?;
+        self.finish_sync(sync);
+        Ok(())
+    }
+
     /// Ends a sync. Returns false if it has failed.
     pub(super) fn finish_sync(&mut self, PendingSync { ticket, file }: PendingSync) -> bool {
         if let Some(file) = file.filter(|_| self.take_failure()) {
