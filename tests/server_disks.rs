@@ -100,7 +100,9 @@ fn crashes_are_aimed_at_syncs() {
             .map(|from| format!("on {event} from {from}ms: crash it losing unsynced for 50ms\n"))
             .concat()
     };
-    let (_, story) = run("answer-first", "", &crashes("reply-during-sync"));
+    // In about half of the seeds, the lost writes are overwritten before a read.
+    let mut runs = (1..16).map(|seed| run_seed("answer-first", "", &crashes("reply-during-sync"), seed));
+    let (_, story) = runs.find(|(code, _)| *code != 0).expect("a seed that fails");
     let cause = "was acknowledged before n1 had finished the fsync of data";
     assert_in_order(&story, &[cause, "syncs data for", ", in ", "of data, which held write"]);
     expect("rewrite", "", &crashes("sync-begun"), 1, "not linearizable");

@@ -106,6 +106,13 @@ fn a_server_that_ignores_failed_syncs_is_not_said_to_make_none() {
 }
 
 #[test]
+fn a_sync_that_fails_after_the_answer_is_named() {
+    let Some(server) = Server::new("syncs-late", "") else { return };
+    let mut runs = (0..12).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1);
+    assert!(runs.any(|text| text.contains("fsync of log had failed on n1, and a power loss then took")));
+}
+
+#[test]
 fn a_server_that_starts_again_without_a_reboot_trusts_pages_that_were_never_written() {
     let Some(server) = Server::new("pages", "") else { return };
     let runs: Vec<_> = (0..6).map(|seed| server.run("at 200ms: failed-sync n1 for 200ms", seed)).collect();

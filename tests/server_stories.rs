@@ -55,6 +55,17 @@ fn an_unsynced_directory_is_told_from_an_unsynced_file() {
 }
 
 #[test]
+fn an_early_one_of_many_renames_is_not_shown_as_the_lost_one() {
+    let Some(server) = Replicas::compacting("no-directory-sync", "disk = 'strict'") else { return };
+    let compaction = |nth| format!("at {nth}00ms: maintain n1 with compact for 1ms\n");
+    let plan = (1..16).map(compaction).collect::<String>() + "at 1900ms: crash n1 losing unsynced for 50ms";
+    let failing =
+        (0..6).map(|seed| server.run(&plan, &format!("--seed {seed}"))).find(|(code, _)| *code == 1);
+    let (_, text) = failing.expect("a failing seed");
+    assert!(text.contains("The data directory was not synced") && !text.contains("rename log.new"), "{text}");
+}
+
+#[test]
 fn a_loss_that_is_not_the_cause_is_not_blamed() {
     let Some(server) = Replicas::compacting("no-sync", "") else { return };
     let (_, text) = server.run("at 500ms: crash n1 losing unsynced for 50ms\nat 551ms: wipe n1 for 50ms", "");
@@ -65,7 +76,10 @@ fn a_loss_that_is_not_the_cause_is_not_blamed() {
 fn an_answer_before_the_replication_is_named() {
     for mode in ["replicates-late", "encodes"] {
         let Some(servers) = Replicas::new(2, mode, "") else { return };
-        let (_, text) = servers.run("at 1900ms: pause n1 for 1ms", "");
+        // An encoded message that passes at that time could hold the write, and the story then claims less.
+        let mut texts =
+            (0..8).map(|seed| servers.run("at 1900ms: pause n1 for 1ms", &format!("--seed {seed}")).1);
+        let text = texts.find(|text| mode != "encodes" || text.contains("acknowledged append")).expect(mode);
         assert_in_order(&text, &["acknowledged append", "before any other server had received it"]);
     }
 }

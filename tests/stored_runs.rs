@@ -29,9 +29,10 @@ fn failure_of_a_server(data_file: &str, options: &str) -> Option<(TempDir, Strin
     write("cluster.toml", &format!("nodes = 1\ncommand = {server:?}\n[client]\n{client}"));
     let crash = |from| format!("on reply-during-sync from {from}ms: crash it losing unsynced for 50ms\n");
     write("faults", &[100, 1_300, 2_500].map(crash).concat());
-    let line =
-        format!("run --seed 1 --plan faults --programs cluster.toml --duration 3s --clients 5 {options}");
-    let output = done(folder.path(), &line);
+    let line = format!("run --plan faults --programs cluster.toml --duration 3s --clients 5 {options}");
+    // In about half of the seeds, the lost writes are overwritten before a read.
+    let mut runs = (1..16).map(|seed| done(folder.path(), &format!("{line} --seed {seed}")));
+    let output = runs.find(|output| !output.status.success()).expect("a seed that fails");
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
     Some((folder, stderr(&output)))
 }

@@ -69,7 +69,7 @@ def sync():
     try:
         os.fsync(log)
     except OSError:
-        if habit == "ignores-errors":
+        if habit in ("ignores-errors", "syncs-late"):
             return
         if habit != "retries-sync":
             raise
@@ -89,7 +89,9 @@ def write(key, value):
     elif os.pwrite(log, line, end) < len(line):
         sys.exit("the disk is full")
     end += len(line)
-    if habit != "home-unsynced":
+    if habit == "syncs-late":
+        threading.Timer(0.05, sync).start()
+    elif habit != "home-unsynced":
         sync()
     values[key] = value
 
