@@ -125,3 +125,17 @@ fn the_first_remedy_lets_no_refused_delete_excuse_a_lost_write() {
     let text = table("op,value,ok", &["delete,,false", "put,1,true", "get,1,true", "get,,true"]);
     assert_eq!(verdicts(&text), "refused: invalid valid");
 }
+
+#[test]
+fn a_remark_in_parentheses_is_no_list() {
+    let (absent, put) = ("get,,(not found)", "put,ash,");
+    assert_eq!(verdicts(&table("op,value,result", &[absent, put, "get,,ash"])), "valid");
+    assert_eq!(verdicts(&table("op,value,result", &[put, absent])), "invalid");
+}
+
+#[test]
+fn one_number_is_proposed_for_reads() {
+    let rows =
+        ["'input':{'op':1,'value':'a'},'output':{}", "'input':{'op':2},'output':{'value':'a','version':1}"];
+    assert_eq!(first_map(&objects(&rows)), "read=2,write=1");
+}

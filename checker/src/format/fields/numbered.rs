@@ -110,6 +110,8 @@ pub(crate) fn check(source: Source<'_>, drafts: &[Draft<'_>]) -> Result<Option<S
 
 /// Returns the meanings that fit the arguments and results of each number. Only one of two numbers that store something writes.
 fn likely_meanings(numbers: &BTreeMap<&str, Evidence<'_>>) -> [MapPairs; 2] {
+    // The result of an operation that was taken for a write may have been read as its version.
+    let has_reads = numbers.values().any(|it| it.function == "read" || (it.has_result && !it.has_argument));
     let likely = |evidence: &Evidence<'_>, [write, append]: [&'static str; 2]| match (
         evidence.has_argument,
         evidence.has_result,
@@ -117,7 +119,8 @@ fn likely_meanings(numbers: &BTreeMap<&str, Evidence<'_>>) -> [MapPairs; 2] {
     ) {
         (false, _, _) if evidence.has_new_value => "write",
         (false, true, _) | (false, false, "read") | (true, true, "read") => "read",
-        (false, false, _) => "delete",
+        (false, false, _) if has_reads => "delete",
+        (false, false, _) => "read",
         (_, _, "append") => append,
         (_, _, "cas") => "cas",
         _ => write,

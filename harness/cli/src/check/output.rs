@@ -59,7 +59,7 @@ impl CheckedHistory<'_> {
         let name = recorded.name();
         let mut text = format!("{}: {}{check}, {name} ({})", outcome.verdict, judged.model, sizes.join(", "));
         if recorded.lacks_invocations() {
-            text += "\n  assumed: each operation began after the one before of its process, because no invocation is recorded";
+            text += "\n  assumed: operations ended in the order of their lines, and each began after the one before of its process, because no invocation is recorded";
         }
         if recorded.lacks_times() {
             text += "\n  assumed: only the order of each session counts, because no times are recorded";
