@@ -139,3 +139,63 @@ fn one_number_is_proposed_for_reads() {
         ["'input':{'op':1,'value':'a'},'output':{}", "'input':{'op':2},'output':{'value':'a','version':1}"];
     assert_eq!(first_map(&objects(&rows)), "read=2,write=1");
 }
+
+#[test]
+fn a_delete_that_finds_nothing_hides_no_lost_write() {
+    for (well, ending, refusal) in [
+        ("'status':'ok','applied':true", "'status':'ok','applied':false", "refused: invalid valid"),
+        ("'error':null", "'error':'not found'", "refused: invalid valid"),
+        ("'error':null", "'error':'key not found: a'", "refused: invalid valid"),
+        ("'status':'ok'", "'status':'fail','error':'not found'", "refused: valid invalid"),
+        ("'ok':true", "'ok':false", "refused: valid invalid"),
+    ] {
+        let [put, get] = ["put", "get"].map(|name| format!("'op':'{name}','key':'a','value':1,{well}"));
+        let delete = format!("'op':'delete','key':'a',{ending}");
+        assert_eq!(verdicts(&objects(&[&put, &get, &delete])), refusal, "{ending}");
+        assert_eq!(verdicts(&objects(&[&delete, &put, &get])), "valid", "{ending}");
+    }
+    let rows = ["put,a,1,true", "put,a,2,false", "delete,a,,false", "get,a,1,true"];
+    assert_eq!(verdicts(&table("op,key,value,ok", &rows)), "valid");
+}
+
+#[test]
+fn a_violation_must_hold_whether_lines_are_ends_or_beginnings() {
+    let history = |events: &[(u32, &str, &str)]| -> String {
+        let line = |(process, f, value): &(u32, &str, &str)| {
+            format!("{{:process {process} :type :ok :f :{f} :value {value}}}\n")
+        };
+        events.iter().map(line).collect()
+    };
+    let slow_read = history(&[(0, "read", "2"), (1, "write", "1"), (1, "write", "2")]);
+    assert_eq!(verdicts(&slow_read), "refused: invalid valid");
+    let stale = history(&[
+        (1, "write", "1"),
+        (1, "write", "2"),
+        (1, "read", "2"),
+        (0, "read", "2"),
+        (0, "read", "1"),
+    ]);
+    assert_eq!(verdicts(&stale), "invalid");
+    let late_read = history(&[(1, "write", "1"), (1, "write", "2"), (1, "read", "2"), (0, "read", "1")]);
+    assert_eq!(verdicts(&late_read), "valid");
+    assert_eq!(attempt(&late_read, "lines=begun").unwrap(), "invalid");
+}
+
+#[test]
+fn a_remedy_names_the_guess_on_which_its_verdict_depends() {
+    let text = table("op,key,value,answer,error", &["put,a,ash,,", "get,a,,ash,", "get,a,,,6"]);
+    assert!(
+        attempt(&text, "").unwrap_err().contains("that flag has a guess about line 4: `6` may mean absent")
+    );
+    assert!(verdicts(&text).starts_with("refused: valid valid invalid"));
+}
+
+#[test]
+fn no_cas_succeeds_on_an_empty_text_that_nobody_has_written() {
+    let text = objects(&[
+        "'op':'cas','key':'a','expected':'','new':'x','swapped':true",
+        "'op':'append','key':'a','value':'y'",
+        "'op':'get','key':'a','value':'xy'",
+    ]);
+    assert_eq!(["empty=absent", "empty=text"].map(|map| attempt(&text, map).unwrap()), ["valid", "invalid"]);
+}

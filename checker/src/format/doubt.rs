@@ -37,6 +37,8 @@ pub(crate) enum Strictness {
     Laxer,
     /// It demands more: an invalid history stays invalid.
     Stricter,
+    /// It is checked only if the history is invalid. The file proves no more than the laxer of the two answers demands.
+    Excusing,
     /// Neither verdict carries over.
     Unrelated,
     /// It takes the outcomes from words that the reader has left out. Neither verdict carries over, and what was observed under the
@@ -49,6 +51,11 @@ impl Doubt {
     pub(crate) fn new(offset: usize, question: String, choices: Vec<Choice>) -> Self {
         assert!(choices.len() > 1, "a doubt has several answers");
         Self { offset, question, choices, likely: 0, drops_field: false }
+    }
+
+    /// Returns true if a valid history is judged under the first answer alone.
+    pub(crate) fn only_excuses(&self) -> bool {
+        self.choices[1..].iter().all(|choice| choice.strictness == Strictness::Excusing)
     }
 
     /// Returns the refusal of a file whose readings are not all checked.
@@ -81,6 +88,8 @@ pub(crate) struct Refusal {
     pub(crate) remedies: Vec<Remedy>,
     /// The advice for the case that no remedy works.
     pub(crate) advice: Option<String>,
+    /// True if the file has readings with different verdicts. The error names them, and the remedy is only the likely one.
+    pub(crate) is_ambiguous: bool,
 }
 
 /// Pairs of `--map` that may let a file be read.
@@ -117,6 +126,6 @@ impl Refusal {
 
 impl From<FormatError> for Refusal {
     fn from(error: FormatError) -> Self {
-        Self { error: Box::new(error), remedies: Vec::new(), advice: None }
+        Self { error: Box::new(error), remedies: Vec::new(), advice: None, is_ambiguous: false }
     }
 }

@@ -51,6 +51,8 @@ pub(crate) struct Remarks {
     pub(crate) expecting: Vec<Arc<str>>,
     pub(crate) log_messages: usize,
     pub(crate) lacks_invocations: bool,
+    /// True if `--map` says that the lines of such a history are in the order in which operations began.
+    pub(crate) lines_are_beginnings: bool,
     pub(crate) lacks_times: bool,
     /// True if an operation is known to have observed the state, however errors and flags are read.
     pub(crate) has_certain_result: bool,
@@ -156,7 +158,7 @@ impl<'a> Recording<'a> {
     /// Returns what the file leaves open, as sentences. [`judge`](crate::judge) gives a verdict only if it is the same under each
     /// answer.
     pub fn open_questions(&self) -> impl Iterator<Item = &str> {
-        self.remarks.doubts.iter().map(|doubt| doubt.question.as_str())
+        self.remarks.doubts.iter().filter(|doubt| !doubt.only_excuses()).map(|doubt| doubt.question.as_str())
     }
 
     /// Returns the number of log messages between the operations of a text log. They are left out.
@@ -168,6 +170,12 @@ impl<'a> Recording<'a> {
     /// process had completed the one before.
     pub fn lacks_invocations(&self) -> bool {
         self.remarks.lacks_invocations
+    }
+
+    /// Returns true if no invocation is recorded, and each operation is taken to have ended at its line.
+    #[doc(hidden)]
+    pub fn ends_at_lines(&self) -> bool {
+        self.remarks.lacks_invocations && !self.remarks.lines_are_beginnings
     }
 
     /// Returns true if the format has no times, so that operations of different processes have no order.

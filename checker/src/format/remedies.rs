@@ -23,6 +23,8 @@ pub(crate) type Trial<'t> = &'t dyn Fn(&Columns) -> Result<Option<Verdict>, Refu
 struct Working {
     columns: Columns,
     verdict: Option<Verdict>,
+    /// The error about a guess in the map on which the verdict depends.
+    guess: Option<FormatError>,
 }
 
 /// The search for a map with which a file is read.
@@ -41,13 +43,16 @@ pub(crate) fn with_tried_remedies(
     bytes: usize,
     trial: Trial<'_>,
 ) -> FormatError {
-    let Refusal { mut error, remedies, advice } = refusal;
+    let Refusal { mut error, remedies, advice, .. } = refusal;
     let mut search = RemedySearch { trial, tried: HashSet::default(), trials_left: 0, obstacle: None };
     let mut has_remedy = false;
     for alike in remedies.chunk_by(|one, other| one.purpose == other.purpose) {
         search.trials_left = (TRIAL_BYTES_MAX / bytes.max(1)).clamp(TRIALS_MIN, TRIALS_MAX);
         if let Some(working) = search.best(given, &mut alike.iter().map(|remedy| &remedy.pairs)) {
             error.message += &format!("; {}, add {}", alike[0].purpose, working.columns.flag());
+            if let Some(FormatError { line, message, .. }) = working.guess {
+                error.message += &format!("; that flag has a guess about line {line}: {message}");
+            }
             has_remedy = true;
         }
     }
@@ -80,12 +85,14 @@ impl RemedySearch<'_> {
         }
         self.trials_left -= 1;
         let refusal = match (self.trial)(&columns) {
-            Ok(verdict) => return Some(Working { columns, verdict }),
+            Ok(verdict) => return Some(Working { columns, verdict, guess: None }),
             Err(refusal) => refusal,
         };
+        let guess = refusal.is_ambiguous.then(|| (*refusal.error).clone());
         if refusal.remedies.is_empty() && refusal.advice.is_none() {
             self.obstacle.get_or_insert(*refusal.error);
         }
-        self.best(&columns, &mut refusal.remedies.iter().map(|remedy| &remedy.pairs))
+        let working = self.best(&columns, &mut refusal.remedies.iter().map(|remedy| &remedy.pairs))?;
+        Some(Working { guess: guess.or(working.guess), ..working })
     }
 }

@@ -71,12 +71,19 @@ impl<'a> Source<'a> {
         let line = self.text[line_start..line_end].trim_end_matches('\r');
         let from = line.char_indices().nth(skipped).map_or(line.len(), |(index, _)| index);
         let mark = if skipped > 0 { "…" } else { "" };
+        let mut excerpt = format!("{mark}{}", shortened(&line[from..], EXCERPT_CHARS));
+        // An object of indented JSON has nothing in its first line.
+        if line.trim() == "{" {
+            let lines: Vec<&str> =
+                self.text[line_start..].lines().take(EXCERPT_CHARS).map(str::trim).collect();
+            excerpt = shortened(&lines.join(" "), EXCERPT_CHARS);
+        }
         FormatError {
             file: self.name.to_owned(),
             line: before.bytes().filter(|byte| *byte == b'\n').count() as u64 + 1,
             column: column as u64 + 1,
             message: shortened(&message.into(), MESSAGE_CHARS),
-            excerpt: format!("{mark}{}", shortened(&line[from..], EXCERPT_CHARS)),
+            excerpt,
         }
     }
 

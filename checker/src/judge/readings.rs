@@ -113,6 +113,9 @@ impl Comparison<'_> {
             let is_implied = match choice.strictness {
                 Strictness::Laxer => is_always(Verdict::Valid) && has_results || is_always(Verdict::Vacuous),
                 Strictness::Stricter => is_always(Verdict::Invalid),
+                Strictness::Excusing => {
+                    all[..usual_count].iter().all(|reading| reading.verdict != Verdict::Invalid)
+                }
                 Strictness::Unrelated | Strictness::OtherOutcomes => false,
             };
             if is_implied && index == doubt.likely {

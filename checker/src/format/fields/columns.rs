@@ -46,6 +46,14 @@ const IGNORE: &str = "ignore";
 const STRINGS: &str = "strings";
 /// The word in `--map` that says whether an expected empty text is a `text`, or means `absent`.
 pub(crate) const EMPTY: &str = "empty";
+/// The word in `--map` that says whether lines without invocations are in the order in which operations `ended`, or have `begun`.
+pub(crate) const LINES: &str = "lines";
+/// The words that choose one of two ways, each with what it chooses.
+const SWITCHES: [(&str, &str, [&str; 2]); 3] = [
+    (STRINGS, "way to read strings", ["text", "cells"]),
+    (EMPTY, "meaning of the empty text", ["text", "absent"]),
+    (LINES, "order of the lines", ["ended", "begun"]),
+];
 /// The beginning of a name in `--map` that stands for the results of an operation, as in `previous=result-of-put`.
 const RESULT_OF: &str = "result-of-";
 
@@ -63,7 +71,7 @@ pub struct Columns(BTreeMap<String, String>);
 fn words() -> impl Iterator<Item = &'static str> {
     let parts = PARTS.iter().map(|(_, name, _)| *name).chain(["previous"]);
     let outcomes = OutcomeReading::ALL.map(OutcomeReading::name);
-    parts.chain(FUNCTIONS.split(' ')).chain(outcomes).chain([STRINGS, EMPTY, IGNORE])
+    parts.chain(FUNCTIONS.split(' ')).chain(outcomes).chain([STRINGS, EMPTY, LINES, IGNORE])
 }
 
 /// Returns true if a name of `--map` means a field.
@@ -130,6 +138,11 @@ impl Columns {
         self.given(EMPTY).last().map(|given| given == "absent")
     }
 
+    /// Returns true if lines without invocations are in the order in which operations began. `None` if that is not given.
+    pub(crate) fn lines_are_beginnings(&self) -> Option<bool> {
+        self.given(LINES).last().map(|given| given == "begun")
+    }
+
     /// Returns all that is given.
     pub(crate) fn pairs(&self) -> MapPairs {
         words().flat_map(|word| self.given(word).map(move |name| (word, name.to_owned()))).collect()
@@ -178,11 +191,10 @@ impl FromStr for Columns {
             let word =
                 words().find(|known| known.eq_ignore_ascii_case(word.trim()) && !name.trim().is_empty());
             let unknown = || UnknownName::new("part of an operation", pair, &words().collect::<Vec<_>>());
-            if word == Some(STRINGS) && !["text", "cells"].contains(&name.trim()) {
-                return Err(UnknownName::new("way to read strings", name, &["text", "cells"]));
-            }
-            if word == Some(EMPTY) && !["text", "absent"].contains(&name.trim()) {
-                return Err(UnknownName::new("meaning of the empty text", name, &["text", "absent"]));
+            if let Some((_, what, ways)) = SWITCHES.iter().find(|switch| word == Some(switch.0))
+                && !ways.contains(&name.trim())
+            {
+                return Err(UnknownName::new(what, name, ways));
             }
             let names = columns.entry(word.ok_or_else(unknown)?.to_owned()).or_default();
             *names += if names.is_empty() { "" } else { "," };

@@ -55,6 +55,7 @@ impl Completed {
         let outcome = log.read(&Ended { signals, signature, function, key, error, status, offset }, given);
         if outcome.is_absent {
             self.output = Some(Value::Nil);
+            self.result = (!is_query).then_some(RecordedResult::Named(WriteResult::Existed(false)));
         }
         outcome
     }

@@ -10,6 +10,7 @@ pub(crate) mod conventions;
 pub(crate) mod drafts;
 mod empty_texts;
 pub(crate) mod kept;
+mod line_order;
 pub(crate) mod mapping;
 pub(crate) mod names;
 pub(crate) mod numbered;

@@ -87,7 +87,7 @@ impl Outcome {
     /// Returns the end of an operation with this signature under a reading.
     #[inline]
     pub(crate) fn new(reading: OutcomeReading, signature: Signature) -> Self {
-        let is_absent = reading == Absent && signature == Signature::Query;
+        let is_absent = reading == Absent && observes_absence(signature);
         let ending = match reading {
             Completed => Ending::Ok,
             Absent if is_absent => Ending::Ok,
@@ -162,7 +162,7 @@ impl Signals {
     fn after_failure(self, signature: Signature) -> Plausible {
         match (signature, self.error) {
             _ if self.names_mismatch => Plausible::only(Mismatch),
-            (Signature::Query, ErrorKind::Absent | ErrorKind::HintsAtAbsence) => {
+            (Signature::Query | Signature::Delete, ErrorKind::Absent | ErrorKind::HintsAtAbsence) => {
                 Plausible::between(Failed, Failed, Absent, Ground::Hint)
             }
             (Signature::Cas, ErrorKind::Mismatch) => Plausible::only(Mismatch),
@@ -186,6 +186,8 @@ impl Signals {
         match (signature, self.error) {
             _ if self.has_unknown_status => up_to(strictest(signature), Ground::UnknownStatus),
             (Signature::Query, ErrorKind::Absent) => Plausible::only(Absent),
+            // A client that repeats a delete also gets this error, after its first attempt has succeeded.
+            (Signature::Delete, ErrorKind::Absent | ErrorKind::HintsAtAbsence) => likely(Absent),
             (_, ErrorKind::Absent | ErrorKind::Rejected) => Plausible::only(Failed),
             (_, ErrorKind::Mismatch) => Plausible::only(Mismatch),
             (_, ErrorKind::Transient | ErrorKind::Unspecified) => Plausible::only(Indeterminate),
@@ -202,6 +204,10 @@ impl Signals {
         match signature {
             Signature::Query if self.stated.is_some() => Plausible::only(Absent),
             Signature::Cas if self.stated.is_some() => Plausible::only(Mismatch),
+            Signature::Delete if self.stated.is_some() => {
+                Plausible::between(Failed, Absent, Absent, Ground::Hint)
+            }
+            Signature::Delete => Plausible::between(Indeterminate, Failed, Absent, Ground::Denial),
             _ if self.stated.is_some() => Plausible::only(Failed),
             Signature::Query => Plausible::between(Failed, Failed, Absent, Ground::Ignorance),
             Signature::Cas => Plausible::between(Indeterminate, Mismatch, Mismatch, Ground::Denial),
@@ -211,10 +217,15 @@ impl Signals {
     }
 }
 
+/// Returns true if an operation that has found nothing is complete, and shows that its key was absent.
+pub(crate) fn observes_absence(signature: Signature) -> bool {
+    matches!(signature, Signature::Query | Signature::Delete)
+}
+
 /// Returns the reading under which an operation that did not succeed says most about the state.
 fn strictest(signature: Signature) -> OutcomeReading {
     match signature {
-        Signature::Query => Absent,
+        Signature::Query | Signature::Delete => Absent,
         Signature::Cas => Mismatch,
         _ => Failed,
     }

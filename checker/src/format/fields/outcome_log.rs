@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use super::columns::Columns;
-use super::outcome::{Ground, Outcome, Plausible, Signals};
+use super::outcome::{Ground, Outcome, Plausible, Signals, observes_absence};
 use super::words::{ErrorKind, matches, pattern};
 use crate::format::doubt::{Choice, Doubt, MapPairs, Strictness};
 use crate::format::error::shortened;
@@ -117,7 +117,7 @@ impl OutcomeLog {
         }
         let mut listed: IndexMap<(&str, OutcomeReading), usize> = IndexMap::default();
         for (Wording { text, signature, plausible }, (count, _)) in &self.counts {
-            let is_failure = plausible.usual == Absent && *signature != Signature::Query;
+            let is_failure = plausible.usual == Absent && !observes_absence(*signature);
             *listed.entry((text, if is_failure { Failed } else { plausible.usual })).or_default() += count;
         }
         let listed = listed.into_iter().map(|((text, reading), count)| OutcomeCount {
@@ -133,11 +133,14 @@ impl OutcomeLog {
     /// Drops the readings against which the rest of the file speaks.
     fn rule_out(&mut self) {
         let has = |is: &dyn Fn(&Wording) -> bool| self.counts.keys().any(is);
-        let shows_absence = self.has_nil_reads || has(&|it| it.plausible == Plausible::only(Absent));
+        let shows_absence = self.has_nil_reads
+            || has(&|it| it.signature == Signature::Query && it.plausible == Plausible::only(Absent));
         let shows_mismatch =
             has(&|it| it.plausible.usual == Mismatch && it.plausible.ground != Ground::Ignorance);
         let denies_writes =
             has(&|it| it.signature != Signature::Cas && it.plausible.ground == Ground::Denial);
+        let stores_fail =
+            has(&|it| it.signature == Signature::Store && it.plausible.ground == Ground::Denial);
         // A write finds no key absent. An error without words, such as Go's `{}`, may be another one each time.
         let is_of_write =
             |it: &&Wording| it.signature == Signature::Store && it.text.contains(char::is_alphabetic);
@@ -152,6 +155,12 @@ impl OutcomeLog {
                 (Ground::Denial, Signature::Cas) => wording.plausible.usual == Mismatch && !denies_writes,
                 _ => false,
             };
+            // If plain writes are denied too, the denial of a delete is not its result.
+            if stores_fail
+                && (wording.signature, wording.plausible.ground) == (Signature::Delete, Ground::Denial)
+            {
+                wording.plausible.strictest = Failed;
+            }
             if is_certain {
                 wording.plausible = Plausible::only(wording.plausible.usual);
             }

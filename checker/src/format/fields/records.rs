@@ -9,7 +9,7 @@ use super::mapping::{Findings, Layout, Mapper};
 use super::names::{Part, normalized};
 use super::record::{Record, Records, Scope};
 use super::survey::{Survey, misnamed};
-use super::{drafts, empty_texts, kept, numbered, texts, write_results};
+use super::{drafts, empty_texts, kept, line_order, numbered, texts, write_results};
 use crate::format::assembly::event_stream::EventStream;
 use crate::format::assembly::intervals;
 use crate::format::assembly::pairing::{Matching, NO_COMPLETION};
@@ -173,6 +173,9 @@ impl<'a> RecordFile<'_, 'a> {
             let what = "process, and the level depends on the order of each client's operations";
             let refusal = survey.no_field(source, what, &given.flag_with("process=FIELD"));
             recording.remarks.lacks_sessions = Some(refusal.untried());
+        }
+        if recording.remarks.lacks_invocations && usage.lacks(Part::Time) && !usage.lacks(Part::Process) {
+            line_order::interpret(&mut recording, columns);
         }
         if self.has_cells {
             texts::keep_appended_digits(&mut recording);

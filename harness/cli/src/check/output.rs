@@ -58,7 +58,7 @@ impl CheckedHistory<'_> {
         let check = first.map_or(String::new(), |first| complaint(judged.model.name(), first));
         let name = recorded.name();
         let mut text = format!("{}: {}{check}, {name} ({})", outcome.verdict, judged.model, sizes.join(", "));
-        if recorded.lacks_invocations() {
+        if recorded.ends_at_lines() {
             text += "\n  assumed: operations ended in the order of their lines, and each began after the one before of its process, because no invocation is recorded";
         }
         if recorded.lacks_times() {

@@ -1,0 +1,42 @@
+//! The order of the lines of a file that has neither invocations nor times.
+//!
+//! Most recorders write a line when its operation ends. Some keep their operations in the order in which they began, and a read may
+//! then stand far before the write that it has seen. A violation must hold in both cases.
+
+use super::columns::{Columns, LINES};
+use crate::format::doubt::{Choice, Doubt, Strictness};
+use crate::format::raw::RawOperation;
+use crate::format::recording::Recording;
+use crate::hash::HashMap;
+use crate::sort::SharedSort;
+
+/// Gives the lines the meaning that `--map` names. Without one, it raises a doubt.
+pub(crate) fn interpret(recording: &mut Recording<'_>, given: &Columns) {
+    match given.lines_are_beginnings() {
+        Some(true) => begin_at_lines(recording),
+        Some(false) => {}
+        None => {
+            let offset = recording.operations().map(|raw| raw.invocation.offset).min().unwrap_or(0);
+            let question = "the lines may be in the order in which operations ended, or began".to_owned();
+            let begun = Choice { pairs: vec![(LINES, "begun".into())], strictness: Strictness::Excusing };
+            let choices = vec![Choice::new(vec![(LINES, "ended".into())]), begun];
+            recording.remarks.doubts.push(Doubt::new(offset, question, choices));
+        }
+    }
+}
+
+/// Lets each operation last from its line until the next one of its process.
+fn begin_at_lines(recording: &mut Recording<'_>) {
+    let mut all: Vec<RawOperation> = recording.operations().map(std::borrow::Cow::into_owned).collect();
+    all.sort_shared_by_key(|raw| raw.invocation.offset);
+    let (end, mut next) = (2 * all.len() as u64, HashMap::default());
+    for (position, raw) in all.iter_mut().enumerate().rev() {
+        raw.invoked = 2 * position as u64;
+        raw.completed = Some(next.insert(raw.process, raw.invoked).unwrap_or(end) - 1);
+    }
+    let mut reordered =
+        Recording::from_operations(recording.source, recording.format(), all, recording.fault_events());
+    reordered.remarks = std::mem::take(&mut recording.remarks);
+    reordered.remarks.lines_are_beginnings = true;
+    *recording = reordered;
+}
