@@ -135,7 +135,13 @@ fn known_bug_nats_answers_without_a_sync() {
 #[test]
 #[ignore = "slow: .ci/long known-bugs"]
 fn known_bug_nats_accepts_two_updates_of_one_revision() {
-    assert_found("known-bugs/nats-updates.toml", "nats-2.9.10", 10, "exactly-once", None);
+    assert_found(
+        "known-bugs/nats-updates.toml",
+        "nats-2.9.10",
+        10,
+        "overlapped, and both were acknowledged",
+        None,
+    );
 }
 
 #[test]
@@ -155,7 +161,7 @@ fn known_bug_pysyncobj_forgets_its_term() {
 #[ignore = "slow: .ci/long known-bugs"]
 fn known_bug_mariadb_shows_other_transactions_through_its_snapshot() {
     let fixed = Some(("gallery", "known-bugs/mariadb-conflicts.toml"));
-    assert_found("known-bugs/mariadb-1.toml", "gallery", 5, "transactions", fixed);
+    assert_found("known-bugs/mariadb-1.toml", "gallery", 5, "begins T", fixed);
 }
 
 #[test]
@@ -167,7 +173,13 @@ fn known_bug_consul_does_not_sync_its_identity() {
 #[test]
 #[ignore = "slow: .ci/long known-bugs"]
 fn known_bug_etcd_revokes_renewed_leases_after_a_hanging_sync() {
-    assert_found("servers/etcd-promises.toml --workload lease", "gallery", 200, "ms into the 2 s", None);
+    assert_found(
+        "servers/etcd-promises.toml --workload lease",
+        "gallery",
+        200,
+        "while other servers kept answering",
+        None,
+    );
 }
 
 #[test]
@@ -180,4 +192,10 @@ fn known_bug_postgres_misses_a_conflict_with_a_new_row() {
 #[ignore = "slow: .ci/long known-bugs"]
 fn known_bug_zookeeper_stores_its_epoch_before_its_log() {
     assert_found("servers/zookeeper.toml", "gallery", 150, "Truncating log", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_postgres_retries_a_failed_sync() {
+    assert_found("known-bugs/postgres-maintained.toml", "postgres-10.6", 200, "had failed on n1", None);
 }

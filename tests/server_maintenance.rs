@@ -18,7 +18,13 @@ fn a_crash_falls_between_two_calls_without_a_wait() {
             let trigger = format!("its trigger is {event}-rare-call");
             assert_in_order(
                 &text,
-                &["The cause is open", "runs compact on n1", "ends a call to remove log", &trigger],
+                &[
+                    "n1 crashed right",
+                    "passes if that crash comes 300 ms later",
+                    "runs compact on n1",
+                    "ends a call to remove log",
+                    &trigger,
+                ],
             );
         }
     }
@@ -33,6 +39,56 @@ fn a_crash_waits_for_a_call_of_its_kind() {
         let (own, text) = server.run(&format!("{COMPACT}\non {cue} from 500ms: crash it for 50ms"), "");
         assert!(own == code && text.contains("2 faults"), "{cue}: {text}");
     }
+}
+
+#[test]
+fn crashes_at_new_calls_get_one_step_further_each_time_and_the_harmful_one_is_proved() {
+    let Some(server) = Replicas::compacting("removes-first", "") else { return };
+    let round = |nth| {
+        format!(
+            "at {}ms: maintain n1 with compact for 1ms\non after-new-call nth {nth} from 200ms: crash it for 20ms\n",
+            nth * 200
+        )
+    };
+    // The new calls are: create, resize and sync the new log, and remove the old one.
+    let [harmless, harmful] =
+        [3, 5].map(|rounds| server.run(&(1..=rounds).map(round).collect::<String>(), ""));
+    assert_eq!(harmless.0, 0, "{}", harmless.1);
+    assert_in_order(
+        &harmful.1,
+        &["n1 crashed right before a call to rename log.new. The same plan passes if"],
+    );
+    assert_eq!(server.squall("run --plan results/latest/proof.json").0, 0);
+}
+
+#[test]
+fn the_moment_of_a_crash_is_not_blamed_if_any_crash_does_the_harm() {
+    let Some(server) = Replicas::compacting("starts-empty", "") else { return };
+    // The second crash would be moved beyond the end of the run.
+    for at_ms in [500, 1_900] {
+        let plan = format!(
+            "at {at_ms}ms: maintain n1 with compact for 1ms\non after-rare-call from {at_ms}ms: crash it for 20ms"
+        );
+        assert_in_order(&server.run(&plan, "").1, &["The cause is open", "n1 crashes"]);
+    }
+}
+
+#[test]
+fn seeds_repeat_maintenance_whose_sync_has_failed() {
+    let run =
+        |mode, seed| Some(Replicas::compacting(mode, "")?.squall(&format!("run --seed {seed} --shrink 0s")));
+    // These seeds are of the kind "retry".
+    for seed in [22, 2, 5, 14, 18] {
+        let Some((code, text)) = run("retries-sync", seed) else { return };
+        if code == 1 {
+            assert_in_order(
+                &text,
+                &["An fsync of log.new had failed", "rename log.new to log", "syncs its directory"],
+            );
+            return assert_eq!(run("correct", seed).unwrap().0, 0);
+        }
+    }
+    panic!("no seed fails");
 }
 
 #[test]
@@ -70,7 +126,14 @@ fn an_error_of_the_disk_excuses_an_exit_and_no_defect() {
         if let Some(words) = finding {
             assert_in_order(
                 &text,
-                &[words, "after an error of its disk", "a call to create log.new", "ENOSPC", "n1 ends"],
+                &[
+                    words,
+                    "after an error of its disk",
+                    "passes without that fault",
+                    "a call to create log.new",
+                    "ENOSPC",
+                    "n1 ends",
+                ],
             );
         }
     }

@@ -10,6 +10,8 @@ import threading
 import time
 
 mode = sys.argv[1]
+# The number of records in a new log whose sync has failed.
+unsynced = None
 
 
 def sync(path):
@@ -28,10 +30,17 @@ def open_log():
 
 
 def compact():
-    global log
-    new = os.open("log.new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
-    write(new, b"".join(records))
-    os.fsync(new)
+    global log, unsynced
+    if unsynced != len(records):
+        write(os.open("log.new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC), b"".join(records))
+    try:
+        sync("log.new")
+    except OSError:
+        if mode != "retries-sync":
+            raise
+        unsynced = len(records)
+        return
+    unsynced = None
     if mode == "removes-first":
         os.remove("log")
     os.rename("log.new", "log")
@@ -72,6 +81,8 @@ def give_up(error):
 
 log = open_log()
 records = [line for line in os.read(log, 1 << 20).splitlines(keepends=True) if line.endswith(b"\n")]
+if mode == "starts-empty":
+    records = []
 os.ftruncate(log, sum(map(len, records)))
 os.fsync(log)
 sync(".")

@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter};
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 
-use super::model::{AFTER_RARE_CALL, BEFORE_RARE_CALL};
+use super::model::{AFTER_NEW_CALL, AFTER_RARE_CALL, BEFORE_RARE_CALL};
 use super::target::Target;
 use super::trigger::Moment;
 
@@ -75,7 +75,8 @@ impl CueEvent {
 
     /// Returns true if the event is the beginning or the end of a rare call.
     pub fn is_rare_call(&self) -> bool {
-        matches!(self.name(), Some(BEFORE_RARE_CALL | AFTER_RARE_CALL)) || matches!(self, Self::Call { .. })
+        matches!(self.name(), Some(BEFORE_RARE_CALL | AFTER_RARE_CALL | AFTER_NEW_CALL))
+            || matches!(self, Self::Call { .. })
     }
 
     /// Returns the regular expression that a line or a call must match; `None` for other events.

@@ -64,6 +64,8 @@ struct RunningFault {
     planned: PlannedDisturbance,
     /// The server whose event fired the fault's trigger.
     actor: Option<usize>,
+    /// The time from the trigger to the beginning of the fault, in milliseconds.
+    later_ms: u64,
     state: FaultState,
 }
 
@@ -108,7 +110,8 @@ impl Interpreter {
         assert_eq!(ids.len(), faults.len(), "ids of faults are unique: validate the plan first");
         let have_lengths = faults.iter().all(|planned| planned.for_ms > 0);
         assert!(have_lengths, "faults have a length: validate the plan first");
-        let running = |planned| RunningFault { planned, actor: None, state: FaultState::Waiting };
+        let running =
+            |planned| RunningFault { planned, actor: None, later_ms: 0, state: FaultState::Waiting };
         Self {
             faults: faults.into_iter().map(running).collect(),
             limits,
@@ -125,6 +128,29 @@ impl Interpreter {
     /// Keeps all faults away from the servers from this index on, and from the clients.
     pub(crate) fn sparing(self, spared: Option<usize>) -> Self {
         Self { spared, ..self }
+    }
+
+    /// Leaves out a fault.
+    pub(crate) fn without(mut self, id: FaultId) -> Self {
+        self.faults.retain(|fault| fault.planned.id != id);
+        self
+    }
+
+    /// Lets a fault begin only some time after its trigger. So do those that count the same events further, or they would take its place.
+    pub(crate) fn postponing(mut self, id: FaultId, later_ms: u64) -> Self {
+        let first = self.faults.iter().map(|fault| &fault.planned).find(|planned| planned.id == id).cloned();
+        let Some(PlannedDisturbance { at_ms, on: Some(cue), .. }) = first else { return self };
+        for fault in self.faults.iter_mut().filter(|fault| fault.planned.at_ms == at_ms) {
+            let follows = fault
+                .planned
+                .on
+                .iter()
+                .any(|own| (&own.event, own.of) == (&cue.event, cue.of) && own.nth > cue.nth);
+            if follows || fault.planned.id == id {
+                fault.later_ms = later_ms;
+            }
+        }
+        self
     }
 
     /// Ends the faults whose time is over, and begins those that are due. `now_ms` is the time since the start of the chaos
@@ -259,7 +285,11 @@ impl Interpreter {
                 fault.planned.at_ms = now_ms;
                 fault.actor = Some(fired.server);
                 fault.state = FaultState::Waiting;
-                self.attempt(position, now_ms, surface);
+                if fault.later_ms > 0 {
+                    (fault.planned.at_ms, fault.planned.on) = (now_ms + fault.later_ms, None);
+                } else {
+                    self.attempt(position, now_ms, surface);
+                }
             }
             surface.let_go(fired.fault);
         }

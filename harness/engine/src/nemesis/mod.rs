@@ -47,7 +47,7 @@ pub(crate) use interpreter::{FaultChange, Interpreter};
 pub use interpreter::{Nemesis, NemesisEvent};
 pub use model::{Limits, Mode, REPORTED, SHARD_GROUPS, SurvivedDamage, SystemKind, Tolerance, Topology};
 pub use model::{PRIMARY_BACKUP_NODES_MIN, SHARDED_NODES_MIN};
-pub(crate) use model::{RENAMED, REPLY_DURING_SYNC, SYNC_BEGUN};
+pub(crate) use model::{RENAMED, REPLY_DURING_SYNC};
 pub use planned::{FaultId, PlannedFault, in_words};
 pub use read::{ParsedPlan, ReadError, read};
 pub use surface::{ClockChange, DiskEffect, Endpoint, LinkEffect, Surface};
@@ -60,8 +60,8 @@ pub use {
     disturbance::{Disturbance, PlannedDisturbance},
     faults::server::{Action, ServerFault},
     generate::draw_plan,
-    model::SYNC_AFTER_STALL,
-    model::{AFTER_RARE_CALL, BEFORE_RARE_CALL},
+    model::{AFTER_NEW_CALL, AFTER_RARE_CALL, BEFORE_RARE_CALL},
+    model::{SYNC_AFTER_STALL, SYNC_BEGUN},
     read::{WrittenPlan, read_named_plan, read_plan},
     server_names::ServerNames,
     system_kind::KindTraits,

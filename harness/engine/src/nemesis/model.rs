@@ -80,7 +80,8 @@ const DRIVEN_EVENTS: &[(&str, bool)] =
     &[("leader-elected", true), ("step-down", true), ("reply-sent", false), (REPORTED, false)];
 
 /// The event that a server begins to sync a file.
-pub(crate) const SYNC_BEGUN: &str = "sync-begun";
+#[doc(hidden)]
+pub const SYNC_BEGUN: &str = "sync-begun";
 /// The event that a server answers a client while one of its syncs is in flight.
 pub(crate) const REPLY_DURING_SYNC: &str = "reply-during-sync";
 /// The event that a server begins its first sync 10 to 80 ms after a fault has stalled one of its threads.
@@ -93,9 +94,19 @@ pub(crate) const RENAMED: &str = "renamed";
 pub const BEFORE_RARE_CALL: &str = "before-rare-call";
 #[doc(hidden)]
 pub const AFTER_RARE_CALL: &str = "after-rare-call";
+/// The event that a server has ended its first rare call of a kind.
+#[doc(hidden)]
+pub const AFTER_NEW_CALL: &str = "after-new-call";
 /// The events that the disk of a server shows. They have no moments before a sync or before sending.
-pub(super) const DISK_EVENTS: [&str; 6] =
-    [SYNC_BEGUN, REPLY_DURING_SYNC, SYNC_AFTER_STALL, RENAMED, BEFORE_RARE_CALL, AFTER_RARE_CALL];
+pub(super) const DISK_EVENTS: [&str; 7] = [
+    SYNC_BEGUN,
+    REPLY_DURING_SYNC,
+    SYNC_AFTER_STALL,
+    RENAMED,
+    BEFORE_RARE_CALL,
+    AFTER_RARE_CALL,
+    AFTER_NEW_CALL,
+];
 
 pub use super::system_kind::SystemKind;
 

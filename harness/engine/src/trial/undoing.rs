@@ -5,6 +5,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::facts::Spared;
+use crate::nemesis::{FaultId, Interpreter};
+
+use super::limits::DURATION_MS_MAX;
 
 /// A thing that does not happen in a run. Times count from the start of the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,9 +29,30 @@ pub enum Undoing {
         /// The time after which no thread of any server stalls, so that the same bug does not show again.
         last_ms: u64,
     },
+    /// A fault does not begin. It stays in the plan, because its trigger may make programs halt at their rare calls.
+    Fault {
+        /// The id of the fault.
+        id: FaultId,
+    },
+    /// A fault misses the moment of its trigger.
+    Moment {
+        /// The id of the fault.
+        id: FaultId,
+        /// The time from the trigger to its beginning.
+        later_ms: u64,
+    },
 }
 
 impl Undoing {
+    /// Returns the nemesis with the change of its faults, if this is one.
+    pub(crate) fn applied_to(&self, nemesis: Interpreter) -> Interpreter {
+        match *self {
+            Self::Fault { id } => nemesis.without(id),
+            Self::Moment { id, later_ms } => nemesis.postponing(id, later_ms.min(DURATION_MS_MAX)),
+            Self::Loss { .. } | Self::Stall { .. } => nemesis,
+        }
+    }
+
     /// Returns the changes that a power loss spares at this time.
     pub fn spared(&self, now_ms: u64) -> Option<&Spared> {
         match self {

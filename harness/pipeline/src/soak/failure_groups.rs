@@ -74,7 +74,7 @@ impl FailureGroup {
     pub fn sentence(&self) -> &str {
         let Some(example) = &self.example else { return "No failure with this cause is stored in full." };
         example.story.as_ref().map_or(&example.message, |story| {
-            story.cause.as_ref().filter(|cause| *cause != OPEN_CAUSE).unwrap_or(&story.headline)
+            story.cause.as_ref().filter(|cause| !cause.starts_with(OPEN_CAUSE)).unwrap_or(&story.headline)
         })
     }
 

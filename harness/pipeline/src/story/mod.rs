@@ -128,6 +128,7 @@ pub(crate) fn find_story_against(
     let mut story = Story { name, headline, cause: text, party, steps, ..Story::default() };
     if let Some(failure) = &of_programs {
         machines::add_facts(&mut story, failure, cause_us);
+        machines::add_testimony(&mut story, failure);
     }
     logs::add_telling_lines(&mut story, outcome, passing);
     Some(story)

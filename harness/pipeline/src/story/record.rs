@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::Value;
 use squall_model::ids::TransactionId;
 
 use squall_engine::facts::{TraceEvent, TraceStep};
 use squall_engine::trial::RunResult;
 use squall_engine::trial::{Actor, HistoryLine, RunPhase};
 
-use super::words::{call, result, written};
+use super::words::{Access, accesses, call, result, written};
 
 /// The way in which an operation ended for its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +44,8 @@ pub(super) struct RecordedOperation {
     pub(super) written: Option<(String, String)>,
     /// The result, if the operation returned one.
     pub(super) result: Option<String>,
+    /// The position of its completion among the lines of the history, if it has succeeded.
+    success: Option<usize>,
     pub(super) invoked_us: u64,
     pub(super) ended_us: Option<u64>,
     pub(super) ending: Ending,
@@ -164,6 +167,16 @@ impl<'a> RecordedRun<'a> {
         }
     }
 
+    /// Returns the keys that a successful operation has read, with the results.
+    pub(super) fn reads(&self, operation: &RecordedOperation) -> Vec<(String, &'a Value)> {
+        operation.success.map(|at| accesses(&self.outcome.lines[at], Access::Read)).unwrap_or_default()
+    }
+
+    /// Returns the keys to which a successful operation has written or added a value, with the values.
+    pub(super) fn writes(&self, operation: &RecordedOperation) -> Vec<(String, &'a Value)> {
+        operation.success.map(|at| accesses(&self.outcome.lines[at], Access::Write)).unwrap_or_default()
+    }
+
     /// Returns the first event that broke an invariant inside the system, with its position in the trace.
     pub(super) fn breach(&self) -> Option<(usize, &'a TraceEvent)> {
         self.outcome.trace.iter().enumerate().find(|(_, entry)| entry.what == TraceStep::Breach)
@@ -259,7 +272,7 @@ pub(super) fn is_execution(entry: &TraceEvent) -> bool {
 pub(super) fn operations(lines: &[HistoryLine], clients: u64) -> Vec<RecordedOperation> {
     let mut operations: Vec<RecordedOperation> = Vec::new();
     let mut open: BTreeMap<u64, (usize, &HistoryLine)> = BTreeMap::new();
-    for line in lines {
+    for (position, line) in lines.iter().enumerate() {
         let Actor::Process(process) = line.process else { continue };
         if line.kind == "invoke" {
             open.insert(process, (operations.len(), line));
@@ -268,6 +281,7 @@ pub(super) fn operations(lines: &[HistoryLine], clients: u64) -> Vec<RecordedOpe
                 call: call(line),
                 written: written(line),
                 result: None,
+                success: None,
                 invoked_us: line.time / 1_000,
                 ended_us: None,
                 ending: Ending::Unknown,
@@ -280,6 +294,7 @@ pub(super) fn operations(lines: &[HistoryLine], clients: u64) -> Vec<RecordedOpe
         let Some((index, invocation)) = open.remove(&process) else { continue };
         let operation = &mut operations[index];
         operation.ended_us = Some(line.time / 1_000);
+        operation.success = (line.kind == "ok").then_some(position);
         operation.ending = match (line.kind, line.error.as_deref()) {
             ("ok", _) | ("fail", Some("precondition")) => Ending::Answered,
             ("fail", _) => Ending::Failed,

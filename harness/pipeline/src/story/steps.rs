@@ -198,6 +198,8 @@ fn event(run: &RecordedRun<'_>, position: usize, entry: &TraceEvent) -> Event {
 fn faults(run: &RecordedRun<'_>, from_us: u64, to_us: u64) -> Vec<Event> {
     let is_active = |fault: &&FaultEpisode| {
         fault.withheld.is_none()
+            // Beside a proved cause, a fault without a known effect only misleads.
+            && (fault.effective > 0 || run.outcome.proof.is_none())
             && fault.start_us <= to_us
             && fault.end_us.is_none_or(|end_us| end_us >= from_us)
     };

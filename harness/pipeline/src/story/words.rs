@@ -39,6 +39,27 @@ pub(super) fn written(line: &HistoryLine) -> Option<(String, String)> {
     (!new.is_null()).then_some((line.key.clone()?, value(new)))
 }
 
+/// The way in which an operation or a step uses its key.
+#[derive(Clone, Copy)]
+pub(super) enum Access {
+    Read,
+    Write,
+}
+
+/// Returns the keys that a line reads or writes, each with its value.
+pub(super) fn accesses(line: &HistoryLine, access: Access) -> Vec<(String, &Value)> {
+    let names: &[&str] = match access {
+        Access::Read => &["r", "read"],
+        Access::Write => &["w", "write", "append", "add"],
+    };
+    let Some(steps) = steps_of(line) else {
+        let key = line.key.iter().filter(|_| names.contains(&line.f.as_str()));
+        return key.map(|key| (key.clone(), &line.value)).collect();
+    };
+    let own = steps.into_iter().filter(|step| step[0].as_str().is_some_and(|name| names.contains(&name)));
+    own.map(|step| (whole_value(&step[1]), &step[2])).collect()
+}
+
 /// Formats an operation that has the default encoding of workloads.
 pub fn own_operation(line: &HistoryLine) -> Option<String> {
     (line.f == "operation" && line.key.is_none()).then(|| as_variant(&line.value))

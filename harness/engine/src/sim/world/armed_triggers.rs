@@ -5,10 +5,12 @@
 //! The server then halts until the nemesis has acted, so that every fault can occur exactly between the sync and
 //! the send.
 
+use std::collections::BTreeSet;
+
 use regex_lite::Regex;
 
 use crate::nemesis::{
-    AFTER_RARE_CALL, BEFORE_RARE_CALL, Cue, CueEvent, FaultId, FiredTrigger, Moment, Target,
+    AFTER_NEW_CALL, AFTER_RARE_CALL, BEFORE_RARE_CALL, Cue, CueEvent, FaultId, FiredTrigger, Moment, Target,
 };
 
 use super::server::ReportedEvent;
@@ -45,6 +47,8 @@ enum WatchedServers {
 pub(crate) struct ArmedTriggers {
     armed: Vec<ArmedTrigger>,
     fired: Vec<FiredTrigger>,
+    /// The kinds of rare calls that each server has ended, over all its boots.
+    ended_calls: BTreeSet<(usize, String)>,
 }
 
 impl ArmedTriggers {
@@ -110,9 +114,10 @@ impl ArmedTriggers {
     /// Counts the beginning or the end of a rare call.
     pub(crate) fn on_call(&mut self, server: usize, call: &squall_model::machine::RareCall) {
         let name = if call.has_returned { AFTER_RARE_CALL } else { BEFORE_RARE_CALL };
+        let is_new = call.has_returned && self.ended_calls.insert((server, call.kind()));
         self.count(server, |armed| match &armed.trigger.event {
             CueEvent::Call { after, .. } => *after == call.has_returned && armed.matches(&call.short()),
-            other => other.name() == Some(name),
+            other => other.name() == Some(name) || is_new && other.name() == Some(AFTER_NEW_CALL),
         });
     }
 

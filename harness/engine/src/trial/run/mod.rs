@@ -201,7 +201,10 @@ impl Run {
             clients,
             step_waker,
             phases: vec![(RunPhase::Start, 0)],
-            nemesis: Interpreter::new(plan.faults.clone(), plan.limits).sparing(spared),
+            nemesis: plan.config.undone.iter().fold(
+                Interpreter::new(plan.faults.clone(), plan.limits).sparing(spared),
+                |nemesis, undone| undone.applied_to(nemesis),
+            ),
             nemesis_idle_until_ms: 0,
             faults: Vec::new(),
             findings: Vec::new(),

@@ -1,9 +1,12 @@
 //! Draws the seeds in which a server misses hundreds or thousands of operations.
 //!
 //! A server that lags a little gets the missing entries in one message. Batches, snapshots and full copies come only beyond a
-//! threshold, which is 5,000 entries in etcd. A fault then strikes at one of the calls with which the server catches up.
+//! threshold, which is 5,000 entries in etcd. Faults then strike at the calls with which the server catches up.
+//!
+//! A backlog is too expensive to spend on one call. So in most of these seeds, the server crashes after each call that is new to it,
+//! and gets one step further with every start.
 
-use squall_engine::nemesis::{Cue, DiskLoss, Selection};
+use squall_engine::nemesis::{AFTER_NEW_CALL, Cue, DiskLoss, Selection};
 use squall_engine::trial::{RunSpec, SeedSettings};
 use squall_workloads::Decide;
 
@@ -20,7 +23,11 @@ const OPERATION_MS: u64 = 25;
 const AWAY_MS_MAX: u64 = 60_000;
 /// The time before the server leaves, and the time in which it catches up, in milliseconds.
 const CALM_MS: u64 = 300;
-const RETURN_MS: u64 = 3_000;
+const RETURN_MS: u64 = 5_000;
+/// The share of these seeds with a crash after each new call, the most such crashes, and the length of each in milliseconds.
+const STEPWISE_PPM: u32 = 750_000;
+const STEPWISE_CRASHES: u32 = 12;
+const DOWN_MS: u64 = 20;
 /// The number of operations that each client keeps for the time of the return.
 const LATE_STEPS: usize = 50;
 
@@ -57,7 +64,13 @@ impl ServerPlans {
         let target = self.any_server(&mut draw);
         plan.faults.clear();
         add_fault(&mut plan, (CALM_MS, away_ms), None, crash(target, DiskLoss::Nothing));
-        if let Some((cue, fault)) = draw_fault_at_call(settings, &mut draw) {
+        if draw.chance(STEPWISE_PPM) {
+            let loss = *draw.pick(&[DiskLoss::Nothing, DiskLoss::Unsynced]);
+            for nth in 1..=STEPWISE_CRASHES {
+                let cue = Cue { of: Some(target), nth, ..Cue::first(AFTER_NEW_CALL) };
+                add_fault(&mut plan, (CALM_MS + away_ms, DOWN_MS), Some(cue), crash(target, loss));
+            }
+        } else if let Some((cue, fault)) = draw_fault_at_call(settings, &mut draw) {
             add_fault(&mut plan, (CALM_MS + away_ms, CALM_MS), Some(Cue { of: Some(target), ..cue }), fault);
         }
         Some(with_lean_minima(plan))

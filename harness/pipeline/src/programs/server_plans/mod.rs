@@ -9,6 +9,7 @@
 //! | long | as many as in a lean seed, nearly idle | [`outages`] |
 //! | relay, damage | the same | [`handover`] |
 //! | first boot | as in a lean seed | one before the cluster has formed: see [`first_boot`] |
+//! | retry | the same, and then silent | maintenance fails, and runs again: see [`retry`] |
 //! | contention | all, without pauses | none: see [`contention`] |
 //!
 //! Any seed may also have other [`scripts`], and an action of the operator. If the user has set the duration, all seeds are heavy.
@@ -21,6 +22,7 @@ mod handover;
 mod heavy;
 mod outages;
 mod rare_work;
+mod retry;
 mod scripts;
 mod survey;
 #[cfg(test)]
@@ -53,6 +55,7 @@ const LONG_PPM: u32 = 200_000;
 const DAMAGE_PPM: u32 = 600_000;
 const RELAY_PPM: u32 = 250_000;
 const FIRST_BOOT_PPM: u32 = 70_000;
+const RETRY_PPM: u32 = 150_000;
 const CONTENTION_PPM: u32 = 60_000;
 const TRANSACTIONS_CONTENTION_PPM: u32 = 500_000;
 /// The share of the seeds in which no power loss takes the files of the boot. A server that loses these shows no other bug.
@@ -172,10 +175,11 @@ impl ServerPlans {
             return None;
         }
         let contention_ppm = if self.has_transactions { TRANSACTIONS_CONTENTION_PPM } else { CONTENTION_PPM };
-        let kinds: [(_, _, Kind); 4] = [
+        let kinds: [(_, _, Kind); 5] = [
             ("servers.damage", DAMAGE_PPM, Self::damage_plan),
             ("servers.relay", RELAY_PPM, Self::relay_plan),
             ("servers.first-boot", FIRST_BOOT_PPM, Self::first_boot_plan),
+            ("servers.retry", RETRY_PPM, Self::retry_plan),
             ("servers.contention", contention_ppm, Self::contention_plan),
         ];
         let draw = |(site, ppm, kind): (_, _, Kind)| {

@@ -17,7 +17,7 @@ use super::{LEAN_CALM_MS, ServerPlans, add_fault, scripts};
 
 /// The time for which the server is down, and the time for each task, in milliseconds.
 const DOWN_MS: u64 = 1_000;
-const TASK_MS: u64 = 500;
+const TASK_MS: u64 = 1_000;
 /// The number of operations of a client.
 const STEPS: usize = 20;
 /// The weight of a call that was seen once. One that renames or removes has three times as much, because it cannot be taken back.
@@ -43,7 +43,7 @@ pub(in crate::programs) struct Survey {
 #[derive(Debug)]
 struct Seen {
     count: u32,
-    is_final: bool,
+    act: DiskAct,
 }
 
 impl Survey {
@@ -60,18 +60,25 @@ impl Survey {
                 .calls
                 .entry(occasion.map_or(Occasion::Boot, |(_, occasion)| occasion.clone()))
                 .or_default();
-            let is_final = matches!(call.act, DiskAct::Rename { .. } | DiskAct::Remove);
-            kinds.entry(call.kind()).or_insert(Seen { count: 0, is_final }).count +=
+            kinds.entry(call.kind()).or_insert(Seen { count: 0, act: call.act.clone() }).count +=
                 u32::from(!call.has_returned);
         }
         survey
     }
 
+    /// Returns the number of rare syncs of an occasion.
+    pub(super) fn syncs(&self, occasion: &Occasion) -> u32 {
+        let kinds = self.calls.get(occasion).into_iter().flat_map(BTreeMap::values);
+        kinds.filter(|seen| seen.act == DiskAct::Sync).map(|seen| seen.count).sum()
+    }
+
     /// Draws one of the calls of an occasion, the rare ones more often. The cue keeps the server and the moment of `any`, which
     /// waits for a call of any kind. Returns `None` if the occasion has no calls.
     pub(super) fn aim(&self, occasion: &Occasion, any: &Cue, draw: &mut Draw) -> Option<Cue> {
-        let weight =
-            |seen: &Seen| WEIGHT.div_ceil(seen.count.max(1).into()) * if seen.is_final { 3 } else { 1 };
+        let weight = |seen: &Seen| {
+            let is_final = matches!(seen.act, DiskAct::Rename { .. } | DiskAct::Remove);
+            WEIGHT.div_ceil(seen.count.max(1).into()) * if is_final { 3 } else { 1 }
+        };
         let lots: Vec<_> = self
             .calls
             .get(occasion)?
@@ -90,12 +97,14 @@ impl ServerPlans {
         self.survey.get_or_init(|| {
             let (server, failover_ms) = (self.servers - 1, self.capped_failover_ms(settings));
             let target = Target::Server(server);
-            let mut occasions = vec![(LEAN_CALM_MS, Occasion::Restart)];
-            let mut end_ms = LEAN_CALM_MS + 2 * DOWN_MS + failover_ms;
+            // The restart comes last. A slow recovery would run into the tasks, and its calls would count as theirs.
+            let (mut occasions, mut crash_ms) = (Vec::new(), LEAN_CALM_MS);
             for task in &self.tasks {
-                occasions.push((end_ms, Occasion::Task(task.clone())));
-                end_ms += TASK_MS;
+                occasions.push((crash_ms, Occasion::Task(task.clone())));
+                crash_ms += TASK_MS;
             }
+            occasions.push((crash_ms, Occasion::Restart));
+            let end_ms = crash_ms + 2 * DOWN_MS + failover_ms;
             let calm = SeedSettings {
                 nemesis: Selection::None,
                 swarm: false,
@@ -103,7 +112,7 @@ impl ServerPlans {
             };
             let mut plan = self.usual_plan(&calm, 0);
             scripts::spread(&mut plan, STEPS);
-            add_fault(&mut plan, (LEAN_CALM_MS, DOWN_MS), None, crash(target, DiskLoss::Nothing));
+            add_fault(&mut plan, (crash_ms, DOWN_MS), None, crash(target, DiskLoss::Nothing));
             for (at_ms, occasion) in &occasions {
                 if let Occasion::Task(task) = occasion {
                     add_fault(

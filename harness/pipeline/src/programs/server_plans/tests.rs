@@ -168,7 +168,7 @@ fn seeds_have_only_the_selected_faults() {
 fn a_few_seeds_keep_a_server_down_through_a_backlog() {
     let has_backlog = |plan: &&RunSpec| {
         let hurried = plan.script.iter().flat_map(|script| &script.steps).filter(|step| step.pause_ms == 0);
-        let [away, on_return] = &plan.faults[..] else { return false };
+        let [away, on_return, ..] = &plan.faults[..] else { return false };
         hurried.count() > 400 && away.for_ms > 3_000 && on_return.at_ms == away.end_ms()
     };
     assert!((1..8).contains(&plans(3, 1_000, "all", OPEN).iter().filter(has_backlog).count()));

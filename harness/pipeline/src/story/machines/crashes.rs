@@ -1,9 +1,11 @@
 //! The facts around the crash or the error of a disk that comes before a failure: its trigger, and what its server did last.
 //! A disk that has hung is such a fact too.
 
+use std::cmp::Reverse;
+
 use squall_engine::facts::{DiskAct, Happening, ServerEvent, Wait, WaitReason};
-use squall_engine::nemesis::{CueEvent, Disturbance, ServerFault};
-use squall_engine::trial::{FaultEpisode, Story, StoryStep};
+use squall_engine::nemesis::{CueEvent, Disturbance, Fault, ServerFault};
+use squall_engine::trial::{FaultEpisode, Story, StoryStep, Undoing};
 
 use super::Failure;
 use super::events::{events, name};
@@ -15,12 +17,14 @@ use crate::story::{fault_in_words, logs};
 const RECENT_US: u64 = 1_000_000;
 /// The most crashes that are shown with what came before them.
 const BLOWS_MAX: usize = 4;
+/// The most crashes and partitions that are shown by themselves.
+const OUTAGES_MAX: usize = 4;
 /// The shortest sync that is worth a step by its length alone, in microseconds.
-const HANGING_US: u64 = 500_000;
+pub(super) const HANGING_US: u64 = 500_000;
 /// The most calls that are shown.
 const CALLS_MAX: usize = 2;
 /// The time by which the record of a fault follows the crash that it causes, in microseconds.
-const STEP_US: u64 = 1_000;
+pub(super) const STEP_US: u64 = 1_000;
 
 /// Returns the crashes and the errors of a server's disk that belong to a failure: those since its writes, or else the last.
 fn blows<'a>(failure: &Failure<'a>, server: &str, until_us: u64) -> Vec<&'a ServerEvent> {
@@ -57,8 +61,29 @@ pub(in crate::story) fn add_facts(story: &mut Story, failure: &Failure<'_>, unti
     }
     add_hanging_sync(story, failure);
     add_line_of_answer(story, failure);
+    add_outages(story, failure);
     if let Some(server) = failure.server().filter(|_| failure.is_exit()) {
         story.steps.push(StoryStep { at_us: failure.at_us(), text: format!("{server} ends") });
+    }
+}
+
+/// Adds the crashes and partitions during the steps of a story or, for a hang, before them. A proved loss or stall needs none.
+fn add_outages(story: &mut Story, failure: &Failure<'_>) {
+    let outcome = failure.run.outcome;
+    let is_local = matches!(outcome.proof, Some(Undoing::Loss { .. } | Undoing::Stall { .. }));
+    let Some(first) = story.steps.first().filter(|_| !is_local) else { return };
+    let from_us = if failure.violation.kind == "hang" { 0 } else { first.at_us };
+    let outages = outcome.faults.iter().filter(|fault| {
+        matches!(fault.fault, Some(Disturbance::Common(Fault::Partition(_) | Fault::Process(_))))
+            && fault.effective > 0
+            && fault.start_us <= failure.at_us()
+            && fault.end_us.is_none_or(|end_us| end_us >= from_us)
+    });
+    for fault in outages.rev().take(OUTAGES_MAX) {
+        let words = fault_in_words(fault, &outcome.nodes);
+        if !story.steps.iter().any(|step| step.at_us == fault.start_us && step.text.starts_with(&words)) {
+            insert(story, fault.start_us, words);
+        }
     }
 }
 
@@ -127,9 +152,11 @@ fn add_last_acts(story: &mut Story, failure: &Failure<'_>, blow: &ServerEvent) {
         let trigger = fault.cue.as_ref().map(|cue| format!("; its trigger is {cue}")).unwrap_or_default();
         insert(story, fault.start_us, words + &trigger);
     }
-    // The end of a call stands for its beginning, too.
     let mut calls: Vec<_> =
         recent.iter().rev().filter_map(|event| Some((event, call(event, &server, is_at_call)?))).collect();
+    // A machine reports the waits of a millisecond first, but a thread has made its other calls before it waits.
+    calls.sort_by_key(|(event, _)| Reverse((event.time_us, matches!(event.what, Happening::Wait(_)))));
+    // The end of a call stands for its beginning, too.
     calls.dedup_by(|(earlier, _), (later, _)| match (&earlier.what, &later.what) {
         (Happening::RareCall(begun), Happening::RareCall(ended)) => {
             ended.has_returned && (&begun.act, &begun.file) == (&ended.act, &ended.file)
@@ -169,7 +196,7 @@ fn call(event: &ServerEvent, server: &str, is_at_call: bool) -> Option<String> {
 }
 
 /// Adds a step unless the story has it. It becomes the first of its millisecond.
-fn insert(story: &mut Story, at_us: u64, text: String) {
+pub(super) fn insert(story: &mut Story, at_us: u64, text: String) {
     let step = StoryStep { at_us, text };
     if !story.steps.contains(&step) {
         let position = story.steps.partition_point(|other| other.at_us < at_us);

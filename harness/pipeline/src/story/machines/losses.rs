@@ -191,19 +191,30 @@ pub(super) fn directory_in_words(directory: &str) -> String {
 /// Describes the loss of a file's changes after its sync has failed. `None` if none has failed since the last power loss.
 fn failed_sync(failure: &Failure<'_>, lost: &Lost<'_>, write: Option<&RecordedOperation>) -> Option<Cause> {
     let (file, lost_us, server) = (lost.file, lost.event.time_us, name(failure.run, lost.event));
-    let error = DiskError::FailedSync { file: file.into() };
     let own = events(failure.run, (0, lost_us)).filter(|event| event.server == lost.event.server);
-    let failures_us: Vec<_> = own
-        .rev()
-        .take_while(|event| event.time_us == lost_us || !is_power_loss(event))
-        .filter(|event| matches!(&event.what, Happening::DiskError(own) if *own == error))
-        .map(|event| event.time_us)
-        .collect();
+    let recent = own.rev().take_while(|event| event.time_us == lost_us || !is_power_loss(event));
+    // Back in time, the file has the name from which it was renamed.
+    let (mut names, mut failures) = (vec![file], Vec::new());
+    for event in recent {
+        match &event.what {
+            Happening::RareCall(RareCall { act: DiskAct::Rename { to }, file: from, .. })
+                if names.contains(&to.as_str()) =>
+            {
+                names.push(from)
+            }
+            Happening::DiskError(error @ DiskError::FailedSync { file })
+                if names.contains(&file.as_str()) =>
+            {
+                failures.push((event.time_us, file, error));
+            }
+            _ => {}
+        }
+    }
     let during_write = write.and_then(|write| {
         let span = write.invoked_us..=acknowledged_us(write);
-        Some((write, *failures_us.iter().find(|failed_us| span.contains(failed_us))?))
+        Some((write, *failures.iter().find(|(at_us, own, _)| *own == file && span.contains(at_us))?))
     });
-    let (kind, at_us, text) = if let Some((write, failed_us)) = during_write {
+    let (kind, (at_us, _, error), text) = if let Some((write, failed)) = during_write {
         let effect = if matches!(lost.loss, Loss::Bytes { .. }) {
             "Linux never writes those pages, even if a later fsync succeeds, and a power loss took them"
         } else {
@@ -213,12 +224,17 @@ fn failed_sync(failure: &Failure<'_>, lost: &Lost<'_>, write: Option<&RecordedOp
         let text = format!(
             "{call} was acknowledged after an fsync of {file} had failed on {server}. {effect} {later} later"
         );
-        (AFTER_FAILED_SYNC, failed_us, text)
+        (AFTER_FAILED_SYNC, failed, text)
     } else {
-        let text = format!(
-            "an fsync of {file} had failed on {server}, and a power loss then took changes of that file"
-        );
-        ("", *failures_us.last()?, text)
+        let failed @ (_, former, _) = *failures.last()?;
+        let lost = if former == file { "that file" } else { file };
+        (
+            "",
+            failed,
+            format!(
+                "an fsync of {former} had failed on {server}, and a power loss then took changes of {lost}"
+            ),
+        )
     };
     let evidence = vec![StoryStep { at_us, text: format!("on {server}, {error}") }];
     Some(Cause { name: kind.into(), evidence, ..Cause::new(server.into(), text, lost_us) })

@@ -6,10 +6,12 @@
 
 mod crashes;
 mod events;
+mod faults;
 mod losses;
 mod messages;
 mod proof;
 mod stalls;
+mod witnesses;
 
 use squall_checker::Violation;
 use squall_engine::trial::Undoing;
@@ -22,6 +24,7 @@ use super::{MissedWrite, named_operations};
 pub(super) use crashes::add_facts;
 pub(super) use losses::names_file;
 pub use proof::{PROOF_FILE, prove, undone};
+pub(super) use witnesses::add_testimony;
 
 /// The sentence of a story whose cause has no proof.
 pub const OPEN_CAUSE: &str = "The cause is open: no further run has proved one.";
@@ -96,6 +99,9 @@ impl<'a> Failure<'a> {
             let mut cause = match proof {
                 Undoing::Loss { spared, .. } => losses::cause(self, spared)?,
                 Undoing::Stall { .. } => stalls::suspect(self).filter(|(tested, _)| tested == proof)?.1,
+                Undoing::Fault { .. } | Undoing::Moment { .. } => {
+                    faults::suspects(self).into_iter().find(|suspect| suspect.undoing == *proof)?.cause
+                }
             };
             // The headline of a hang says little, so the fact stays beside its cause.
             if let Some(fact) = self.fact().filter(|_| self.violation.kind == "hang") {

@@ -1,14 +1,14 @@
 //! Proves the cause of a failure of programs: runs its plan again with one suspect undone, until such a run passes.
 //!
-//! Any change moves the later events of a run, so a failure that needs luck may vanish for no reason. If the record does not connect
-//! a loss with the failure, the failure must therefore survive another change at the same time.
+//! Any change moves the later events of a run, so a failure that needs luck may vanish for no reason. So the failure must survive an
+//! unrelated change, unless the record itself connects it with a loss.
 
 use squall_checker::Verdict;
 use squall_engine::facts::Spared;
 use squall_engine::trial::{RunResult, RunSpec, Undoing};
 
 use super::losses::{self, LossSuspects};
-use super::{Failure, stalls};
+use super::{Failure, faults, stalls};
 use crate::story::record::RecordedRun;
 
 /// The name of the file that has the passing plan.
@@ -26,7 +26,7 @@ pub fn undone(plan: &RunSpec, undoing: &Undoing) -> RunSpec {
     plan
 }
 
-/// Returns the undoing with which the plan of a recorded failure passes; `None` if none does. It calls `execute` up to twelve times.
+/// Returns the undoing with which the plan of a recorded failure passes; `None` if none does. It calls `execute` up to sixteen times.
 pub fn prove(
     plan: &RunSpec,
     outcome: &RunResult,
@@ -42,7 +42,10 @@ pub fn prove(
         let other = execute(plan);
         // A run in which far less succeeds has had less occasion to fail.
         let is_thin = other.operations.ok < outcome.operations.ok / 2;
-        other.verdict().max(if is_thin { Verdict::Vacuous } else { Verdict::Valid })
+        // A fault that comes too late for the run says nothing about its moment.
+        let lacks_fault = matches!(plan.config.undone, Some(Undoing::Moment { id, .. })
+            if !other.faults.iter().any(|fault| fault.id == id && fault.effective > 0));
+        other.verdict().max(if is_thin || lacks_fault { Verdict::Vacuous } else { Verdict::Valid })
     };
     let verdict = |undoing: &Undoing| verdict_of(&undone(plan, undoing));
     // Sparing an early loss changes the whole run behind it, which may then pass by luck.
@@ -59,7 +62,22 @@ pub fn prove(
     };
     let of_loss =
         losses::suspects(&failure).and_then(|suspects| prove_loss(suspects, &verdict)).filter(is_firm);
-    of_loss.or_else(|| Some(stalls::suspect(&failure)?.0).filter(|stall| verdict(stall) == Verdict::Valid))
+    let of_stall = || {
+        let (stall, _) = stalls::suspect(&failure)?;
+        let Undoing::Stall { last_ms, .. } = stall else { return None };
+        (verdict(&stall) == Verdict::Valid && needs_no_luck(last_ms, &verdict)).then_some(stall)
+    };
+    let of_fault = || {
+        let mut suspects = faults::suspects(&failure).into_iter();
+        let passing = suspects.find(|suspect| verdict(&suspect.undoing) == Verdict::Valid)?;
+        needs_no_luck(passing.from_ms, &verdict).then_some(passing.undoing)
+    };
+    of_loss.or_else(of_stall).or_else(of_fault)
+}
+
+/// Returns true if the plan still fails with a change that only moves its events after a time: no thread stalls from then on.
+fn needs_no_luck(after_ms: u64, verdict: &dyn Fn(&Undoing) -> Verdict) -> bool {
+    verdict(&Undoing::Stall { server: 0, at_ms: after_ms + 1, last_ms: after_ms }) == Verdict::Invalid
 }
 
 /// Returns the smallest change whose loss is the cause.
@@ -74,8 +92,7 @@ fn prove_loss(suspects: LossSuspects, verdict: &dyn Fn(&Undoing) -> Verdict) -> 
         let everything = passing(Spared::Everything)?;
         proof = changes.find_map(passing).or(Some(everything));
     }
-    let unrelated = Undoing::Stall { server: 0, at_ms: from_ms, last_ms: from_ms };
-    proof.filter(|_| is_connected || verdict(&unrelated) == Verdict::Invalid)
+    proof.filter(|_| is_connected || needs_no_luck(from_ms, verdict))
 }
 
 /// Says what the passing run has undone, in one sentence.
@@ -87,6 +104,8 @@ pub(super) fn in_words(proof: &Undoing) -> String {
         }
         Undoing::Loss { spared: Spared::Everything, .. } => "if all files survive the power loss".into(),
         Undoing::Stall { .. } => "without that stall".into(),
+        Undoing::Fault { .. } => "without that fault of the disk".into(),
+        Undoing::Moment { later_ms, .. } => format!("if that crash comes {later_ms} ms later"),
     };
     format!("The same plan passes {condition}.")
 }

@@ -1,0 +1,50 @@
+//! Draws the seeds in which maintenance meets an error of the disk, and the operator tries again.
+//!
+//! A first run of the task stores the setup of the servers, so that the failing one has only the data of clients. The last one may
+//! succeed although that one has left damage. Clients are silent meanwhile, because their writes would go to the same pages,
+//! and repair them by chance. The fault ends with a power loss, like every error of a disk.
+
+use squall_engine::nemesis::{Cue, DiskFault, Disturbance, SYNC_BEGUN, ServerFault};
+use squall_engine::trial::{RunSpec, SeedSettings};
+use squall_workloads::decide::Draw;
+
+use super::survey::Occasion;
+use super::{ServerPlans, add_fault, is_selected, scripts};
+
+/// The time in which clients work, the time that they get to finish, and the time of an attempt, in milliseconds.
+const WORK_MS: u64 = 1_000;
+const FINISH_MS: u64 = 1_000;
+const ATTEMPT_MS: u64 = 600;
+/// The most operations of a client.
+const STEPS_MAX: usize = 20;
+/// The number of first syncs of a task among which the failing one is drawn.
+const SYNCS_MAX: u32 = 12;
+
+impl ServerPlans {
+    /// Returns the plan of such a seed; `None` without a task of maintenance that syncs files.
+    pub(super) fn retry_plan(&self, settings: &SeedSettings, seed: u64, draw: &mut Draw) -> Option<RunSpec> {
+        let target = self.any_server(draw);
+        let error = Disturbance::from(DiskFault::FailedSync { target });
+        if self.tasks.is_empty() || !is_selected(settings, &error) {
+            return None;
+        }
+        let survey = self.survey(settings);
+        let syncs_of = |task: &String| survey.syncs(&Occasion::Task(task.clone())).min(SYNCS_MAX);
+        let syncs: Vec<_> =
+            self.tasks.iter().flat_map(|task| (0..syncs_of(task)).map(move |nth| (task, nth))).collect();
+        let &(task, passed) = (!syncs.is_empty()).then(|| draw.pick(&syncs))?;
+        let cue = (passed > 0).then(|| Cue { of: Some(target), nth: passed, ..Cue::first(SYNC_BEGUN) });
+
+        let mut plan = self.usual_plan(&self.with_few_clients(settings, WORK_MS), seed);
+        scripts::spread(&mut plan, STEPS_MAX);
+        plan.faults.clear();
+        let silent_ms = WORK_MS + FINISH_MS;
+        plan.config.duration_ms = silent_ms + 3 * ATTEMPT_MS;
+        for at_ms in [0, silent_ms, silent_ms + ATTEMPT_MS] {
+            let maintain = ServerFault::Maintain { target, task: task.clone() };
+            add_fault(&mut plan, (at_ms, 1), None, Disturbance::Server(maintain));
+        }
+        add_fault(&mut plan, (silent_ms, 2 * ATTEMPT_MS), cue, error);
+        Some(plan)
+    }
+}

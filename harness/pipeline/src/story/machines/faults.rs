@@ -1,0 +1,135 @@
+//! A fault as the cause of a failure: an error of the disk that ends a server, the moment of a crash, or an fsync that hangs.
+
+use squall_engine::facts::{Happening, ServerEvent};
+use squall_engine::nemesis::{CueEvent, DiskFault, Disturbance, Fault};
+use squall_engine::trial::{FaultEpisode, Undoing};
+
+use super::Failure;
+use super::crashes::{HANGING_US, STEP_US};
+use super::events::{events, name, spans};
+use crate::story::cause::Cause;
+use crate::story::record::Ending;
+use crate::story::words::duration;
+
+/// The time by which a crash is moved away from its call, in milliseconds. Most rare work is over by then.
+const LATER_MS: u64 = 300;
+/// The most crashes and errors that are tested.
+const BLOWS_MAX: usize = 2;
+
+/// A fault that may have caused a failure.
+pub(super) struct FaultSuspect {
+    /// The undoing that tests it, and the cause if that passes.
+    pub(super) undoing: Undoing,
+    pub(super) cause: Cause,
+    /// The time at which the fault began, in milliseconds.
+    pub(super) from_ms: u64,
+}
+
+/// Returns these causes in the order in which they are tested. There are none if the record names a mistake: a fault has then only
+/// made that visible.
+pub(super) fn suspects(failure: &Failure<'_>) -> Vec<FaultSuspect> {
+    if failure.fact().is_some_and(|fact| !fact.name.is_empty()) {
+        return Vec::new();
+    }
+    let from_us = failure.writes.iter().map(|write| write.invoked_us).min().unwrap_or(0);
+    // The last comes first, because a crash is moved with those that follow it.
+    let of_blows = events(failure.run, (from_us, failure.at_us())).rev().filter_map(|event| {
+        let server = failure.server().filter(|server| *server == name(failure.run, event))?;
+        if event.what.is_crash() {
+            crash_at_call(failure, server, event)
+        } else {
+            fatal_error(failure, server, event)
+        }
+    });
+    let mut all: Vec<_> = of_blows.collect();
+    all.dedup_by(|one, other| one.undoing == other.undoing);
+    all.truncate(BLOWS_MAX);
+    all.extend(hanging_sync(failure));
+    all
+}
+
+impl FaultSuspect {
+    fn left_out(fault: &FaultEpisode, cause: Cause) -> Self {
+        Self { undoing: Undoing::Fault { id: fault.id }, cause, from_ms: fault.start_us / 1_000 }
+    }
+}
+
+/// Returns the faults that have struck a server until a time, the last one first.
+fn faults_of<'a>(
+    failure: &Failure<'a>,
+    server: &str,
+    until_us: u64,
+) -> impl Iterator<Item = &'a FaultEpisode> {
+    failure.run.outcome.faults.iter().rev().filter(move |fault| {
+        fault.withheld.is_none()
+            && fault.start_us <= until_us
+            && fault.targets.iter().any(|own| own == server)
+    })
+}
+
+fn of_disk(fault: &FaultEpisode) -> Option<&DiskFault> {
+    if let Some(Disturbance::Common(Fault::Disk(fault))) = &fault.fault { Some(fault) } else { None }
+}
+
+/// A server has ended after an error of its disk.
+fn fatal_error(failure: &Failure<'_>, server: &str, blow: &ServerEvent) -> Option<FaultSuspect> {
+    let Happening::DiskError(error) = &blow.what else { return None };
+    let fault = faults_of(failure, server, blow.time_us)
+        .find(|fault| {
+            matches!(of_disk(fault), Some(DiskFault::FailedSync { .. } | DiskFault::DiskFull { .. }))
+        })
+        .filter(|_| failure.is_exit())?;
+    let later = duration((failure.at_us() - blow.time_us).max(1_000));
+    let text = format!("{server} ended {later} after an error of its disk: {error}");
+    Some(FaultSuspect::left_out(fault, Cause::new(server.into(), text, blow.time_us)))
+}
+
+/// The server of the failure has crashed at a rare call.
+fn crash_at_call(failure: &Failure<'_>, server: &str, blow: &ServerEvent) -> Option<FaultSuspect> {
+    let fault = faults_of(failure, server, blow.time_us + STEP_US).next()?;
+    let is_at_call = fault.start_us >= blow.time_us && fault.cue.as_ref().is_some_and(CueEvent::is_rare_call);
+    let recent = events(failure.run, (blow.time_us.saturating_sub(STEP_US), blow.time_us));
+    let call = recent
+        .rev()
+        .filter(|event| event.server == blow.server)
+        .find_map(|event| if let Happening::RareCall(call) = &event.what { Some(call) } else { None });
+    let call = call.filter(|_| is_at_call)?;
+    let moment = if call.has_returned { "after" } else { "before" };
+    let file = if call.file.is_empty() { "its directory" } else { &call.file };
+    let text = format!("{server} crashed right {moment} a call to {} {file}", call.act.verb());
+    Some(FaultSuspect {
+        undoing: Undoing::Moment { id: fault.id, later_ms: LATER_MS },
+        cause: Cause::new(server.into(), text, blow.time_us),
+        from_ms: fault.start_us / 1_000,
+    })
+}
+
+/// An fsync has hung while the operations of the failure ran.
+fn hanging_sync(failure: &Failure<'_>) -> Option<FaultSuspect> {
+    let (run, failed_us) = (failure.run, failure.at_us());
+    let from_us = failure.named.iter().map(|one| one.invoked_us).min()?;
+    let sync = run
+        .outcome
+        .nodes
+        .iter()
+        .flat_map(|server| spans(run, server, (0, failed_us)))
+        .find(|span| !span.is_stall() && span.end_us() >= from_us.max(span.start_us + HANGING_US))?;
+    let fault = faults_of(failure, sync.server, sync.start_us)
+        .find(|fault| matches!(of_disk(fault), Some(DiskFault::SlowSync { .. })))?;
+    let served = run.operations.iter().filter(|one| {
+        one.ending == Ending::Answered
+            && one.invoked_us >= sync.start_us
+            && one
+                .answer
+                .as_ref()
+                .is_some_and(|answer| answer.server != sync.server && answer.at_us <= sync.end_us())
+    });
+    let others = if served.count() > 0 { " while other servers kept answering" } else { "" };
+    let moment = match failed_us.checked_sub(sync.end_us()) {
+        Some(later_us) => format!("{} after it had ended", duration(later_us.max(1_000))),
+        None => "before it had ended".into(),
+    };
+    let (server, length) = (sync.server, duration(sync.end_us() - sync.start_us));
+    let text = format!("an fsync of {server} hung for {length}{others}, and the wrong answer came {moment}");
+    Some(FaultSuspect::left_out(fault, sync.shown_in(Cause::new(server.into(), text, failed_us))))
+}

@@ -1,0 +1,173 @@
+//! The things that other operations say about a wrong answer. They tell a stale read from a lost write, one diverged server from
+//! all, and a race from a crash. These are facts of the history, so they need no proof.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use squall_checker::transactions;
+use squall_engine::trial::Story;
+
+use super::crashes::insert;
+use super::{Failure, SHOWN_MAX};
+use crate::story::record::{RecordedOperation, RecordedRun};
+use crate::story::words::{self, capitalized, with_clients};
+
+/// A value that an operation has written to a key, and that a wrong answer lacks or repeats.
+struct Disputed<'a> {
+    run: &'a RecordedRun<'a>,
+    write: &'a RecordedOperation,
+    reader: &'a RecordedOperation,
+    key: String,
+    value: &'a Value,
+}
+
+/// Adds these facts to the cause and the steps of a story.
+pub(in crate::story) fn add_testimony(story: &mut Story, failure: &Failure<'_>) {
+    let mut sentences = Vec::new();
+    if let Some(disputed) = Disputed::find(failure) {
+        match disputed.last_right_read() {
+            Some(read) => add_answer(story, read, &format!("it has {} once", words::value(disputed.value))),
+            None if is_undisturbed(failure) => sentences.extend(disputed.add_rival(story)),
+            None => {}
+        }
+        sentences.extend(disputed.last_reads());
+    } else if failure.violation.check == transactions::NAME && failure.missed.is_none() {
+        sentences.extend(add_transactions(story, failure));
+    }
+    if is_undisturbed(failure) {
+        sentences.push("no fault had begun".into());
+    }
+    let sentences = story.cause.take().into_iter().chain(sentences.iter().map(|text| capitalized(text)));
+    story.cause = Some(sentences.collect::<Vec<_>>().join(" "));
+}
+
+fn is_undisturbed(failure: &Failure<'_>) -> bool {
+    failure
+        .run
+        .outcome
+        .faults
+        .iter()
+        .all(|fault| fault.withheld.is_some() || fault.start_us > failure.at_us())
+}
+
+/// Returns how often the result of a read has a value; `None` if it has another one in its place.
+fn copies(result: &Value, value: &Value) -> Option<usize> {
+    match result {
+        Value::Null => Some(0),
+        Value::Array(elements) => Some(elements.iter().filter(|element| *element == value).count()),
+        other => (other == value).then_some(1),
+    }
+}
+
+fn add_beginning(story: &mut Story, operation: &RecordedOperation, name: &str) {
+    insert(story, operation.invoked_us, format!("client {} begins {name}", operation.client));
+}
+
+fn add_answer(story: &mut Story, operation: &RecordedOperation, result: &str) {
+    let RecordedOperation { call, client, answer: Some(answer), .. } = operation else { return };
+    insert(story, answer.at_us, format!("{} answers {call} of client {client}: {result}", answer.server));
+}
+
+impl<'a> Disputed<'a> {
+    fn find(failure: &Failure<'a>) -> Option<Self> {
+        let (run, reader) = (failure.run, failure.reader?);
+        let of_write = |write: &&'a RecordedOperation| {
+            let write = *write;
+            run.writes(write).into_iter().map(move |(key, value)| Self { run, write, reader, key, value })
+        };
+        failure.writes.iter().flat_map(of_write).find(|one| match one.copies_in(reader) {
+            Some(0) => failure.missed.is_some(),
+            count => count > Some(1) && failure.is_duplicate(),
+        })
+    }
+
+    /// Returns the last result that an operation has for the key.
+    fn result_of(&self, operation: &RecordedOperation) -> Option<&'a Value> {
+        Some(self.run.reads(operation).into_iter().rfind(|(key, _)| *key == self.key)?.1)
+    }
+
+    fn copies_in(&self, operation: &RecordedOperation) -> Option<usize> {
+        copies(self.result_of(operation)?, self.value)
+    }
+
+    /// Returns the last read before the wrong one that had the value once; one of the same server if there is any.
+    fn last_right_read(&self) -> Option<&'a RecordedOperation> {
+        let server = |one: &'a RecordedOperation| one.answer.as_ref().map(|answer| &answer.server);
+        let earlier =
+            self.run.operations.iter().filter(|one| {
+                one.ended_us <= Some(self.reader.invoked_us) && !std::ptr::eq(*one, self.write)
+            });
+        earlier
+            .filter(|one| self.copies_in(one) == Some(1))
+            .max_by_key(|one| server(one) == server(self.reader))
+    }
+
+    /// Says what the last read through each server has shown. `None` if that is only the wrong answer, or the key has a new value.
+    fn last_reads(&self) -> Option<String> {
+        let later = self.run.operations.iter().filter(|one| Some(one.invoked_us) >= self.write.ended_us);
+        let reads = later.filter(|one| self.result_of(one).is_some());
+        let last: BTreeMap<_, _> =
+            reads.filter_map(|one| Some((one.answer.as_ref()?.server.as_str(), one))).collect();
+        if last.values().all(|read| std::ptr::eq(*read, self.reader)) {
+            return None;
+        }
+        let mut servers = BTreeMap::<usize, Vec<&str>>::new();
+        for (server, read) in last {
+            servers.entry(self.copies_in(read)?.min(2)).or_default().push(server);
+        }
+        let value = words::value(self.value);
+        let part = |(count, servers): (usize, Vec<&str>)| match (count, servers.join(", ")) {
+            (0, servers) => format!("lack {value} through {servers}"),
+            (1, servers) => format!("have {value} once through {servers}"),
+            (_, servers) => format!("repeat {value} through {servers}"),
+        };
+        let parts: Vec<_> = servers.into_iter().map(part).collect();
+        Some(format!("the last reads of {} {}", self.key, parts.join(", and ")))
+    }
+
+    /// Shows a write that overlapped with the missing one, and that the wrong answer has. `None` if any read has the missing one.
+    fn add_rival(&self, story: &mut Story) -> Option<String> {
+        let Self { run, write, .. } = *self;
+        let result = self.result_of(self.reader)?;
+        if run.operations.iter().any(|one| self.copies_in(one) > Some(0)) {
+            return None;
+        }
+        let rival = run.operations.iter().find(|one| {
+            Some(one.invoked_us) < write.ended_us
+                && one.ended_us > Some(write.invoked_us)
+                && run
+                    .writes(one)
+                    .iter()
+                    .any(|(key, value)| *key == self.key && copies(result, value) == Some(1))
+        })?;
+        [write, rival].into_iter().for_each(|one| add_beginning(story, one, &one.call));
+        add_answer(story, rival, "done");
+        Some(format!(
+            "{} and {} overlapped, and both were acknowledged, but reads show only the second",
+            write.call, rival.call
+        ))
+    }
+}
+
+/// Shows when the transactions of a violation began, and the writes that have appeared between two reads of one. Returns the
+/// reasons for their order.
+fn add_transactions(story: &mut Story, failure: &Failure<'_>) -> Vec<String> {
+    let Failure { run, violation, .. } = *failure;
+    for id in crate::story::shown_operations(run, violation) {
+        add_beginning(story, &run.operations[id], &format!("T{id}"));
+    }
+    if let [only] = failure.named[..] {
+        let reads = run.reads(only);
+        let has_appeared = |(key, value): &(String, &Value)| {
+            let mut shown =
+                reads.iter().filter(|(own, _)| own == key).map(|(_, result)| copies(result, value) > Some(0));
+            shown.next() == Some(false) && shown.any(|is_shown| is_shown)
+        };
+        let others = run.operations.iter().filter(|other| !std::ptr::eq(*other, only));
+        for other in others.filter(|other| run.writes(other).iter().any(has_appeared)).take(SHOWN_MAX) {
+            add_answer(story, other, "committed");
+        }
+    }
+    let reasons = violation.edges.iter().filter(|_| violation.edges.len() <= crate::story::OPERATIONS_MAX);
+    reasons.map(|edge| with_clients(&edge.reason, run.clients)).collect()
+}
