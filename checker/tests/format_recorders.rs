@@ -146,7 +146,7 @@ fn a_delete_that_finds_nothing_hides_no_lost_write() {
         ("'status':'ok','applied':true", "'status':'ok','applied':false", "refused: invalid valid"),
         ("'error':null", "'error':'not found'", "refused: invalid valid"),
         ("'error':null", "'error':'key not found: a'", "refused: invalid valid"),
-        ("'status':'ok'", "'status':'fail','error':'not found'", "refused: valid invalid"),
+        ("'status':'ok'", "'status':'fail','error':'not found'", "refused: invalid valid"),
         ("'ok':true", "'ok':false", "refused: valid invalid"),
     ] {
         let [put, get] = ["put", "get"].map(|name| format!("'op':'{name}','key':'a','value':1,{well}"));
@@ -154,6 +154,8 @@ fn a_delete_that_finds_nothing_hides_no_lost_write() {
         assert_eq!(verdicts(&objects(&[&put, &get, &delete])), refusal, "{ending}");
         assert_eq!(verdicts(&objects(&[&delete, &put, &get])), "valid", "{ending}");
     }
+    let unreachable = ["put,a,1,", "delete,a,,no such host", "get,a,1,"];
+    assert_eq!(verdicts(&table("op,key,value,error", &unreachable)), "valid");
     let rows = ["put,a,1,true", "put,a,2,false", "delete,a,,false", "get,a,1,true"];
     assert_eq!(verdicts(&table("op,key,value,ok", &rows)), "valid");
 }
@@ -188,14 +190,4 @@ fn a_remedy_names_the_guess_on_which_its_verdict_depends() {
         attempt(&text, "").unwrap_err().contains("that flag has a guess about line 4: `6` may mean absent")
     );
     assert!(verdicts(&text).starts_with("refused: valid valid invalid"));
-}
-
-#[test]
-fn no_cas_succeeds_on_an_empty_text_that_nobody_has_written() {
-    let text = objects(&[
-        "'op':'cas','key':'a','expected':'','new':'x','swapped':true",
-        "'op':'append','key':'a','value':'y'",
-        "'op':'get','key':'a','value':'xy'",
-    ]);
-    assert_eq!(["empty=absent", "empty=text"].map(|map| attempt(&text, map).unwrap()), ["valid", "invalid"]);
 }

@@ -53,9 +53,10 @@ impl Completed {
         }
         let (error, status) = (self.error.as_deref(), self.status.as_deref().unwrap_or_default());
         let outcome = log.read(&Ended { signals, signature, function, key, error, status, offset }, given);
-        if outcome.is_absent {
+        if outcome.is_absent && is_query {
             self.output = Some(Value::Nil);
-            self.result = (!is_query).then_some(RecordedResult::Named(WriteResult::Existed(false)));
+        } else if outcome.is_absent {
+            self.result = Some(RecordedResult::NothingToDelete);
         }
         outcome
     }

@@ -36,16 +36,17 @@ pub(crate) fn interpret(recording: &mut Recording<'_>, given: &Columns) {
             recording.remarks.doubts.extend(doubt);
         }
         Some(is_absent) if is_absent == is_usually_absent => {}
-        Some(is_absent) => recording.change_operations(&mut |raw| {
+        Some(true) => recording.change_operations(&mut |raw| {
             let Some(new) = new_after_empty(raw) else { return false };
             if raw.output == raw.input {
                 raw.output = Some(Value::Nil);
             }
-            // The literal looks like the empty text, and equals no value of the file.
-            let expected = if is_absent { Value::Nil } else { Value::Literal("\"\"".into()) };
-            raw.input = Some(Value::List([expected, new].into()));
+            raw.input = Some(Value::List([Value::Nil, new].into()));
             true
         }),
+        // Its mismatch is then right in every state.
+        Some(false) => recording
+            .change_operations(&mut |raw| new_after_empty(raw).is_some() && raw.failure.take().is_some()),
     }
 }
 

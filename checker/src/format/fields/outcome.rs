@@ -90,7 +90,7 @@ impl Outcome {
         let is_absent = reading == Absent && observes_absence(signature);
         let ending = match reading {
             Completed => Ending::Ok,
-            Absent if is_absent => Ending::Ok,
+            Absent if signature == Signature::Query => Ending::Ok,
             Absent | Mismatch | Failed => Ending::Fail,
             Indeterminate => Ending::Info,
         };
@@ -186,8 +186,10 @@ impl Signals {
         match (signature, self.error) {
             _ if self.has_unknown_status => up_to(strictest(signature), Ground::UnknownStatus),
             (Signature::Query, ErrorKind::Absent) => Plausible::only(Absent),
-            // A client that repeats a delete also gets this error, after its first attempt has succeeded.
-            (Signature::Delete, ErrorKind::Absent | ErrorKind::HintsAtAbsence) => likely(Absent),
+            (Signature::Delete, ErrorKind::Absent) => {
+                Plausible::between(Failed, Failed, Absent, Ground::Hint)
+            }
+            (Signature::Delete, ErrorKind::HintsAtAbsence) => up_to(Absent, Ground::Hint),
             (_, ErrorKind::Absent | ErrorKind::Rejected) => Plausible::only(Failed),
             (_, ErrorKind::Mismatch) => Plausible::only(Mismatch),
             (_, ErrorKind::Transient | ErrorKind::Unspecified) => Plausible::only(Indeterminate),
@@ -205,7 +207,7 @@ impl Signals {
             Signature::Query if self.stated.is_some() => Plausible::only(Absent),
             Signature::Cas if self.stated.is_some() => Plausible::only(Mismatch),
             Signature::Delete if self.stated.is_some() => {
-                Plausible::between(Failed, Absent, Absent, Ground::Hint)
+                Plausible::between(Failed, Failed, Absent, Ground::Hint)
             }
             Signature::Delete => Plausible::between(Indeterminate, Failed, Absent, Ground::Denial),
             _ if self.stated.is_some() => Plausible::only(Failed),
@@ -217,7 +219,7 @@ impl Signals {
     }
 }
 
-/// Returns true if an operation that has found nothing is complete, and shows that its key was absent.
+/// Returns true if an operation that has found nothing shows that its key was absent.
 pub(crate) fn observes_absence(signature: Signature) -> bool {
     matches!(signature, Signature::Query | Signature::Delete)
 }

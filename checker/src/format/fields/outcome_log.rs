@@ -228,7 +228,13 @@ impl OutcomeLog {
         let is_conditional =
             |wording: &Wording| matches!(wording.signature, Signature::Delete | Signature::Cas);
         let is_denial = is_denial && !open.iter().all(|(wording, _)| is_conditional(wording));
-        (choices.len() > 1)
-            .then(|| Doubt { likely: usize::from(is_denial), ..Doubt::new(*offset, question, choices) })
+        let is_hint_of_delete =
+            |it: &Wording| (it.signature, it.plausible.ground) == (Signature::Delete, Ground::Hint);
+        let likely = if open.iter().all(|(wording, _)| is_hint_of_delete(wording)) {
+            choices.len() - 1
+        } else {
+            usize::from(is_denial)
+        };
+        (choices.len() > 1).then(|| Doubt { likely, ..Doubt::new(*offset, question, choices) })
     }
 }

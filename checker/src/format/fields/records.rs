@@ -174,7 +174,8 @@ impl<'a> RecordFile<'_, 'a> {
             let refusal = survey.no_field(source, what, &given.flag_with("process=FIELD"));
             recording.remarks.lacks_sessions = Some(refusal.untried());
         }
-        if recording.remarks.lacks_invocations && usage.lacks(Part::Time) && !usage.lacks(Part::Process) {
+        let goes_by_lines = usage.lacks(Part::Time) || columns.lines_are_beginnings().is_some();
+        if recording.remarks.lacks_invocations && goes_by_lines && !usage.lacks(Part::Process) {
             line_order::interpret(&mut recording, columns);
         }
         if self.has_cells {

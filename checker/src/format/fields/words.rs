@@ -11,7 +11,7 @@ use crate::value::Value;
 /// Parts of the errors of networks and clusters. They say nothing about a key.
 const TRANSIENT: &str = "timeout timedout deadline maybe indeterminate ambiguous unavailable unreachable connect refused \
                          reset brokenpipe socket network transport lead quorum cancel interrupt closed shutdown shuttingdown \
-                         stopped crash partition overload busy retry tryagain notready noanswer noreply noresponse dropped";
+                         stopped crash partition overload busy retry tryagain notready noanswer noreply noresponse dropped nosuchhost";
 /// Parts of the errors that may say that a key is absent.
 const ABSENT: &str = "notfound nosuch notexist nonexist nokey novalue norows nodata noentry nonode enoent missing absent \
                       unknownkey keyerror notset notpresent cachemiss";

@@ -35,6 +35,8 @@ pub(crate) enum RecordedResult {
     Named(WriteResult),
     /// A version in the field with this name, which may also be one that the client chose.
     Version(i64, Arc<str>),
+    /// The error or the flag of a delete that has failed because its key was absent.
+    NothingToDelete,
 }
 
 /// The results of a file, by the byte offsets of their records.
@@ -78,6 +80,9 @@ pub(crate) fn interpret(
     if recorded.is_empty() {
         return Ok(());
     }
+    if has_model && !given.result_means("ignore", "delete") {
+        read_in_place_of_deletes(recording, &recorded);
+    }
     let mut results = interpret_named(recording, &recorded, has_model);
     for (function, completions) in unnamed(recording, &recorded) {
         results.extend(interpret_unnamed(recording, &function, &completions, has_model, given)?);
@@ -85,6 +90,27 @@ pub(crate) fn interpret(
     results.sort_shared_by_key(|(offset, _)| *offset);
     recording.remarks.write_results = results.into();
     Ok(())
+}
+
+/// Turns each delete that has found nothing into a read of an absent key, which every level and every format has.
+fn read_in_place_of_deletes(recording: &mut Recording<'_>, recorded: &RecordedResults) {
+    let is_empty_handed = |result: &RecordedResult| matches!(result, RecordedResult::NothingToDelete);
+    if !recorded.values().any(is_empty_handed) {
+        return;
+    }
+    recording
+        .remarks
+        .assumptions
+        .push("a delete that found nothing counts as a read of an absent key".into());
+    recording.change_operations(&mut |raw| {
+        let changes =
+            raw.completion.and_then(|place| recorded.get(&place.offset)).is_some_and(is_empty_handed);
+        if changes {
+            (raw.function, raw.ending, raw.failure) = ("read".into(), Ending::Ok, None);
+            (raw.input, raw.output) = (Some(Value::Nil), Some(Value::Nil));
+        }
+        changes
+    });
 }
 
 fn returns_nothing(function: &str) -> bool {
@@ -142,7 +168,7 @@ fn interpret_named(
                 results.push((offset, WriteResult::Version(*version)));
                 unclear.get_or_insert((offset, name));
             }
-            Some(RecordedResult::Unnamed(_)) | None => {}
+            Some(RecordedResult::Unnamed(_) | RecordedResult::NothingToDelete) | None => {}
         }
     }
     if let Some((offset, name)) = unclear {
@@ -160,7 +186,9 @@ fn unnamed(recording: &Recording<'_>, recorded: &RecordedResults) -> IndexMap<Ar
     for (offset, raw) in completed_writes(recording) {
         let result = match recorded.get(&offset) {
             Some(RecordedResult::Unnamed(result)) => result.clone(),
-            Some(RecordedResult::Named(_) | RecordedResult::Version(..)) => continue,
+            Some(
+                RecordedResult::Named(_) | RecordedResult::Version(..) | RecordedResult::NothingToDelete,
+            ) => continue,
             None => Value::Nil,
         };
         functions.entry(Arc::clone(&raw.function)).or_default().push((offset, raw, result));
