@@ -79,6 +79,10 @@ fn fatal_error(failure: &Failure<'_>, server: &str, blow: &ServerEvent) -> Optio
             matches!(of_disk(fault), Some(DiskFault::FailedSync { .. } | DiskFault::DiskFull { .. }))
         })
         .filter(|_| failure.is_exit())?;
+    // The fault ends with a power loss, which may be the true cause of a later exit.
+    if fault.end_us.is_some_and(|end_us| end_us <= failure.at_us()) {
+        return None;
+    }
     let later = duration((failure.at_us() - blow.time_us).max(1_000));
     let text = format!("{server} ended {later} after an error of its disk: {error}");
     Some(FaultSuspect::left_out(fault, Cause::new(server.into(), text, blow.time_us)))
@@ -130,6 +134,6 @@ fn hanging_sync(failure: &Failure<'_>) -> Option<FaultSuspect> {
         None => "before it had ended".into(),
     };
     let (server, length) = (sync.server, duration(sync.end_us() - sync.start_us));
-    let text = format!("an fsync of {server} hung for {length}{others}, and the wrong answer came {moment}");
+    let text = format!("an fsync of {server} hung for {length}{others}, and the failure came {moment}");
     Some(FaultSuspect::left_out(fault, sync.shown_in(Cause::new(server.into(), text, failed_us))))
 }

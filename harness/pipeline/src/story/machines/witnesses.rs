@@ -8,6 +8,7 @@ use squall_checker::transactions;
 use squall_engine::trial::Story;
 
 use super::crashes::insert;
+use super::events::events;
 use super::{Failure, SHOWN_MAX};
 use crate::story::record::{RecordedOperation, RecordedRun};
 use crate::story::words::{self, capitalized, with_clients};
@@ -93,18 +94,31 @@ impl<'a> Disputed<'a> {
     /// Returns the last read before the wrong one that had the value once; one of the same server if there is any.
     fn last_right_read(&self) -> Option<&'a RecordedOperation> {
         let server = |one: &'a RecordedOperation| one.answer.as_ref().map(|answer| &answer.server);
-        let earlier =
-            self.run.operations.iter().filter(|one| {
-                one.ended_us <= Some(self.reader.invoked_us) && !std::ptr::eq(*one, self.write)
-            });
+        let earlier = self.run.operations.iter().filter(|one| {
+            (Some(self.write.invoked_us)..=Some(self.reader.invoked_us)).contains(&one.ended_us)
+                && !std::ptr::eq(*one, self.write)
+        });
         earlier
             .filter(|one| self.copies_in(one) == Some(1))
             .max_by_key(|one| server(one) == server(self.reader))
     }
 
-    /// Says what the last read through each server has shown. `None` if that is only the wrong answer, or the key has a new value.
+    /// Says what the last read through each server has shown. `None` if that is only the wrong answer, or the key was overwritten
+    /// or deleted.
     fn last_reads(&self) -> Option<String> {
-        let later = self.run.operations.iter().filter(|one| Some(one.invoked_us) >= self.write.ended_us);
+        if self
+            .run
+            .outcome
+            .lines
+            .iter()
+            .any(|line| line.f == "delete" && line.key.as_ref() == Some(&self.key))
+        {
+            return None;
+        }
+        // A read before a crash does not show what its server has now.
+        let crash = events(self.run, (0, self.reader.invoked_us)).rfind(|event| event.what.is_crash());
+        let since_us = self.write.ended_us.max(crash.map(|crash| crash.time_us));
+        let later = self.run.operations.iter().filter(|one| Some(one.invoked_us) >= since_us);
         let reads = later.filter(|one| self.result_of(one).is_some());
         let last: BTreeMap<_, _> =
             reads.filter_map(|one| Some((one.answer.as_ref()?.server.as_str(), one))).collect();
