@@ -77,7 +77,7 @@ fn other_reads_tell_a_late_write_from_a_lost_and_a_doubled_one() {
     for (mode, words) in [
         ("replicates-late", &[" have ", " once through n1, n2. No fault had begun."][..]),
         ("drops-long", &[" lack ", " through n2, and have ", " once through n1."]),
-        ("forwards-twice", &[" once through n1, and repeat ", " through n2."]),
+        ("forwards-twice", &[" repeat ", " through n1, n2."]),
     ] {
         let Some(servers) = Replicas::new(2, mode, "") else { return };
         let (_, text) = servers.run("at 1900ms: pause n1 for 1ms", "");

@@ -229,12 +229,14 @@ fn lost_changes(
     is_first: bool,
 ) -> Vec<Event> {
     let all = run.outcome.node_events.iter().filter(|event| event.what.is_loss());
-    let ended = cause.map(|cause| &cause.party).filter(|_| violation.kind == "exit");
     // A loss has the time of the step at whose end the power fails.
-    let mut lost = all.clone().filter(|event| {
-        (from_us.saturating_sub(1_000)..=to_us).contains(&event.time_us)
-            && ended.is_none_or(|node| *node == run.outcome.nodes[event.server])
-    });
+    let during = all.clone().filter(|event| (from_us.saturating_sub(1_000)..=to_us).contains(&event.time_us));
+    // If the program that has failed has lost something, the losses of the others only mislead.
+    let is_own =
+        |event: &ServerEvent| cause.is_none_or(|cause| cause.party == run.outcome.nodes[event.server]);
+    let shows_own = violation.kind == "exit"
+        || during.clone().any(|event| matches!(event.what, Happening::Lost(_)) && is_own(event));
+    let mut lost = during.filter(|event| !shows_own || is_own(event));
     let Some(chosen) = (if is_first { lost.next() } else { lost.next_back() }) else { return Vec::new() };
     let node = &run.outcome.nodes[chosen.server];
     let mut own: Vec<_> = (2..)

@@ -54,6 +54,7 @@ pub(super) fn exit_after_fault(failure: &Failure<'_>) -> Option<Cause> {
 
 /// Adds the facts about the server of a failure to its story. `until_us` is the time of the cause.
 pub(in crate::story) fn add_facts(story: &mut Story, failure: &Failure<'_>, until_us: u64) {
+    add_outages(story, failure);
     if let Some(server) = story.party.clone().or(failure.server().map(str::to_owned)) {
         for blow in blows(failure, &server, until_us.min(failure.at_us())) {
             add_last_acts(story, failure, blow);
@@ -61,7 +62,6 @@ pub(in crate::story) fn add_facts(story: &mut Story, failure: &Failure<'_>, unti
     }
     add_hanging_sync(story, failure);
     add_line_of_answer(story, failure);
-    add_outages(story, failure);
     if let Some(server) = failure.server().filter(|_| failure.is_exit()) {
         story.steps.push(StoryStep { at_us: failure.at_us(), text: format!("{server} ends") });
     }
@@ -80,10 +80,7 @@ fn add_outages(story: &mut Story, failure: &Failure<'_>) {
             && fault.end_us.is_none_or(|end_us| end_us >= from_us)
     });
     for fault in outages.rev().take(OUTAGES_MAX) {
-        let words = fault_in_words(fault, &outcome.nodes);
-        if !story.steps.iter().any(|step| step.at_us == fault.start_us && step.text.starts_with(&words)) {
-            insert(story, fault.start_us, words);
-        }
+        insert(story, fault.start_us, fault_in_words(fault, &outcome.nodes));
     }
 }
 
