@@ -66,7 +66,9 @@ pub use machine_faults::{
     DiskConditions, FailingSyncs, FileDamage, Fullness, MachineActivity, Span, SpanKind, StallChoice, Stalls,
 };
 #[doc(hidden)]
-pub use platform::{DATA_DIRECTORY, HostFiles, NetworkCard, Routes, SealedMachine, settle_network};
+pub use platform::{
+    DATA_DIRECTORY, Equipment, HostFiles, NetworkCard, Routes, SealedMachine, Snapshot, settle_network,
+};
 pub use platform::{Program, SyncedFiles, gain_network_rights, isolate_network, take_processor_time, widen};
 #[doc(hidden)]
 pub use squall_durability::{Rules as DiskRules, Tearing};
@@ -83,6 +85,36 @@ pub use writers::WriterFiles;
 #[doc(hidden)]
 pub fn check_own_addresses() -> Result<(), LaunchError> {
     let check = std::thread::spawn(|| NetworkCard::new([10, 0, 0, 1].into()).map(drop));
+    check.join().expect("the check does not panic")
+}
+
+/// Checks that this machine allows snapshots, by resuming a shell with a child.
+///
+/// # Errors
+///
+/// The reason why it does not.
+#[doc(hidden)]
+pub fn check_snapshots() -> Result<(), LaunchError> {
+    let check = std::thread::spawn(|| {
+        let command =
+            Command::new("/bin/sh").arg("-c").arg("(read code; exit $code); exit").folder(DATA_DIRECTORY);
+        let (card, routes) = (NetworkCard::new([10, 0, 0, 1].into())?, Routes::default());
+        let machine = SealedMachine::in_current_network("check", &HostFiles::new(&[]), DISK_BYTES)?;
+        let mut program = card.enter(|| Program::launch_on(&machine, &command, 0, 0))?;
+        program.join_own_network(&routes, 1, &card);
+        program.run(0);
+        let equipment = Equipment { machines: vec![machine], cards: vec![card], routes: vec![routes] };
+        let resumed =
+            Snapshot::take(&equipment, &[&program], 64 << 20).and_then(|snapshot| snapshot.resume());
+        let (_equipment, mut copies) =
+            resumed.map_err(|error| LaunchError::Untraceable(error.to_string()))?;
+        copies[0].write_input(b"7\n");
+        copies[0].run(1_000_000_000);
+        match copies[0].end() {
+            Some(End::Exited(7)) => Ok(()),
+            end => Err(LaunchError::Untraceable(format!("the copy of a shell ended with {end:?}"))),
+        }
+    });
     check.join().expect("the check does not panic")
 }
 

@@ -24,7 +24,7 @@ pub enum Cutoff {
 }
 
 /// A loop in which a thread waits for another one, without a system call.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct WaitingLoop {
     /// The executable of the process.
     pub executable: std::path::PathBuf,

@@ -1,7 +1,7 @@
 //! The faults of a sealed machine's disk and processor, and the record of what programs have done there.
 
 /// The faults of a disk that last for a time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DiskConditions {
     /// The extra time of each sync, in nanoseconds.
     pub sync_delay_ns: u64,
@@ -14,7 +14,7 @@ pub struct DiskConditions {
 }
 
 /// The syncs that a fault lets fail.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FailingSyncs {
     /// Every one.
     All,
@@ -23,7 +23,7 @@ pub enum FailingSyncs {
 }
 
 /// The room that a full disk still has, besides that which `fallocate` has reserved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Fullness {
     /// No file can grow.
     NoByte,
@@ -32,7 +32,7 @@ pub enum Fullness {
 }
 
 /// Damage to the synced data of a disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FileDamage {
     /// One bit of a file flips.
     BitFlip,
@@ -43,7 +43,7 @@ pub enum FileDamage {
 }
 
 /// A fault that stalls threads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Stalls {
     /// The key of the random decisions.
     pub key: u64,
@@ -54,7 +54,7 @@ pub struct Stalls {
 }
 
 /// The calls and readings of clocks at which a fault stalls threads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StallChoice {
     /// One in so many, on average.
     Calls(u64),

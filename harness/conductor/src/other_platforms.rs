@@ -478,6 +478,18 @@ impl Program {
     pub fn stops(&self) -> u64 {
         match self.0 {}
     }
+
+    /// Reports no further rare calls.
+    #[doc(hidden)]
+    pub fn ignore_rare_calls(&mut self) {
+        match self.0 {}
+    }
+
+    /// Changes the further random numbers.
+    #[doc(hidden)]
+    pub fn reseed(&mut self, _key: u64) {
+        match self.0 {}
+    }
 }
 
 /// Fails.
@@ -502,3 +514,35 @@ pub fn widen<T>(_socket: &T) {}
 
 /// Does nothing on this platform.
 pub fn settle_network() {}
+
+/// The machines and the networks of a run.
+#[derive(Debug)]
+pub struct Equipment {
+    /// All machines, also those on which nothing runs.
+    pub machines: Vec<SealedMachine>,
+    /// The networks of the programs.
+    pub cards: Vec<NetworkCard>,
+    /// The routes in these networks.
+    pub routes: Vec<Routes>,
+}
+
+/// The state of programs at one moment. There is none on this platform.
+#[derive(Debug)]
+pub struct Snapshot(Infallible);
+
+impl Snapshot {
+    /// Fails.
+    pub fn take(_: &Equipment, _: &[&Program], _bytes_max: u64) -> io::Result<Self> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Returns its size.
+    pub fn bytes(&self) -> u64 {
+        match self.0 {}
+    }
+
+    /// Makes the programs again.
+    pub fn resume(&self) -> io::Result<(Equipment, Vec<Program>)> {
+        match self.0 {}
+    }
+}

@@ -67,13 +67,32 @@ impl WriterFiles {
     ///
     /// If the file or the thread cannot be created.
     pub fn create(path: &Path) -> io::Result<Self> {
-        let state = Arc::new(State { path: path.to_owned(), current: 0.into(), is_watched: false.into() });
+        Self::watch(path, 0, |state| state.offer(0))
+    }
+
+    /// Goes on with copies of the files. `current` is what [`current`](Self::current) has returned for the originals.
+    ///
+    /// # Errors
+    ///
+    /// If the thread cannot be created.
+    pub fn resume(path: &Path, current: u64) -> io::Result<Self> {
+        Self::watch(path, current, |state| Ok(File::open(&state.path).ok().filter(lease::take_patiently)))
+    }
+
+    /// Returns the number of the file that is at the path now.
+    pub fn current(&self) -> u64 {
+        self.state.current.load(Ordering::SeqCst)
+    }
+
+    fn watch(path: &Path, current: u64, first: fn(&State) -> io::Result<Option<File>>) -> io::Result<Self> {
+        let state =
+            Arc::new(State { path: path.to_owned(), current: current.into(), is_watched: false.into() });
         let (sender, receiver) = sync_channel(1);
         let of_watcher = Arc::clone(&state);
         let watcher = thread::Builder::new().spawn(move || {
             lease::block_signal();
             let (leased, result) =
-                of_watcher.offer(0).map_or_else(|error| (None, Err(error)), |file| (file, Ok(())));
+                first(&of_watcher).map_or_else(|error| (None, Err(error)), |file| (file, Ok(())));
             of_watcher.is_watched.store(leased.is_some(), Ordering::SeqCst);
             sender.send(result).expect("the creator waits");
             of_watcher.watch(leased);

@@ -56,9 +56,9 @@ pub enum Tearing {
 /// The files and names of a disk. Files and directories are named by numbers.
 pub trait Store {
     /// One step in which names change.
-    type Names: Debug;
+    type Names: Clone + Debug;
     /// A copy of a page.
-    type Page: Debug;
+    type Page: Clone + Debug;
 
     /// Returns the length of a file as software sees it; `None` for a directory, and for a file that is gone.
     ///
@@ -114,7 +114,7 @@ pub struct SyncTicket {
 }
 
 /// One step in which a disk changes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Change<S: Store> {
     Names { step: S::Names, directories: Vec<u64>, files: Vec<u64> },
     Length { file: u64, length: u64 },
@@ -122,7 +122,7 @@ enum Change<S: Store> {
 }
 
 /// Pages of a file on their way to the disk, and the length that it then has at least.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Data<S: Store> {
     file: u64,
     length: u64,
@@ -138,7 +138,7 @@ struct WriteEnd {
 }
 
 /// The state of a file besides its changes in the journal.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Written {
     pages: BTreeSet<u64>,
     /// The ends of those writes that reached further than all before them.
@@ -148,7 +148,7 @@ struct Written {
 }
 
 /// The changes of a disk that are not durable.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Journal<S: Store> {
     rules: Rules,
     /// The changes with their numbers, in order.

@@ -10,6 +10,7 @@
 //! | [`files`] | what a power loss leaves of files, and their times |
 //! | [`network`] | where connections and datagrams lead |
 //! | [`machine`] | the namespaces in which a program starts, and the resources that it sees |
+//! | [`snapshot`] | all of that as plain data, from which it is made again |
 //! | [`stacks`] | the functions in which a thread is |
 //! | [`tracing`] | the kernel's interfaces to a traced thread |
 //!
@@ -30,6 +31,7 @@ mod machine;
 mod network;
 mod program;
 mod random;
+mod snapshot;
 mod stacks;
 mod threads;
 mod time;
@@ -44,4 +46,5 @@ pub use network::card::NetworkCard;
 pub use network::isolation::{gain_network_rights, isolate_network, settle as settle_network, widen};
 pub use network::routes::Routes;
 pub use program::Program;
+pub use snapshot::{Equipment, Snapshot};
 pub use tracing::ptrace::take_processor_time;

@@ -1,7 +1,7 @@
 //! The random numbers of a program: SplitMix64 (Steele, Lea and Flood, 2014).
 
 /// A generator of random numbers.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
 
 impl Random {

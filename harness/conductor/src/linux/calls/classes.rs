@@ -57,7 +57,7 @@ pub(super) fn classify(number: u64) -> Option<(&'static str, Class)> {
 }
 
 /// Returns the name of the system call with this number.
-pub(super) fn name_of(number: u64) -> &'static str {
+pub(crate) fn name_of(number: u64) -> &'static str {
     classify(number).map_or("an unknown one", |(name, _)| name)
 }
 

@@ -16,6 +16,8 @@ mod retries;
 mod table;
 pub(crate) mod user_calls;
 
+pub(crate) use classes::name_of;
+
 use std::ops::RangeInclusive;
 
 use libc::{c_int, c_long, pid_t, user_regs_struct};
@@ -81,7 +83,7 @@ impl Call {
     }
 
     pub(crate) fn name(&self) -> &'static str {
-        classes::name_of(self.registers.orig_rax)
+        name_of(self.registers.orig_rax)
     }
 
     /// Returns the result of a call after which the thread has stopped.

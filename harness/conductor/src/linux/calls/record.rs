@@ -21,7 +21,7 @@ const NEW_THREAD: u64 = 1;
 const BLOCKED_CALL: u64 = 3;
 
 /// The record of the calls of a program.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct CallRecord {
     digest: u64,
     stops: u64,
@@ -29,7 +29,7 @@ pub(crate) struct CallRecord {
 }
 
 /// The calls of a program since they were taken last.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Log {
     lines: Vec<String>,
     /// The call that each thread has begun, by the number of the thread in the program.

@@ -17,7 +17,7 @@ use crate::linux::tracing::memory::{BadAddress, Memory};
 const ROOM_BYTES: u64 = 2_048;
 
 /// The knowledge about a program that decides whether copies of its descriptors can be trusted.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Readiness {
     /// True if the program reads signals from a descriptor.
     has_signal_descriptor: bool,

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{Read, Write};
 
+use crate::linux::snapshot::Translation;
 use crate::linux::threads::progress::Progress;
 
 /// The number of bytes that are read from a pipe at once.
@@ -11,21 +12,35 @@ const PIECE_BYTES: usize = 1 << 14;
 
 /// The conductor's ends of the three streams.
 #[derive(Debug)]
-pub(crate) struct Streams {
-    input: File,
+pub(crate) struct Streams<D = File> {
+    input: D,
     /// The bytes of the standard input that its pipe has no room for.
     pending_input: VecDeque<u8>,
-    output: Stream,
-    errors: Stream,
+    output: Stream<D>,
+    errors: Stream<D>,
 }
 
 /// A stream to which a program writes.
 #[derive(Debug)]
-struct Stream {
-    pipe: File,
+struct Stream<D = File> {
+    pipe: D,
     bytes: Vec<u8>,
     /// The number of all bytes that the program has written.
     total: u64,
+}
+
+impl<D> Streams<D> {
+    pub(crate) fn translate<E>(&self, by: &Translation<'_, D, E>) -> std::io::Result<Streams<E>> {
+        let stream = |Stream { pipe, bytes, total }: &Stream<D>| {
+            (by.descriptor)(pipe).map(|pipe| Stream { pipe, bytes: bytes.clone(), total: *total })
+        };
+        Ok(Streams {
+            input: (by.descriptor)(&self.input)?,
+            pending_input: self.pending_input.clone(),
+            output: stream(&self.output)?,
+            errors: stream(&self.errors)?,
+        })
+    }
 }
 
 impl Streams {

@@ -10,12 +10,12 @@ use crate::linux::machine::steps::text;
 const BYTES_MAX: usize = 1 << 16;
 
 /// The names and the values of the attributes that a file has.
-#[derive(Debug, Default)]
-pub(super) struct Attributes(Vec<(CString, Vec<u8>)>);
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Attributes(Vec<(CString, Vec<u8>)>);
 
 impl Attributes {
     /// Reads the attributes that programs and overlays can set. A file that cannot be read has none.
-    pub(super) fn read(path: &Path) -> Self {
+    pub(crate) fn read(path: &Path) -> Self {
         let path = text(path);
         // SAFETY: the path ends with a zero. Without a buffer, the call only returns a length.
         if unsafe { libc::llistxattr(path.as_ptr(), std::ptr::null_mut(), 0) } <= 0 {
@@ -37,7 +37,7 @@ impl Attributes {
         )
     }
 
-    pub(super) fn write(&self, path: &Path) -> io::Result<()> {
+    pub(crate) fn write(&self, path: &Path) -> io::Result<()> {
         let path = text(path);
         for (name, value) in &self.0 {
             // SAFETY: both texts end with zeros, and the value has this length.

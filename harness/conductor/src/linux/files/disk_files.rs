@@ -30,12 +30,20 @@ pub(super) struct DiskFiles {
 }
 
 /// The reasons why a file is compared with its image to find the written pages.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Unnoted {
     /// True if any page may have changed since the last sync.
     pub(super) is_changed_anywhere: bool,
     /// True if a program can change pages without a call.
     pub(super) is_mapped: bool,
+}
+
+/// A clone has nothing open, because a descriptor belongs to one thread.
+impl Clone for DiskFiles {
+    fn clone(&self) -> Self {
+        let files = Self::new(self.path.clone(), self.places.clone(), self.image.clone());
+        Self { unnoted: self.unnoted.clone(), unlinked: self.unlinked.clone(), ..files }
+    }
 }
 
 impl DiskFiles {
@@ -117,7 +125,9 @@ impl Store for DiskFiles {
         pages.extend(durable.range(range).map(|(page, _)| *page));
         pages.sort_unstable();
         pages.dedup();
-        pages.retain(|page| !is_settled || read_page(&opened, *page).ok().as_ref() != durable.get(page));
+        pages.retain(|page| {
+            !is_settled || read_page(&opened, *page).ok().as_deref() != durable.get(page).map(AsRef::as_ref)
+        });
         Ok(pages)
     }
 
@@ -137,7 +147,7 @@ impl Store for DiskFiles {
         let durable = self.image.inode(file).pages.entry(page).or_default();
         copy.truncate(bytes as usize);
         copy.extend(durable.get(copy.len()..).unwrap_or_default());
-        *durable = copy;
+        *durable = copy.into();
     }
 
     fn keep_length(&mut self, file: u64, length: u64) {
@@ -155,7 +165,7 @@ pub(super) fn read_page(file: &File, page: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Returns the pages of a file, within a range, that are no holes.
-pub(super) fn data_pages(file: &File, range: &Range<u64>) -> Vec<u64> {
+pub(crate) fn data_pages(file: &File, range: &Range<u64>) -> Vec<u64> {
     // SAFETY: the call has no pointers. The conductor has opened the file itself, so its position is no program's.
     let seek =
         |from: u64, what| u64::try_from(unsafe { libc::lseek(file.as_raw_fd(), from as i64, what) }).ok();

@@ -230,6 +230,11 @@ impl DiskFollower {
     fn syncing(&self) -> &Followed {
         self.followed.as_ref().expect("only a disk has syncs")
     }
+
+    /// Returns the time that a sync takes; `None` if no disk follows the program.
+    pub(crate) fn sync_ns(&self) -> Option<RangeInclusive<u64>> {
+        Some(self.followed.as_ref()?.sync_ns.clone())
+    }
 }
 
 /// Ends a program whose change the disk cannot follow.

@@ -9,6 +9,7 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use squall_durability::PAGE_BYTES;
 
@@ -18,7 +19,7 @@ use super::attributes::Attributes;
 use super::disk_files::{data_pages, read_page};
 
 /// A name in a directory, and the file that it now leads to.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Name {
     pub(super) directory: u64,
     pub(super) name: OsString,
@@ -26,14 +27,14 @@ pub(super) struct Name {
 }
 
 /// The durable state of a file of any kind.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Inode {
     mode: u32,
     /// The number of durable names.
     links: u32,
     pub(super) length: u64,
-    /// Where there is no page, or it is short, the file has zeros.
-    pub(super) pages: BTreeMap<u64, Vec<u8>>,
+    /// Where there is no page, or it is short, the file has zeros. Snapshots share the pages.
+    pub(super) pages: BTreeMap<u64, Arc<[u8]>>,
     pub(super) entries: BTreeMap<OsString, u64>,
     /// The target of a symbolic link.
     target: PathBuf,
@@ -43,7 +44,7 @@ pub(super) struct Inode {
 }
 
 /// The durable state of all files.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Image(BTreeMap<u64, Inode>);
 
 impl Image {
@@ -78,7 +79,7 @@ impl Image {
             inode.length = file.len();
             inode.reserved.push(0..file.len());
             for page in data_pages(&opened, &(0..u64::MAX)) {
-                inode.pages.insert(page, read_page(&opened, page)?);
+                inode.pages.insert(page, read_page(&opened, page)?.into());
             }
         }
         Ok(())
@@ -180,6 +181,10 @@ impl Image {
         }
         names
     }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.0.values().map(|inode| inode.pages.len() as u64 * PAGE_BYTES).sum()
+    }
 }
 
 impl Inode {
@@ -190,7 +195,7 @@ impl Inode {
         self.length = length;
         self.pages.split_off(&length.div_ceil(PAGE_BYTES));
         if let Some(last) = self.pages.get_mut(&(length / PAGE_BYTES)) {
-            last.truncate((length % PAGE_BYTES) as usize);
+            *last = last[..last.len().min((length % PAGE_BYTES) as usize)].into();
         }
     }
 

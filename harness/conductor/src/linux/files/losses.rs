@@ -76,7 +76,7 @@ fn lost_bytes(file: &File, durable: Option<&Inode>) -> io::Result<(Option<(u64, 
     let (mut range, mut bytes) = (None, Vec::new());
     for number in data_pages(file, &(0..u64::MAX)) {
         let (page, start) = (read_page(file, number)?, number * PAGE_BYTES);
-        let old = durable.and_then(|durable| durable.pages.get(&number)).map_or(&[][..], Vec::as_slice);
+        let old = durable.and_then(|durable| durable.pages.get(&number)).map_or(&[][..], AsRef::as_ref);
         let length = durable.map_or(0, |durable| durable.length);
         let is_lost = |at: &usize| start + *at as u64 >= length || page[*at] != *old.get(*at).unwrap_or(&0);
         // Most pages are durable, and many of them are zeros that a server has reserved.

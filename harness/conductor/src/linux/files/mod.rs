@@ -26,6 +26,9 @@ pub(crate) mod synced_files;
 pub(crate) mod times;
 pub(crate) mod writes;
 
+pub(crate) use attributes::Attributes;
+pub(crate) use disk_files::data_pages;
+
 use super::calls::requests::FileRequest;
 use super::threads::runner::Runner;
 use super::threads::thread::{Handling, Thread};

@@ -48,6 +48,13 @@ impl Places {
             .find_map(changed)
             .map(|path| path.components().collect())
     }
+
+    /// Returns the paths at which overlays show their own directories and these files of the disk.
+    pub(crate) fn in_overlays<'a>(&self, on_disk: impl Iterator<Item = &'a Path>) -> Vec<PathBuf> {
+        let overlays = || self.on_disk.iter().filter(|place| place.is_overlay);
+        let changed = on_disk.filter(|path| overlays().any(|place| path.starts_with(&place.directory)));
+        changed.map(|path| self.shown(path)).chain(overlays().map(|place| place.path.clone())).collect()
+    }
 }
 
 /// Returns the name by which messages call the file at a path of a machine: the path below the data directory, or else all of it.

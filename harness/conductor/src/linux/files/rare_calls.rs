@@ -23,7 +23,7 @@ const KINDS_MAX: usize = 256;
 const OFF_THE_DISK: [&str; 4] = ["/dev", "/proc", "/run", "/sys"];
 
 /// The number of calls of each kind that a machine has made, over all its boots.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct CallCounts(BTreeMap<(&'static str, String), u32>);
 
 impl CallCounts {
@@ -46,39 +46,39 @@ fn without_numbers(path: &str) -> String {
 }
 
 /// Reports the rare calls of one program to its machine.
-#[derive(Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RareCalls {
-    machine: SealedMachine,
     /// True if the program halts before and after each, so that a fault can begin exactly there.
-    halts: bool,
+    pub(crate) halts: bool,
     /// The rare call that each thread has made last, until its next stop.
     in_progress: BTreeMap<pid_t, RareCall>,
 }
 
 impl RareCalls {
-    pub(crate) fn new(machine: SealedMachine, halts: bool) -> Self {
-        Self { machine, halts, in_progress: BTreeMap::new() }
-    }
-
     /// Notes that a thread has stopped before a call, and so has ended its last one. Returns true if the program is to halt.
-    pub(crate) fn note_stop(&mut self, thread: &Thread, waits: &mut WaitReporter) -> bool {
-        let ended = self.in_progress.remove(&thread.id);
-        let begun = self.rare_call(thread, waits);
+    pub(crate) fn note_stop(
+        &mut self,
+        thread: &Thread,
+        machine: &SealedMachine,
+        waits: &mut WaitReporter,
+    ) -> bool {
+        let ended = self.in_progress.remove(&thread.own_id);
+        let begun = Self::rare_call(thread, machine, waits);
         if ended.is_none() && begun.is_none() {
             return false;
         }
         if let Some(call) = begun.as_ref().filter(|_| self.halts) {
-            self.in_progress.insert(thread.id, RareCall { has_returned: true, ..call.clone() });
+            self.in_progress.insert(thread.own_id, RareCall { has_returned: true, ..call.clone() });
         }
-        self.machine.disk().rare_calls.extend(ended.into_iter().chain(begun));
+        machine.disk().rare_calls.extend(ended.into_iter().chain(begun));
         self.halts
     }
 
-    fn rare_call(&self, thread: &Thread, waits: &mut WaitReporter) -> Option<RareCall> {
+    fn rare_call(thread: &Thread, machine: &SealedMachine, waits: &mut WaitReporter) -> Option<RareCall> {
         let (act, path) = disk_act(thread)?;
         let is_on_disk = path.is_absolute() && !OFF_THE_DISK.iter().any(|other| path.starts_with(other));
         let file = places::name_of(&path);
-        if !is_on_disk || !self.machine.disk().call_counts.count(&act, &file) {
+        if !is_on_disk || !machine.disk().call_counts.count(&act, &file) {
             return None;
         }
         let stack = if waits.describes_all() { waits.stack_of(thread) } else { Vec::new() };

@@ -38,9 +38,9 @@ pub(crate) struct Boot {
     /// The identity of the machine.
     machine: u64,
     /// The time of the run at which the first program has started.
-    began_ns: OnceLock<u64>,
+    pub(super) began_ns: OnceLock<u64>,
     /// The number of signals that programs have sent beyond their own processes.
-    signals: AtomicU64,
+    pub(super) signals: AtomicU64,
 }
 
 impl Boot {
@@ -114,11 +114,11 @@ impl Boot {
 
     /// Returns the path by which this process reaches a file of the machine.
     pub(super) fn path(&self, inside: &Path) -> PathBuf {
-        Path::new(&format!("/proc/{}/root", self.holder)).join(inside.strip_prefix("/").unwrap_or(inside))
+        self.about("root").join(inside.strip_prefix("/").unwrap_or(inside))
     }
 
     /// Returns the paths by which this process reaches the disk and the stage.
-    pub(super) fn file_systems(&self) -> (PathBuf, PathBuf) {
+    pub(crate) fn file_systems(&self) -> (PathBuf, PathBuf) {
         let path = |descriptor| format!("/proc/{}/fd/{descriptor}", self.holder).into();
         (path(DISK_DESCRIPTOR), path(STAGE_DESCRIPTOR))
     }
@@ -136,6 +136,11 @@ impl Boot {
 
     pub(crate) fn signals(&self) -> u64 {
         self.signals.load(Ordering::Relaxed)
+    }
+
+    /// Returns the path of a file in which `/proc` describes the first process.
+    pub(crate) fn about(&self, file: &str) -> PathBuf {
+        format!("/proc/{}/{file}", self.holder).into()
     }
 }
 

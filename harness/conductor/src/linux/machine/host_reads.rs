@@ -10,7 +10,7 @@ use crate::linux::files::paths::path_of;
 /// The most files that are noted for a program.
 const FILES_MAX: usize = 10_000;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct HostReads {
     /// The device and the inode of each file.
     known: BTreeSet<(u64, u64)>,

@@ -16,5 +16,6 @@ pub(crate) mod layout;
 pub(crate) mod loaded;
 pub(crate) mod random_instructions;
 pub(crate) mod resources;
+pub(crate) mod saved;
 pub(crate) mod sealed;
 pub(crate) mod steps;

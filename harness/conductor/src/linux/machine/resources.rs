@@ -80,7 +80,7 @@ pub(crate) fn show(thread: &mut Thread, resource: Resource, runner: &mut Runner<
 }
 
 /// The source of everything that a program would otherwise learn from the host: random bytes, and the files of `/proc`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Sources {
     seed: u64,
     random: Random,
@@ -233,6 +233,10 @@ impl Sources {
             ["sys", "fs", "file-nr"] => "1024\t0\t1048576\n".into(),
             _ => return None,
         })
+    }
+
+    pub(crate) fn reseed(&mut self, seed: u64) {
+        *self = Self::new(seed, self.boot_id);
     }
 }
 

@@ -31,25 +31,25 @@ use super::steps::Step;
 ///
 /// It ends with its last clone, or with the thread that has created it.
 #[derive(Clone, Debug)]
-pub struct SealedMachine(Arc<Machine>);
+pub struct SealedMachine(pub(super) Arc<Machine>);
 
 #[derive(Debug)]
-struct Machine {
+pub(super) struct Machine {
     /// The things from which each boot is made.
-    layout: Vec<Step>,
-    network: c_int,
-    identity: u64,
+    pub(super) layout: Vec<Step>,
+    pub(super) network: c_int,
+    pub(super) identity: u64,
     /// The files that each boot gets besides its layout, by their paths.
-    provided: Mutex<BTreeMap<PathBuf, String>>,
-    boot: Mutex<Arc<Boot>>,
-    times: Arc<Mutex<FileTimes>>,
-    disk: Mutex<Disk>,
-    stalls: Mutex<Option<Stalls>>,
+    pub(super) provided: Mutex<BTreeMap<PathBuf, String>>,
+    pub(super) boot: Mutex<Arc<Boot>>,
+    pub(super) times: Arc<Mutex<FileTimes>>,
+    pub(super) disk: Mutex<Disk>,
+    pub(super) stalls: Mutex<Option<Stalls>>,
     /// `None` unless the machine is a container.
-    users: Option<Mutex<Users>>,
+    pub(super) users: Option<Mutex<Users>>,
 }
 
-fn lock<T>(part: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(part: &Mutex<T>) -> MutexGuard<'_, T> {
     part.lock().expect("no panic while a part of a machine is in use")
 }
 
@@ -297,6 +297,10 @@ impl SealedMachine {
 
     pub(crate) fn boot(&self) -> Arc<Boot> {
         Arc::clone(&lock(&self.0.boot))
+    }
+
+    pub(crate) fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
     }
 }
 

@@ -15,7 +15,7 @@ const BACKLOG: c_int = 4_096;
 const TICKS_MAX: usize = 200;
 
 /// Returns the address of IPv4 or IPv6 that these bytes stand for.
-pub(super) fn internet(bytes: &[u8]) -> Option<SocketAddr> {
+pub(crate) fn internet(bytes: &[u8]) -> Option<SocketAddr> {
     let [family, _, high, low] = *bytes.first_chunk()?;
     let ip = match family.into() {
         libc::AF_INET => IpAddr::from(*bytes[4..].first_chunk::<4>()?),
@@ -26,13 +26,13 @@ pub(super) fn internet(bytes: &[u8]) -> Option<SocketAddr> {
 }
 
 /// Returns the path of a Unix socket that these bytes stand for, or its abstract name with the zero before it.
-pub(super) fn unix(bytes: &[u8]) -> Option<&[u8]> {
+pub(crate) fn unix(bytes: &[u8]) -> Option<&[u8]> {
     let name = bytes.strip_prefix(&[libc::AF_UNIX as u8, 0])?;
     if *name.first()? == 0 { Some(name) } else { name.split(|byte| *byte == 0).next() }
 }
 
 /// Returns the bytes of an address.
-pub(super) fn bytes_of(address: SocketAddr) -> Vec<u8> {
+pub(crate) fn bytes_of(address: SocketAddr) -> Vec<u8> {
     let port = address.port().to_be_bytes();
     match address.ip() {
         IpAddr::V4(ip) => [&[libc::AF_INET as u8, 0][..], &port, &ip.octets(), &[0; 8]].concat(),
@@ -47,7 +47,7 @@ pub(super) fn with_port(bytes: &[u8], port: u16) -> Vec<u8> {
 }
 
 /// Calls `bind` or `connect`. Returns the error; 0 for none.
-pub(super) fn apply(
+pub(crate) fn apply(
     call: unsafe extern "C" fn(c_int, *const sockaddr, socklen_t) -> c_int,
     socket: &File,
     address: &[u8],
@@ -61,14 +61,14 @@ pub(super) fn apply(
 }
 
 /// Lets a socket listen. Returns the error; 0 for none.
-pub(super) fn listen(socket: &File) -> c_int {
+pub(crate) fn listen(socket: &File) -> c_int {
     // SAFETY: the call has no pointers.
     let result = unsafe { libc::listen(socket.as_raw_fd(), BACKLOG) };
     if result == 0 { 0 } else { io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO) }
 }
 
 /// Calls `getsockname` or `getpeername`. Returns the address; no bytes if there is none.
-pub(super) fn query(
+pub(crate) fn query(
     call: unsafe extern "C" fn(c_int, *mut sockaddr, *mut socklen_t) -> c_int,
     socket: &File,
 ) -> Vec<u8> {
@@ -80,7 +80,7 @@ pub(super) fn query(
 }
 
 /// Sends a datagram without waiting, to an address or, without one, to the socket's peer.
-pub(super) fn send_to(socket: &File, bytes: &[u8], address: &[u8]) -> io::Result<()> {
+pub(crate) fn send_to(socket: &File, bytes: &[u8], address: &[u8]) -> io::Result<()> {
     let (to, length) =
         (if address.is_empty() { std::ptr::null() } else { address.as_ptr() }, address.len() as socklen_t);
     // SAFETY: both buffers have these lengths.

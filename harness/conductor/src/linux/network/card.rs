@@ -56,6 +56,7 @@ pub struct NetworkCard(Rc<Card>);
 
 #[derive(Debug)]
 struct Card {
+    address: Ipv4Addr,
     network: File,
     /// The network of the thread.
     home: File,
@@ -97,7 +98,15 @@ impl NetworkCard {
         };
         let cable = open_cable(&link).map_err(refused("open a packet socket (capability NET_RAW)"))?;
         let buffer = RefCell::new(vec![0; PACKET_BYTES_MAX as usize].into());
-        let card = Self(Rc::new(Card { network, home, cable, link, buffer, collected: RefCell::default() }));
+        let card = Self(Rc::new(Card {
+            address,
+            network,
+            home,
+            cable,
+            link,
+            buffer,
+            collected: RefCell::default(),
+        }));
         card.enter(|| netlink::raise(address)).map_err(refused("give a network device its address"))?;
         Ok(card)
     }
@@ -152,6 +161,21 @@ impl NetworkCard {
         // SAFETY: the counts have this length.
         unsafe { libc::getsockopt(cable, libc::SOL_PACKET, PACKET_STATISTICS, place, &raw mut length) };
         counts[1] > 0
+    }
+
+    pub(crate) fn address(&self) -> Ipv4Addr {
+        self.0.address
+    }
+
+    pub(crate) fn is(&self, other: &Self) -> bool {
+        Rc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// Returns true if the test has received all packets of the machine.
+    pub(crate) fn is_idle(&self) -> bool {
+        settle_once();
+        self.collect();
+        self.0.collected.borrow().is_empty()
     }
 }
 

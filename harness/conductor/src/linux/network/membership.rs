@@ -283,6 +283,12 @@ impl Membership {
             self.bind(socket, protocol, &address);
         }
     }
+
+    /// Returns the node, its routes and its card; `None` if it shares its network.
+    pub(crate) fn own_network(&self) -> Option<(u32, &Routes, &NetworkCard)> {
+        let Uplink::Card(card) = &self.uplink else { return None };
+        Some((self.node, &self.routes, card))
+    }
 }
 
 /// Returns the protocol of a socket of IPv4 or IPv6.

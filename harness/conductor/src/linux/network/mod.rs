@@ -10,7 +10,7 @@
 //! In both, the conductor binds sockets in the program's place, because the kernel would choose ports at random. [`addresses`] has
 //! those calls.
 
-mod addresses;
+pub(crate) mod addresses;
 pub(crate) mod card;
 mod datagrams;
 pub(crate) mod interfaces;

@@ -26,7 +26,7 @@ pub(super) enum Protocol {
 #[derive(Clone, Debug, Default)]
 pub struct Routes(Arc<Mutex<Table>>);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Table {
     /// The nodes that have ports from the beginning, with all protocols and addresses.
     reserved: BTreeMap<u16, u32>,
@@ -150,5 +150,22 @@ impl Routes {
     /// Returns the nodes that have bound a name of a Unix socket, each with the path by which the conductor reaches it.
     pub(super) fn name_owners(&self, name: &[u8]) -> BTreeMap<u32, PathBuf> {
         self.table().names.get(name).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// Returns equal routes that share nothing with these. `roots` has the old and the new path of each machine that has moved.
+    pub(crate) fn copy(&self, roots: &[(PathBuf, PathBuf)]) -> Self {
+        let mut table = self.table().clone();
+        for path in table.names.values_mut().flat_map(BTreeMap::values_mut) {
+            if let Some(moved) =
+                roots.iter().find_map(|(old, new)| Some(new.join(path.strip_prefix(old).ok()?)))
+            {
+                *path = moved;
+            }
+        }
+        Self(Arc::new(table.into()))
     }
 }

@@ -1,10 +1,11 @@
 //! A program in simulated time: its parts, and the interface to them.
 //!
-//! Each part owns its state, and none knows the [`Program`]. Three files join them:
+//! Each part owns its state, and none knows the [`Program`]. Four files join them:
 //!
 //! - [`turns`] gives threads their turns until all wait.
 //! - [`dispatch`] hands each system call to the parts that it concerns.
 //! - [`lifetime`] lets all parts know when a thread or a process begins or ends.
+//! - [`saved`] copies them into a snapshot and back.
 
 /// Lends the parts of a program that let a thread run. Unlike a method, a macro leaves the other parts free to be borrowed.
 macro_rules! runner {
@@ -32,6 +33,7 @@ macro_rules! attempts {
 
 mod dispatch;
 mod lifetime;
+pub(crate) mod saved;
 mod turns;
 
 use std::marker::PhantomData;
@@ -39,6 +41,7 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::linux::random::mix;
 use crate::{Command, Cutoff, End, LaunchError, Preemption, Traffic, WaitingLoop};
 
 use super::calls::record::CallRecord;
@@ -365,8 +368,8 @@ impl Program {
     /// Lets the threads of the program stall, as its seed and the [faults of its machine](SealedMachine::set_stalls) decide.
     #[doc(hidden)]
     pub fn allow_stalls(&mut self) {
-        let machine = self.machine.clone().expect("only a sealed machine has faults");
-        self.staller = Some(Staller::new(machine, self.sources.seed(), self.stalls_anywhere));
+        assert!(self.machine.is_some(), "only a sealed machine has faults");
+        self.staller = Some(Staller::new(self.sources.seed(), self.stalls_anywhere));
     }
 
     /// Lets the [waits](SealedMachine::take_waits) of the program's machine have every stall and sync, with its stack.
@@ -379,8 +382,22 @@ impl Program {
     /// still for a step of the simulation before and after each.
     #[doc(hidden)]
     pub fn report_rare_calls(&mut self, halts: bool) {
-        let machine = self.machine.clone().expect("only a sealed machine has a disk");
-        self.rare_calls = Some(RareCalls::new(machine, halts));
+        assert!(self.machine.is_some(), "only a sealed machine has a disk");
+        self.rare_calls.get_or_insert_default().halts = halts;
+    }
+
+    /// Reports no further rare calls.
+    #[doc(hidden)]
+    pub fn ignore_rare_calls(&mut self) {
+        self.rare_calls = None;
+    }
+
+    /// Lets a key change the program's further random numbers, stalls and lengths of syncs.
+    #[doc(hidden)]
+    pub fn reseed(&mut self, key: u64) {
+        let seed = mix(self.sources.seed() ^ key);
+        self.sources.reseed(seed);
+        self.staller.iter_mut().for_each(|staller| staller.reseed(seed));
     }
 
     /// Sets whether the stalls that are drawn are left out. That changes no other decision.

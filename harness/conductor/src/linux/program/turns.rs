@@ -1,5 +1,6 @@
 //! The loop of a program: it chooses a thread, lets it run from stop to stop until its turn is over, and ends when all threads wait.
 
+use crate::linux::SealedMachine;
 use crate::linux::calls::Call;
 use crate::linux::files::disk::PendingSync;
 use crate::linux::files::follower::describe_sync;
@@ -25,7 +26,7 @@ impl Program {
         self.clock.begin_run(now_ns);
         self.receive_signals();
         if let Some(staller) = &mut self.staller {
-            staller.plan(&self.clock);
+            staller.plan(self.machine.as_ref().and_then(SealedMachine::stalls), &self.clock);
         }
         let _descriptors = launch::keep_descriptors();
         let _ticking = Ticking::begin();
@@ -166,7 +167,8 @@ impl Program {
         }
         thread.call = Call::read(thread.id);
         if let Some(rare_calls) = &mut self.rare_calls
-            && rare_calls.note_stop(thread, &mut self.waits)
+            && let Some(machine) = &self.machine
+            && rare_calls.note_stop(thread, machine, &mut self.waits)
         {
             self.clock.pass_step();
             return Handled::Stops(State::AtCall);

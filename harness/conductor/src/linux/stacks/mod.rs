@@ -113,6 +113,14 @@ impl Stacks {
                 .collect(),
         )
     }
+
+    /// Returns the same knowledge for processes with other numbers.
+    pub(crate) fn copy(&self, process: &dyn Fn(pid_t) -> pid_t) -> Self {
+        let copy = |(old, code): (&pid_t, &Code)| {
+            (process(*old), Code { stacks: code.stacks, ..Code::new(code.mappings.clone()) })
+        };
+        Self { processes: self.processes.iter().map(copy).collect() }
+    }
 }
 
 impl Code {
@@ -123,8 +131,10 @@ impl Code {
             let name = mapped.path.rsplit('/').next()?.into();
             Some(Arc::new(Mapping { addresses: mapped.addresses, shift, name, file }))
         };
-        let mappings: Vec<_> =
-            Mappings::read(thread).iter().filter(|mapped| mapped.is_code).filter_map(mapping).collect();
+        Self::new(Mappings::read(thread).iter().filter(|mapped| mapped.is_code).filter_map(mapping).collect())
+    }
+
+    fn new(mappings: Vec<Arc<Mapping>>) -> Self {
         let mut unwinder = UnwinderX86_64::new();
         for mapping in &mappings {
             unwinder.add_module(mapping.file.module(mapping.addresses.clone(), mapping.shift));

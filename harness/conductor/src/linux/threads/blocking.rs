@@ -5,6 +5,7 @@
 //! something has happened. From there the kernel either restarts the call or delivers a signal, so it handles `SA_RESTART` itself.
 
 use std::fs::File;
+use std::io;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 
 use libc::{c_int, pid_t};
@@ -13,6 +14,7 @@ use crate::linux::calls::Call;
 use crate::linux::calls::record::CallRecord;
 use crate::linux::calls::requests::{Awaited, Request};
 use crate::linux::files::paths;
+use crate::linux::snapshot::Translation;
 use crate::linux::time::clock::Clock;
 use crate::linux::tracing::copies::{Watched, option};
 use crate::linux::tracing::memory::BadAddress;
@@ -31,9 +33,9 @@ const RESTART_WITH_DEADLINE: i64 = -516;
 
 /// The state of a thread's call that cannot finish yet.
 #[derive(Debug)]
-pub(crate) struct Blocked {
+pub(crate) struct Blocked<D = File> {
     deadline_ns: u64,
-    cause: Cause,
+    cause: Cause<D>,
     /// True if the call returns only when all its bytes or messages are through.
     is_whole: bool,
     /// The bytes or messages that earlier attempts have transferred.
@@ -44,11 +46,11 @@ pub(crate) struct Blocked {
 
 /// The event after which another attempt is worth its cost. A signal always is one.
 #[derive(Debug)]
-pub(crate) enum Cause {
+pub(crate) enum Cause<D = File> {
     /// Anything: the progress of the program differs from this one.
     Progress(u64),
     /// One of these descriptors is ready.
-    Descriptors(Vec<Watched>),
+    Descriptors(Vec<Watched<D>>),
     /// Only a signal, or the end of a process.
     Signal,
 }
@@ -218,6 +220,20 @@ impl FifoEnd {
         let handle = paths::find(thread.id, &opened.path)?;
         let fifo = handle.metadata().ok().filter(|file| file.file_type().is_fifo())?;
         Some(Self { handle, fifo: (fifo.dev(), fifo.ino()), mode: opened.flags & libc::O_ACCMODE })
+    }
+}
+
+impl<D> Blocked<D> {
+    pub(super) fn translate<E>(&self, by: &Translation<'_, D, E>) -> io::Result<Blocked<E>> {
+        let Self { deadline_ns, ref cause, is_whole, done, restart } = *self;
+        let cause = match cause {
+            Cause::Progress(events) => Cause::Progress(*events),
+            Cause::Descriptors(all) => {
+                Cause::Descriptors(all.iter().map(|one| one.translate(by)).collect::<io::Result<_>>()?)
+            }
+            Cause::Signal => Cause::Signal,
+        };
+        Ok(Blocked { deadline_ns, cause, is_whole, done, restart })
     }
 }
 

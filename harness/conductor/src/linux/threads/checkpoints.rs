@@ -11,7 +11,7 @@ const AFTERMATH_NS: Range<u64> = 10_000_000..80_000_000;
 const RECENT_MAX: usize = 64;
 
 /// The syncs of a program around its last stall.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Checkpoints {
     /// The files of the recent syncs.
     recent: VecDeque<Option<u64>>,

@@ -18,6 +18,7 @@ pub(crate) mod futex;
 pub(crate) mod processes;
 pub(crate) mod progress;
 pub(crate) mod runner;
+pub(crate) mod saved;
 pub(crate) mod scheduler;
 pub(crate) mod signals;
 pub(crate) mod spins;

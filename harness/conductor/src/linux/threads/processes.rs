@@ -21,7 +21,7 @@ pub(crate) struct Processes {
     ancestors: Vec<pid_t>,
     first: pid_t,
     all: BTreeMap<pid_t, Process>,
-    memory_bytes_max: u64,
+    pub(super) memory_bytes_max: u64,
 }
 
 #[derive(Debug)]
@@ -71,7 +71,10 @@ impl Processes {
         let status = Status::read(id);
         let own_id = status.own_id().unwrap_or(id);
         let process = status.process().unwrap_or(id);
-        let new = || Process { own_id, descriptors: Rc::new(DescriptorTable::of(process)) };
+        // A thread of a snapshot may come before the first one of its process.
+        let of_process =
+            || if id == process { own_id } else { Status::read(process).own_id().unwrap_or(process) };
+        let new = || Process { own_id: of_process(), descriptors: Rc::new(DescriptorTable::of(process)) };
         let descriptors = &self.all.entry(process).or_insert_with(new).descriptors;
         Thread::new(id, own_id, process, Rc::clone(descriptors))
     }

@@ -1,7 +1,7 @@
 //! The progress of a program. Asking the kernel whether a call can finish is costly, so the conductor asks only after progress.
 
 /// The counts of what has happened in a program.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Progress {
     /// The number of events after which a blocked call may succeed.
     events: u64,

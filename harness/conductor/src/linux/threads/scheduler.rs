@@ -46,9 +46,9 @@ pub(crate) struct Scheduler {
     /// `None` between turns.
     turn: Option<Turn>,
     /// The number of turns in a row that ended without waiting.
-    busy_turns: u32,
+    pub(super) busy_turns: u32,
     /// The number of turns since all threads have waited.
-    restless_turns: u64,
+    pub(super) restless_turns: u64,
 }
 
 /// The turn that a thread has now.

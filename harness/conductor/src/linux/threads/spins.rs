@@ -213,7 +213,7 @@ impl Spin {
             .chain(self.trial.map(|(address, _)| address))
     }
 
-    fn arm(&self, thread: pid_t) -> bool {
+    pub(super) fn arm(&self, thread: pid_t) -> bool {
         ptrace::set_breakpoints(thread, &self.addresses().take(BREAKPOINTS_MAX).collect::<Vec<_>>()).is_ok()
     }
 
@@ -248,6 +248,10 @@ impl Spin {
         let (address, from_ns) = self.trial?;
         self.end_trial(thread);
         has_waited.then(|| WaitingLoop { executable: executable(thread), address, from_ns })
+    }
+
+    pub(super) fn has_breakpoints(&self) -> bool {
+        self.is_on_trial() || self.expected.iter().any(|address| *address != 0)
     }
 }
 

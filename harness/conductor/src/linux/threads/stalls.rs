@@ -9,7 +9,6 @@ use std::os::unix::fs::FileTypeExt;
 
 use crate::linux::calls::Call;
 use crate::linux::calls::requests::{Data, Futex, FutexOperation, Request, Transfer};
-use crate::linux::machine::sealed::SealedMachine;
 use crate::linux::random::{Random, mix};
 use crate::linux::time::clock::Clock;
 use crate::linux::time::page::TimePage;
@@ -32,9 +31,8 @@ const REST_PER_STALL: u64 = 2;
 const SHOWN_BYTES_MAX: u64 = 40;
 
 /// The stalls of a program.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Staller {
-    machine: SealedMachine,
     seed: u64,
     /// True if a fault also stalls the calls that neither move data nor wake a thread.
     is_anywhere: bool,
@@ -52,9 +50,8 @@ pub(crate) struct Staller {
 
 impl Staller {
     /// Returns the stalls of the program with this seed, which follow the faults of its machine.
-    pub(crate) fn new(machine: SealedMachine, seed: u64, is_anywhere: bool) -> Self {
+    pub(crate) fn new(seed: u64, is_anywhere: bool) -> Self {
         Self {
-            machine,
             seed,
             is_anywhere,
             fault: None,
@@ -67,8 +64,7 @@ impl Staller {
     }
 
     /// Takes over the fault of the machine, and chooses the next reading of a clock at which a thread may stall.
-    pub(crate) fn plan(&mut self, clock: &Clock) {
-        let fault = self.machine.stalls();
+    pub(crate) fn plan(&mut self, fault: Option<Stalls>, clock: &Clock) {
         if fault != self.fault {
             // So the stalls of one fault do not depend on those of another.
             self.random = Random::new(fault.map_or(clock.conductor_ns(), |fault| fault.key) ^ self.seed);
@@ -114,7 +110,7 @@ impl Staller {
         let stalled = self.stall_by_fault(thread, fault, clock, waits);
         // This gives the time page its usual limit again.
         clock.pass(0);
-        self.plan(clock);
+        self.plan(self.fault, clock);
         // This stop was only for a look, so the thread keeps its turn.
         stalled.or_else(|| Some(thread.skip(0)))
     }
@@ -191,6 +187,10 @@ impl Staller {
         let length_ns = least_ns + self.random.below(least_ns);
         assert!(length_ns <= longest_ns.max(1), "a stall of {length_ns} ns is longer than its bound");
         length_ns
+    }
+
+    pub(crate) fn reseed(&mut self, seed: u64) {
+        (self.seed, self.random) = (seed, Random::new(mix(seed)));
     }
 }
 

@@ -38,7 +38,7 @@ pub(crate) struct Thread {
 
 /// The way in which a stopped thread continues.
 #[derive(Debug)]
-pub(crate) enum State {
+pub(crate) enum State<D = File> {
     /// It can go on, with this signal if it is not 0.
     Ready(c_int),
     /// Its system call returns this result without being executed.
@@ -50,7 +50,7 @@ pub(crate) enum State {
     /// It waits for something that the conductor simulates.
     Waiting(Wait),
     /// Its system call would block in the kernel.
-    Blocked(Box<Blocked>),
+    Blocked(Box<Blocked<D>>),
     /// It waits in the kernel until this process, which it has created, executes a program or ends.
     InKernel(pid_t),
     /// It has ended, and is gone when all other threads of its process have.
@@ -58,7 +58,7 @@ pub(crate) enum State {
 }
 
 /// The condition for a thread to continue.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Wait {
     pub(crate) event: Event,
     /// The time at which the thread continues in any case, since the start of the run; `u64::MAX` for never.
@@ -66,7 +66,7 @@ pub(crate) struct Wait {
 }
 
 /// The event for which a thread waits.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Event {
     /// Nothing but time, in a call that sleeps.
     Time,

@@ -56,4 +56,9 @@ impl WaitReporter {
         let machine = self.machine.as_ref().expect("only a sealed machine has stalls and syncs");
         machine.disk().waits.push(Wait { thread: thread.own_id as u32, length_ns, reason, stack });
     }
+
+    /// Returns a reporter that knows the same code, for processes with other numbers on another machine.
+    pub(crate) fn copy(&self, machine: Option<SealedMachine>, process: &dyn Fn(pid_t) -> pid_t) -> Self {
+        Self { machine, places: self.places.copy(process), names: self.names.copy(process), ..*self }
+    }
 }

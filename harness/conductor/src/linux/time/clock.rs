@@ -147,3 +147,29 @@ impl Clock {
         true
     }
 }
+
+/// A clock between two runs of its program. Each run sets the page anew.
+#[expect(clippy::struct_field_names, reason = "their unit")]
+pub(crate) struct SavedClock {
+    conductor_ns: u64,
+    stopped_ns: u64,
+    wall_offset_ns: i64,
+    monotonic_start_ns: i64,
+}
+
+impl SavedClock {
+    pub(crate) fn of(&Clock { ref page, conductor_ns, stopped_ns }: &Clock) -> Self {
+        Self {
+            conductor_ns,
+            stopped_ns,
+            wall_offset_ns: page.wall_offset_ns,
+            monotonic_start_ns: page.monotonic_start_ns,
+        }
+    }
+
+    pub(crate) fn restore(&self) -> io::Result<Clock> {
+        let mut clock = Clock::new(self.stopped_ns, self.monotonic_start_ns)?;
+        clock.set_wall_offset_ns(self.wall_offset_ns);
+        Ok(Clock { conductor_ns: self.conductor_ns, ..clock })
+    }
+}

@@ -5,6 +5,7 @@
 
 use std::arch::global_asm;
 use std::io;
+use std::ops::Range;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -19,6 +20,9 @@ use crate::linux::tracing::ptrace;
 const ADDRESS: u64 = 0x2000_0000_0000;
 const CODE: u64 = ADDRESS + 4_096;
 const LENGTH: usize = 8_192;
+/// The parts of the two pages that clocks do not need.
+pub(crate) const SPARE_DATA: Range<u64> = ADDRESS + 64..CODE;
+pub(crate) const SPARE_CODE: Range<u64> = CODE + 512..ADDRESS + LENGTH as u64;
 /// The number under which a program has the descriptor of its page.
 pub(crate) const DESCRIPTOR: c_int = 900;
 
@@ -123,9 +127,9 @@ unsafe extern "C" {
 pub(crate) struct TimePage {
     descriptor: OwnedFd,
     words: &'static [AtomicU64; 4],
-    wall_offset_ns: i64,
+    pub(super) wall_offset_ns: i64,
     /// The monotonic clock at the start of the run. It is negative if the machine has booted long after that.
-    monotonic_start_ns: i64,
+    pub(super) monotonic_start_ns: i64,
 }
 
 impl TimePage {
@@ -281,7 +285,7 @@ fn clock_functions() -> &'static [u8] {
     let (first, end) = (&raw const squall_conductor_clocks, &raw const squall_conductor_clocks_end);
     // SAFETY: the two symbols enclose the code above.
     let code = unsafe { std::slice::from_raw_parts(first, end.offset_from_unsigned(first)) };
-    assert!(CODE + code.len() as u64 <= ADDRESS + LENGTH as u64, "the code fits its page");
+    assert!(CODE + code.len() as u64 <= SPARE_CODE.start, "the code fits its page");
     code
 }
 

@@ -10,6 +10,7 @@ use std::os::fd::AsRawFd;
 use libc::{c_int, itimerspec, pid_t, timespec};
 
 use crate::linux::calls::requests::{TimerName, TimerRequest};
+use crate::linux::snapshot::Translation;
 use crate::linux::threads::progress::Progress;
 use crate::linux::threads::scheduler::Scheduler;
 use crate::linux::threads::signals;
@@ -25,20 +26,20 @@ use super::clock::Clock;
 const WALL_CLOCK_NS_MIN: u64 = 1_000_000_000_000_000_000;
 const NS_PER_S: u64 = 1_000_000_000;
 /// The request that sets the number of expirations of a timer's descriptor.
-const SET_EXPIRATIONS: libc::Ioctl = 0x4008_5400;
+pub(crate) const SET_EXPIRATIONS: libc::Ioctl = 0x4008_5400;
 
 /// The timers of a program.
-#[derive(Debug, Default)]
-pub(crate) struct Timers {
-    all: Vec<Timer>,
+#[derive(Debug)]
+pub(crate) struct Timers<D = File> {
+    all: Vec<Timer<D>>,
     /// The number of POSIX timers that the program has created.
     created: c_int,
 }
 
 #[derive(Debug)]
-struct Timer {
+struct Timer<D = File> {
     process: pid_t,
-    report: Report,
+    report: Report<D>,
     /// `u64::MAX` for a timer that does not run.
     deadline_ns: u64,
     /// The time between two reports; 0 for a timer that reports once.
@@ -47,11 +48,11 @@ struct Timer {
 
 /// The way in which a timer reports.
 #[derive(Debug)]
-enum Report {
+enum Report<D = File> {
     /// By `SIGALRM`. Each process has one such timer.
     Alarm,
     /// By a descriptor that becomes readable. The number is the program's own.
-    Descriptor(c_int, Watched),
+    Descriptor(c_int, Watched<D>),
     Posix(PosixTimer),
 }
 
@@ -66,6 +67,29 @@ struct PosixTimer {
     thread: Option<pid_t>,
     /// The expirations since the last signal.
     overrun: u64,
+}
+
+impl Default for Timers {
+    fn default() -> Self {
+        Self { all: Vec::new(), created: 0 }
+    }
+}
+
+impl<D> Timers<D> {
+    pub(crate) fn translate<E>(&self, by: &Translation<'_, D, E>) -> std::io::Result<Timers<E>> {
+        let mut all = Vec::new();
+        for &Timer { process, ref report, deadline_ns, interval_ns } in &self.all {
+            let report = match report {
+                Report::Alarm => Report::Alarm,
+                Report::Descriptor(number, watched) => Report::Descriptor(*number, watched.translate(by)?),
+                Report::Posix(timer) => {
+                    Report::Posix(PosixTimer { thread: timer.thread.map(by.thread), ..*timer })
+                }
+            };
+            all.push(Timer { process: (by.thread)(process), report, deadline_ns, interval_ns });
+        }
+        Ok(Timers { all, created: self.created })
+    }
 }
 
 impl Timers {

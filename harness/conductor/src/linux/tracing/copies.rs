@@ -9,6 +9,8 @@ use std::os::fd::{AsRawFd, FromRawFd};
 
 use libc::{c_int, c_short, pid_t, pollfd};
 
+use crate::linux::snapshot::Translation;
+
 /// The table of descriptors of a process.
 #[derive(Debug)]
 pub(crate) struct DescriptorTable {
@@ -39,11 +41,17 @@ impl DescriptorTable {
 
 /// A descriptor for which a thread waits.
 #[derive(Debug)]
-pub(crate) struct Watched {
+pub(crate) struct Watched<D = File> {
     /// The conductor's copy.
-    pub(crate) descriptor: File,
+    pub(crate) descriptor: D,
     /// The events of `poll`.
     pub(crate) events: c_short,
+}
+
+impl<D> Watched<D> {
+    pub(crate) fn translate<E>(&self, by: &Translation<'_, D, E>) -> std::io::Result<Watched<E>> {
+        Ok(Watched { descriptor: (by.descriptor)(&self.descriptor)?, events: self.events })
+    }
 }
 
 impl Watched {

@@ -75,12 +75,22 @@ impl Memory {
             return Vec::new();
         }
         let mut bytes = vec![0_u8; length as usize];
+        let count = self.fill(address, &mut bytes);
+        bytes.truncate(count);
+        bytes
+    }
+
+    pub(crate) fn read_into(self, address: Address, room: &mut [u8]) -> Result<(), BadAddress> {
+        if self.fill(address, room) == room.len() { Ok(()) } else { Err(BadAddress) }
+    }
+
+    /// Reads bytes, and returns their number.
+    fn fill(self, address: Address, bytes: &mut [u8]) -> usize {
         let local = iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
         let remote = iovec { iov_base: address.0 as *mut c_void, iov_len: bytes.len() };
-        // SAFETY: `local` is the vector; the kernel checks the other address.
+        // SAFETY: `local` is the slice; the kernel checks the other address.
         let count = unsafe { libc::process_vm_readv(self.0, &raw const local, 1, &raw const remote, 1, 0) };
-        bytes.truncate(usize::try_from(count).unwrap_or(0));
-        bytes
+        usize::try_from(count).unwrap_or(0)
     }
 
     pub(crate) fn read(self, address: Address, length: u64) -> Result<Vec<u8>, BadAddress> {

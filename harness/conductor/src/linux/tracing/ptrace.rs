@@ -208,10 +208,58 @@ pub(crate) fn send_signal(process: pid_t, signal: c_int) {
 
 /// Returns true if a thread that was stopped is on its way to its end, or has stopped there.
 pub(crate) fn is_dying(thread: pid_t) -> bool {
+    is_at_event(thread, libc::PTRACE_EVENT_EXIT).unwrap_or(true)
+}
+
+/// Returns true if the filter has stopped a thread.
+pub(crate) fn is_at_filter(thread: pid_t) -> bool {
+    is_at_event(thread, libc::PTRACE_EVENT_SECCOMP).unwrap_or(false)
+}
+
+fn is_at_event(thread: pid_t, event: c_int) -> io::Result<bool> {
     let mut information: [c_int; 32] = [0; 32];
     // SAFETY: the array has the 128 bytes of a `siginfo_t`.
-    let result = unsafe { request(libc::PTRACE_GETSIGINFO, thread, 0, information.as_mut_ptr() as usize) };
-    result.is_err() || information[2] == libc::SIGTRAP | libc::PTRACE_EVENT_EXIT << 8
+    unsafe { request(libc::PTRACE_GETSIGINFO, thread, 0, information.as_mut_ptr() as usize) }?;
+    Ok(information[2] == libc::SIGTRAP | event << 8)
+}
+
+/// A `siginfo_t`. Its first byte is the number of the signal.
+pub(crate) type SignalDetails = [u8; 128];
+
+/// Returns the signals that wait for a stopped thread, or else those for its whole process.
+pub(crate) fn pending_signals(thread: pid_t, of_process: bool) -> Vec<SignalDetails> {
+    let peek = |off| {
+        let (wanted, mut details) =
+            (libc::ptrace_peeksiginfo_args { off, flags: of_process.into(), nr: 1 }, [0; 128]);
+        // SAFETY: the kernel reads the arguments, and writes at most one `siginfo_t`.
+        let _ = unsafe {
+            request(libc::PTRACE_PEEKSIGINFO, thread, &raw const wanted as usize, &raw mut details as usize)
+        };
+        details
+    };
+    (0..u64::MAX).map(peek).take_while(|details| details[0] != 0).collect()
+}
+
+/// Returns all registers of a stopped thread beyond the general ones.
+pub(crate) fn extended_state(thread: pid_t) -> io::Result<Vec<u8>> {
+    const BYTES_MAX: usize = 32 << 10;
+    exchange_extended_state(libc::PTRACE_GETREGSET, thread, vec![0; BYTES_MAX])
+}
+
+pub(crate) fn set_extended_state(thread: pid_t, state: &[u8]) -> io::Result<()> {
+    exchange_extended_state(libc::PTRACE_SETREGSET, thread, state.to_vec()).map(drop)
+}
+
+fn exchange_extended_state(
+    operation: libc::c_uint,
+    thread: pid_t,
+    mut state: Vec<u8>,
+) -> io::Result<Vec<u8>> {
+    const NT_X86_XSTATE: usize = 0x202;
+    let mut room = libc::iovec { iov_base: state.as_mut_ptr().cast(), iov_len: state.len() };
+    // SAFETY: the kernel reads or writes at most the bytes of the vector, and notes their number.
+    unsafe { request(operation, thread, NT_X86_XSTATE, &raw mut room as usize) }?;
+    Ok(state[..room.iov_len].to_vec())
 }
 
 /// Returns true if a thread has stopped at the beginning of a system call, not at its end.

@@ -28,7 +28,7 @@ use owners::Owners;
 const GROUPS_MAX: u32 = 1 << 16;
 
 /// The users of all programs of a container.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Users {
     /// The credentials by the numbers that threads have on the machine. They stay until a new thread gets the number.
     threads: BTreeMap<pid_t, Credentials>,

@@ -11,7 +11,7 @@ use crate::{ContainerFiles, Mount};
 /// The user and the group of each file.
 type ByPath = BTreeMap<PathBuf, (u32, u32)>;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Owners {
     of_image: Arc<ByPath>,
     /// The paths at which mounts hide the files of the image.

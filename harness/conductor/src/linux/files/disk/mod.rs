@@ -32,7 +32,7 @@ use super::rare_calls::CallCounts;
 const RECENT_WRITES_MAX: usize = 1_000;
 
 /// The disk of a machine.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Disk {
     pub(crate) device: u64,
     root: u64,
@@ -315,5 +315,20 @@ impl Disk {
         self.recent_writes.clear();
         self.has_protected_mapping = false;
         written
+    }
+
+    /// Returns the same disk in another boot, which gets the same files.
+    pub(crate) fn moved_to(&self, (disk, stage): (PathBuf, PathBuf)) -> io::Result<Self> {
+        let mut moved = Self { device: fs::metadata(&disk)?.dev(), stage, ..self.clone() };
+        moved.files.path = disk.join(FOLLOWED);
+        Ok(moved)
+    }
+
+    pub(crate) fn durable_bytes(&self) -> u64 {
+        self.files.image.bytes()
+    }
+
+    pub(crate) fn places(&self) -> &Places {
+        &self.files.places
     }
 }

@@ -1,0 +1,69 @@
+//! A machine as the conductor knows it, in a snapshot.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, OnceLock};
+
+use libc::c_int;
+
+use super::boot::Boot;
+use super::sealed::{Machine, SealedMachine, lock};
+use super::steps::Step;
+use crate::Stalls;
+use crate::linux::files::disk::Disk;
+use crate::linux::files::times::FileTimes;
+use crate::linux::users::Users;
+
+pub(crate) struct SavedMachine {
+    layout: Vec<Step>,
+    network: c_int,
+    identity: u64,
+    provided: BTreeMap<PathBuf, String>,
+    earlier_boots: u64,
+    began_ns: OnceLock<u64>,
+    signals: u64,
+    pub(crate) times: FileTimes,
+    pub(crate) disk: Disk,
+    stalls: Option<Stalls>,
+    users: Option<Users>,
+}
+
+impl SavedMachine {
+    pub(crate) fn of(machine: &SealedMachine) -> Self {
+        // Every field is named, so that a new one cannot be forgotten.
+        let Machine { layout, network, identity, provided, boot, times, disk, stalls, users } = &*machine.0;
+        let boot = lock(boot);
+        Self {
+            layout: layout.clone(),
+            network: *network,
+            identity: *identity,
+            provided: lock(provided).clone(),
+            earlier_boots: boot.number(),
+            began_ns: boot.began_ns.clone(),
+            signals: boot.signals(),
+            times: lock(times).clone(),
+            disk: lock(disk).clone(),
+            stalls: *lock(stalls),
+            users: users.as_ref().map(|users| lock(users).clone()),
+        }
+    }
+
+    /// Starts the same boot again. It has only the files of its layout.
+    pub(crate) fn boot(&self) -> io::Result<SealedMachine> {
+        let mut boot = Boot::start(&self.layout, self.network, self.identity, self.earlier_boots)
+            .map_err(io::Error::other)?;
+        (boot.began_ns, boot.signals) = (self.began_ns.clone(), self.signals.into());
+        Ok(SealedMachine(Arc::new(Machine {
+            layout: self.layout.clone(),
+            network: self.network,
+            identity: self.identity,
+            provided: self.provided.clone().into(),
+            disk: self.disk.moved_to(boot.file_systems())?.into(),
+            boot: Arc::new(boot).into(),
+            times: Arc::new(self.times.clone().into()),
+            stalls: self.stalls.into(),
+            users: self.users.clone().map(Mutex::new),
+        })))
+    }
+}

@@ -1,0 +1,128 @@
+//! The entries of an epoll. The kernel shows which of them are ready, and in which order, only by reporting them. So a snapshot takes
+//! the events, and adds their entries anew.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+
+use libc::c_int;
+
+use super::details_of;
+use crate::linux::snapshot::kernel::{bytes_of, checked, fields, number};
+use crate::linux::snapshot::refuse;
+use crate::linux::snapshot::remote::Remote;
+
+/// The bytes of an event, and the most events that one call takes.
+const EVENT_BYTES: usize = size_of::<libc::epoll_event>();
+const EVENTS_MAX: usize = 256;
+
+#[derive(Clone, Copy)]
+pub(super) struct Entry {
+    pub(super) descriptor: c_int,
+    pub(super) inode: u64,
+    events: c_int,
+    data: u64,
+    /// Its place among the entries that are ready.
+    turn: Option<usize>,
+}
+
+/// Returns the entries in what `/proc` says about a descriptor; none if it is no epoll.
+pub(super) fn entries(details: &str) -> io::Result<Vec<Entry>> {
+    let entry = |line: &str| {
+        let after = |name| line.split_once(name).and_then(|(_, rest)| rest.split_whitespace().next());
+        Ok(Entry {
+            descriptor: number(line.split(' ').next(), 10)? as c_int,
+            inode: number(after("ino:"), 16)?,
+            events: number(after("events:"), 16)? as c_int,
+            data: number(after("data:"), 16)?,
+            turn: None,
+        })
+    };
+    let mut entries = fields(details, "tfd:").map(entry).collect::<io::Result<Vec<_>>>()?;
+    entries.sort_by_key(|entry| entry.descriptor);
+    Ok(entries)
+}
+
+/// Returns true if the order of the next events may depend on the last ones. The kernel remembers an entry that reports levels until
+/// a call finds it idle, and a snapshot cannot.
+pub(super) fn may_remember_order(entries: &[Entry]) -> bool {
+    entries.iter().filter(|entry| !entry.reports_once()).count() > 1
+}
+
+/// Notes which entries are ready. Their process must ask, because only it sees its signals.
+pub(super) fn find_ready(remote: &mut Remote, number: c_int, entries: &mut [Entry]) -> io::Result<()> {
+    let asked = remote.place_words(&[number as u64 | (libc::POLLIN as u64) << 32]);
+    if remote.call(libc::SYS_poll, &[asked, 1, 0])? == 0 {
+        return Ok(());
+    }
+    let marks: BTreeSet<u64> = entries.iter().map(|entry| entry.data).collect();
+    if marks.len() < entries.len() || entries.len() > EVENTS_MAX {
+        return refuse("events in an epoll whose entries cannot be told apart");
+    }
+    let words: [u64; EVENTS_MAX * EVENT_BYTES / 8] =
+        remote.ask(libc::SYS_epoll_wait, |place| [number as u64, place, EVENTS_MAX as u64, 0])?;
+    let bytes = bytes_of(&words);
+    let events = bytes.chunks(EVENT_BYTES).map(|event| event.split_at(size_of::<c_int>()));
+    for (turn, (_, data)) in events.take_while(|(kinds, _)| *kinds != [0; 4]).enumerate() {
+        let entry = entries
+            .iter_mut()
+            .find(|entry| entry.data.to_ne_bytes() == data)
+            .ok_or(io::ErrorKind::NotFound)?;
+        entry.turn = Some(turn);
+        entry.apply(remote, number, libc::EPOLL_CTL_DEL)?;
+        entry.apply(remote, number, libc::EPOLL_CTL_ADD)?;
+    }
+    remote.flush().map(drop)
+}
+
+/// Adds entries to the epoll that a process has under a number.
+pub(super) fn restore(
+    remote: &mut Remote,
+    (number, epoll): (c_int, &File),
+    saved: &[Entry],
+) -> io::Result<()> {
+    let (mut ready, idle): (Vec<Entry>, Vec<Entry>) = saved.iter().partition(|entry| entry.turn.is_some());
+    // No call makes an entry that is spent. It must report once more.
+    for entry in &idle {
+        let any = if entry.is_spent() { libc::EPOLLIN | libc::EPOLLOUT } else { 0 };
+        Entry { events: entry.events | any, ..*entry }.apply(remote, number, libc::EPOLL_CTL_ADD)?;
+    }
+    remote.flush()?;
+    // These are the edges that the program has seen.
+    take_events(epoll, saved.len())?;
+    if idle.iter().any(Entry::is_spent) {
+        for (entry, now) in idle.iter().zip(entries(&details_of(epoll)?)?) {
+            if entry.is_spent() && !now.is_spent() {
+                entry.apply(remote, number, libc::EPOLL_CTL_MOD)?;
+            }
+        }
+    }
+    ready.sort_by_key(|entry| entry.turn);
+    ready.iter().try_for_each(|entry| entry.apply(remote, number, libc::EPOLL_CTL_ADD))
+}
+
+impl Entry {
+    fn reports_once(&self) -> bool {
+        self.events & (libc::EPOLLET | libc::EPOLLONESHOT) != 0
+    }
+
+    /// Returns true if the entry was for one event, and has reported it. All others wait for errors.
+    fn is_spent(&self) -> bool {
+        self.events & libc::EPOLLERR == 0
+    }
+
+    fn apply(&self, remote: &mut Remote, epoll: c_int, operation: c_int) -> io::Result<()> {
+        let event = remote.place(&[&self.events.to_ne_bytes()[..], &self.data.to_ne_bytes()].concat());
+        remote.queue(libc::SYS_epoll_ctl, &[epoll as u64, operation as u64, self.descriptor as u64, event])
+    }
+}
+
+/// Takes the events of an epoll with so many entries.
+fn take_events(epoll: &File, entries: usize) -> io::Result<i64> {
+    let mut events = vec![libc::epoll_event { events: 0, u64: 0 }; entries];
+    // SAFETY: there is room for so many events, and the call does not wait.
+    checked("epoll_wait", unsafe {
+        libc::epoll_wait(epoll.as_raw_fd(), events.as_mut_ptr(), entries as c_int, 0)
+    })
+}

@@ -1,0 +1,250 @@
+//! Everything that programs and their conductor have open. Descriptors that share an open file, with its position and its flags, do
+//! so again: the conductor makes each open file once, and passes it into the [`table`] of every process that had it.
+
+mod epoll;
+mod pipe;
+pub(super) mod table;
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Seek, SeekFrom, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
+
+use libc::{c_int, pid_t};
+
+use self::pipe::Pipe;
+use self::table::Table;
+use super::kernel::{checked, control, field, read_text};
+use super::sockets::Sockets;
+use super::sources::{FileId, Files, NamelessFiles, Source, id_of};
+use super::store::Store;
+use super::{Equipment, Seat, refuse};
+use crate::linux::files::paths::path_of;
+use crate::linux::time::timers::SET_EXPIRATIONS;
+use crate::linux::tracing::copies::{open_flags, own};
+
+/// The major number of `/dev/null`, `/dev/urandom` and their kind, which have no state.
+const MEMORY_DEVICES: u32 = 1;
+
+/// The number of an open file in a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FileIndex(usize);
+
+/// The open files that were made again.
+pub(super) type Opened = BTreeMap<FileIndex, File>;
+
+/// Finds the open files behind descriptors.
+#[derive(Default)]
+pub(super) struct Collector {
+    found: Vec<Found>,
+    by_inode: BTreeMap<FileId, Vec<FileIndex>>,
+    /// The files that the conductor has open. It has just looked at the epolls among them.
+    watched: Vec<FileIndex>,
+}
+
+/// An open file, with the first program and process that have it. Only the conductor has one without a process.
+pub(super) struct Found {
+    pub(super) file: File,
+    pub(super) seat: Seat,
+    pub(super) process: Option<pid_t>,
+}
+
+impl Collector {
+    /// Adds the descriptors of the processes of a program.
+    pub(super) fn add_processes(&mut self, processes: &[pid_t], seat: Seat) -> io::Result<Vec<Table>> {
+        let mut read = |id: pid_t| Table::read(id, |file| self.add(Found { file, seat, process: Some(id) }));
+        let mut tables = processes.iter().map(|id| read(*id)).collect::<io::Result<Vec<_>>>()?;
+        table::assign_epolls(&mut tables)?;
+        Ok(tables)
+    }
+
+    /// Adds a descriptor that the conductor has for a program.
+    pub(super) fn add_own(&mut self, file: &File, seat: Seat) -> io::Result<FileIndex> {
+        self.add(Found { file: file.try_clone()?, seat, process: None })
+            .inspect(|index| self.watched.push(*index))
+    }
+
+    /// Checks that a program which is at work has not just taken events from an epoll that remembers their order.
+    pub(super) fn check_epolls(&self, tables: &[Table]) -> io::Result<()> {
+        let are_watched =
+            tables.iter().flat_map(Table::ordered_epolls).all(|epoll| self.watched.contains(&epoll));
+        if are_watched { Ok(()) } else { refuse("events of an epoll in progress") }
+    }
+
+    fn add(&mut self, new: Found) -> io::Result<FileIndex> {
+        let similar = self.by_inode.entry(id_of(&new.file.metadata()?)).or_default();
+        for index in &*similar {
+            let (one, other) = (self.found[index.0].file.as_raw_fd(), new.file.as_raw_fd());
+            // SAFETY: the calls have no pointers.
+            let order =
+                unsafe { libc::syscall(libc::SYS_kcmp, libc::gettid(), libc::gettid(), 0, one, other) };
+            if checked("kcmp", order)? == 0 {
+                return Ok(*index);
+            }
+        }
+        let index = FileIndex(self.found.len());
+        similar.push(index);
+        self.found.push(new);
+        Ok(index)
+    }
+
+    pub(super) fn save(
+        self,
+        equipment: &Equipment,
+        nameless: &mut NamelessFiles,
+        store: &mut Store,
+    ) -> io::Result<OpenFiles> {
+        let mut saved = OpenFiles::default();
+        for (index, found) in self.found.iter().enumerate() {
+            let Found { file, seat, .. } = found;
+            let (metadata, path, flags) = (file.metadata()?, fs::read_link(path_of(file))?, open_flags(file));
+            let form = metadata.file_type();
+            let is_plain_device = form.is_char_device() && libc::major(metadata.rdev()) == MEMORY_DEVICES;
+            let kind = if flags & libc::O_ASYNC != 0 {
+                return refuse("a descriptor that sends signals");
+            } else if form.is_socket() {
+                saved.sockets.add(FileIndex(index), found, &equipment.cards[seat.card])?;
+                Kind::Socket
+            } else if form.is_fifo() && path.is_relative() {
+                saved.pipes.entry(metadata.ino()).or_default().read(file, flags)?;
+                Kind::Pipe(metadata.ino())
+            } else if path.is_relative() {
+                Kind::Counter(Counter::read(file, &path.to_string_lossy())?)
+            } else {
+                let source = Source::new(&path, id_of(&metadata));
+                match source {
+                    Source::Nameless(_) if form.is_file() => nameless.keep_open(file, &metadata, store)?,
+                    Source::Named(_) if form.is_file() || form.is_dir() || is_plain_device => {}
+                    _ => return refuse(format!("opened {}", path.display())),
+                }
+                // A descriptor that only names a path has no position.
+                Kind::File {
+                    machine: seat.machine,
+                    source,
+                    position: (&mut &*file).stream_position().unwrap_or(0),
+                }
+            };
+            saved.all.push((kind, flags));
+        }
+        Ok(saved)
+    }
+}
+
+#[derive(Default)]
+pub(super) struct OpenFiles {
+    /// Each open file with its flags, by its index.
+    all: Vec<(Kind, c_int)>,
+    pipes: BTreeMap<u64, Pipe>,
+    pub(super) sockets: Sockets,
+}
+
+enum Kind {
+    File {
+        machine: usize,
+        source: Source,
+        position: u64,
+    },
+    /// An end of the pipe with this inode.
+    Pipe(u64),
+    Socket,
+    Counter(Counter),
+}
+
+impl OpenFiles {
+    /// Makes all open files but the sockets, which exist already.
+    pub(super) fn open(
+        &self,
+        mut sockets: Opened,
+        equipment: &Equipment,
+        files: &Files<'_>,
+    ) -> io::Result<Opened> {
+        let pipes = self.pipes.iter().map(|(inode, pipe)| Ok((*inode, pipe.create()?)));
+        let mut pipes = pipes.collect::<io::Result<BTreeMap<_, _>>>()?;
+        let mut opened = Opened::new();
+        for (index, (kind, flags)) in (0..).map(FileIndex).zip(&self.all) {
+            let file = match kind {
+                Kind::File { machine, source, position } => {
+                    let mut file = files.open(source, &equipment.machines[*machine], *flags)?;
+                    if *position > 0 {
+                        file.seek(SeekFrom::Start(*position))?;
+                    }
+                    file
+                }
+                Kind::Pipe(inode) => pipes.get_mut(inode).expect("each end has its pipe").open(*flags)?,
+                Kind::Socket => sockets.remove(&index).expect("all sockets are made"),
+                Kind::Counter(counter) => counter.create()?,
+            };
+            if flags & libc::O_PATH == 0 {
+                control(&file, libc::F_SETFL, *flags)?;
+            }
+            opened.insert(index, file);
+        }
+        Ok(opened)
+    }
+}
+
+/// A descriptor that only reports events.
+enum Counter {
+    /// Its entries belong to the table of a process.
+    Epoll,
+    Events {
+        count: u64,
+        is_semaphore: bool,
+    },
+    Signals {
+        mask: u64,
+    },
+    /// Its deadline belongs to the conductor.
+    Timer {
+        clock: c_int,
+        expirations: u64,
+    },
+}
+
+impl Counter {
+    fn read(file: &File, name: &str) -> io::Result<Self> {
+        let details = details_of(file)?;
+        Ok(match name.trim_start_matches("anon_inode:").trim_matches(['[', ']']) {
+            "eventpoll" => Self::Epoll,
+            "eventfd" => Self::Events {
+                count: field(&details, "eventfd-count:", 16)?,
+                is_semaphore: field(&details, "eventfd-semaphore:", 10).is_ok_and(|flag| flag == 1),
+            },
+            "signalfd" => Self::Signals { mask: field(&details, "sigmask:", 16)? },
+            "timerfd" => Self::Timer {
+                clock: field(&details, "clockid:", 10)? as c_int,
+                expirations: field(&details, "ticks:", 10)?,
+            },
+            other => return refuse(format!("a descriptor of {other}")),
+        })
+    }
+
+    fn create(&self) -> io::Result<File> {
+        // SAFETY: the only pointer is to the mask, which has the given size. Each call returns a new descriptor.
+        let file = unsafe {
+            own(match self {
+                Self::Epoll => libc::epoll_create1(0).into(),
+                Self::Events { is_semaphore: true, .. } => libc::eventfd(0, libc::EFD_SEMAPHORE).into(),
+                Self::Events { .. } => libc::eventfd(0, 0).into(),
+                Self::Signals { mask } => libc::syscall(libc::SYS_signalfd4, -1, mask, size_of_val(mask), 0),
+                Self::Timer { clock, .. } => libc::timerfd_create(*clock, 0).into(),
+            })
+        };
+        let mut file = file.ok_or_else(io::Error::last_os_error)?;
+        match self {
+            Self::Events { count, .. } => file.write_all(&count.to_ne_bytes())?,
+            Self::Timer { expirations: count @ 1.., .. } => {
+                // SAFETY: the request reads one number.
+                checked("ioctl", unsafe { libc::ioctl(file.as_raw_fd(), SET_EXPIRATIONS, count) })?;
+            }
+            _ => {}
+        }
+        Ok(file)
+    }
+}
+
+/// Returns what `/proc` says about a descriptor of the conductor.
+fn details_of(file: &File) -> io::Result<String> {
+    read_text(format!("/proc/thread-self/fdinfo/{}", file.as_raw_fd()))
+}

@@ -1,0 +1,199 @@
+//! The descriptors of one process, with its locks, and the socket through which a new process gets open files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::MetadataExt;
+
+use libc::{c_int, pid_t};
+
+use super::{FileIndex, Opened, epoll};
+use crate::linux::snapshot::kernel::{checked, field, fields, number, read_text};
+use crate::linux::snapshot::refuse;
+use crate::linux::snapshot::remote::Remote;
+use crate::linux::time::page::DESCRIPTOR;
+use crate::linux::tracing::copies::{DescriptorTable, open_numbers};
+
+pub(in crate::linux::snapshot) struct Table {
+    pub(in crate::linux::snapshot) process: pid_t,
+    descriptors: BTreeMap<c_int, Descriptor>,
+}
+
+struct Descriptor {
+    file: FileIndex,
+    inode: u64,
+    /// `O_CLOEXEC` or 0.
+    flags: u64,
+    locks: Vec<Lock>,
+    /// The entries that this process adds, if the file is an epoll.
+    entries: Vec<epoll::Entry>,
+}
+
+enum Lock {
+    /// The operation of `flock`.
+    Whole(c_int),
+    /// The command of `fcntl`, and its structure.
+    Bytes(c_int, [u64; 4]),
+}
+
+impl Table {
+    pub(super) fn read(
+        process: pid_t,
+        mut add: impl FnMut(File) -> io::Result<FileIndex>,
+    ) -> io::Result<Self> {
+        let (table, mut descriptors) = (DescriptorTable::of(process), BTreeMap::new());
+        let numbers = open_numbers(process);
+        if numbers.is_empty() {
+            return refuse("descriptors that cannot be listed");
+        }
+        for number in numbers.into_iter().filter(|number| *number != DESCRIPTOR) {
+            let file = table.copy(number).ok_or_else(io::Error::last_os_error)?;
+            let details = read_text(format!("/proc/{process}/fdinfo/{number}"))?;
+            let descriptor = Descriptor {
+                inode: file.metadata()?.ino(),
+                file: add(file)?,
+                flags: field(&details, "flags:", 8)? & libc::O_CLOEXEC as u64,
+                locks: fields(&details, "lock:").map(Lock::parse).collect::<io::Result<_>>()?,
+                entries: epoll::entries(&details)?,
+            };
+            descriptors.insert(number, descriptor);
+        }
+        Ok(Self { process, descriptors })
+    }
+
+    /// Returns the epolls in which the order of the next events may depend on the last ones.
+    pub(super) fn ordered_epolls(&self) -> impl Iterator<Item = FileIndex> {
+        self.descriptors.values().filter(|one| epoll::may_remember_order(&one.entries)).map(|one| one.file)
+    }
+
+    /// Completes the table with what only its process can see.
+    pub(in crate::linux::snapshot) fn complete(&mut self, remote: &mut Remote) -> io::Result<()> {
+        let mut epolls = self.descriptors.iter_mut().filter(|(_, one)| !one.entries.is_empty());
+        epolls.try_for_each(|(number, one)| epoll::find_ready(remote, *number, &mut one.entries))
+    }
+
+    /// Closes the standard streams of a new process, and gives it a chute under a number that this table does not use.
+    pub(in crate::linux::snapshot) fn open_chute(&self, remote: &mut Remote) -> io::Result<Chute> {
+        let is_free = |number: &c_int| *number != DESCRIPTOR && !self.descriptors.contains_key(number);
+        let number = (2..c_int::MAX).find(is_free).expect("a free number") as u64;
+        remote.queue(libc::SYS_close_range, &[0, 2])?;
+        let ends = remote.place_words(&[0]);
+        remote.call(libc::SYS_socketpair, &[libc::AF_UNIX as u64, libc::SOCK_DGRAM as u64, 0, ends])?;
+        let socket = DescriptorTable::of(remote.id).copy(0).ok_or_else(io::Error::last_os_error)?;
+        remote.queue(libc::SYS_dup2, &[1, number])?;
+        remote.queue(libc::SYS_close, &[1])?;
+        Ok(Chute { socket, number })
+    }
+
+    pub(in crate::linux::snapshot) fn restore(
+        &self,
+        remote: &mut Remote,
+        chute: Chute,
+        opened: &Opened,
+    ) -> io::Result<()> {
+        // The descriptor in which files arrive comes last.
+        for (number, Descriptor { file, flags, .. }) in self.descriptors.iter().rev() {
+            chute.pass(remote, &opened[file])?;
+            match *number as u64 {
+                Chute::ARRIVAL => {
+                    remote.queue(
+                        libc::SYS_fcntl,
+                        &[Chute::ARRIVAL, libc::F_SETFD as u64, (*flags != 0).into()],
+                    )?;
+                }
+                number => remote.queue(libc::SYS_dup3, &[Chute::ARRIVAL, number, *flags])?,
+            }
+        }
+        for number in [chute.number, Chute::ARRIVAL] {
+            if !self.descriptors.contains_key(&(number as c_int)) {
+                remote.queue(libc::SYS_close, &[number])?;
+            }
+        }
+        // Closing any descriptor of a file would release its locks.
+        for (number, Descriptor { file, locks, entries, .. }) in &self.descriptors {
+            locks.iter().try_for_each(|lock| lock.take(remote, *number as u64))?;
+            if !entries.is_empty() {
+                epoll::restore(remote, (*number, &opened[file]), entries)?;
+            }
+        }
+        remote.flush().map(drop)
+    }
+}
+
+/// Leaves the entries of each epoll to one process: the first that still has their files under their numbers.
+pub(super) fn assign_epolls(tables: &mut [Table]) -> io::Result<()> {
+    let (mut all, mut assigned) = (BTreeSet::new(), BTreeSet::new());
+    for Table { descriptors, .. } in tables {
+        let own: BTreeSet<_> = descriptors.iter().map(|(number, one)| (*number, one.inode)).collect();
+        for Descriptor { file, entries, .. } in descriptors.values_mut().filter(|one| !one.entries.is_empty())
+        {
+            all.insert(*file);
+            let has_files = entries.iter().all(|entry| own.contains(&(entry.descriptor, entry.inode)));
+            if !(has_files && assigned.insert(*file)) {
+                entries.clear();
+            }
+        }
+    }
+    if all == assigned { Ok(()) } else { refuse("an epoll that watches a closed descriptor") }
+}
+
+impl Lock {
+    /// Reads a line such as `1: POSIX ADVISORY WRITE 12 00:2a:45 0 EOF`.
+    fn parse(line: &str) -> io::Result<Self> {
+        let words: Vec<_> = line.split_whitespace().collect();
+        let [_, kind @ ("FLOCK" | "POSIX" | "OFDLCK"), _, access, _, _, first, last] = words[..] else {
+            return refuse("a lease on a file");
+        };
+        let is_exclusive = access == "WRITE";
+        if kind == "FLOCK" {
+            return Ok(Self::Whole(if is_exclusive { libc::LOCK_EX } else { libc::LOCK_SH }));
+        }
+        let first = number(Some(first), 10)?;
+        let length = if last == "EOF" { 0 } else { number(Some(last), 10)? + 1 - first };
+        let access = if is_exclusive { libc::F_WRLCK } else { libc::F_RDLCK };
+        let command = if kind == "POSIX" { libc::F_SETLK } else { libc::F_OFD_SETLK };
+        Ok(Self::Bytes(command, [access as u64, first, length, 0]))
+    }
+
+    fn take(&self, remote: &mut Remote, descriptor: u64) -> io::Result<()> {
+        match self {
+            Self::Whole(operation) => {
+                remote.queue(libc::SYS_flock, &[descriptor, (operation | libc::LOCK_NB) as u64])
+            }
+            Self::Bytes(command, bytes) => {
+                let place = remote.place_words(bytes);
+                remote.queue(libc::SYS_fcntl, &[descriptor, *command as u64, place])
+            }
+        }
+    }
+}
+
+/// A pair of sockets: the conductor's end, and the number of the other one in a process.
+pub(in crate::linux::snapshot) struct Chute {
+    socket: File,
+    number: u64,
+}
+
+impl Chute {
+    /// The descriptor in which each file replaces the one before.
+    pub(in crate::linux::snapshot) const ARRIVAL: u64 = 0;
+
+    pub(in crate::linux::snapshot) fn pass(&self, remote: &mut Remote, file: &File) -> io::Result<()> {
+        // A `cmsghdr` with one descriptor, and a `msghdr` that has nothing else.
+        let length = (size_of::<libc::cmsghdr>() + size_of::<c_int>()) as u64;
+        let rights =
+            [length, libc::SOL_SOCKET as u64 | (libc::SCM_RIGHTS as u64) << 32, file.as_raw_fd() as u64];
+        let message = |rights_at: u64| [0, 0, 0, 0, rights_at, size_of_val(&rights) as u64, 0];
+        let sent = message(rights.as_ptr() as u64);
+        // SAFETY: both arrays have the layouts of their structures, and outlive the call.
+        checked("sendmsg", unsafe {
+            libc::sendmsg(self.socket.as_raw_fd(), sent.as_ptr().cast(), libc::MSG_DONTWAIT)
+        } as i64)?;
+
+        remote.queue(libc::SYS_close, &[Self::ARRIVAL])?;
+        let room = remote.place_words(&[0; 3]);
+        let received = remote.place_words(&message(room));
+        remote.queue(libc::SYS_recvmsg, &[self.number, received, libc::MSG_DONTWAIT as u64])
+    }
+}

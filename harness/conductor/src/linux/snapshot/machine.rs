@@ -1,0 +1,76 @@
+//! A machine without its programs: what the conductor knows of it, and what its kernel has.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use libc::pid_t;
+
+use super::numbers::Numbers;
+use super::segments::{self, Segment};
+use super::sockets::Binding;
+use super::sources::Files;
+use super::store::Store;
+use super::tree::Tree;
+use crate::linux::SealedMachine;
+use crate::linux::machine::layout::FOLLOWED;
+use crate::linux::machine::saved::SavedMachine;
+
+pub(super) struct MachineImage {
+    known: SavedMachine,
+    /// The path by which the conductor reached the machine's files.
+    pub(super) root: PathBuf,
+    disk: Tree,
+    stage: Tree,
+    /// A path on each device. The kernel gives the same mounts other numbers next time.
+    devices: BTreeMap<u64, PathBuf>,
+    segments: Vec<Segment>,
+    pub(super) last_number: pid_t,
+}
+
+impl MachineImage {
+    pub(super) fn save(machine: &SealedMachine, store: &mut Store) -> io::Result<Self> {
+        store.charge(machine.disk().durable_bytes())?;
+        let known = SavedMachine::of(machine);
+        let (disk, stage) = machine.boot().file_systems();
+        let newest = |device| known.times.newest_inode(device);
+        let (disk, stage) = (Tree::save(&disk, newest, store)?, Tree::save(&stage, newest, store)?);
+        // An overlay shows its changed files on a device of their own.
+        let followed = disk.regular_files().filter_map(|path| path.strip_prefix(FOLLOWED).ok());
+        let paths = known.times.examples().iter().cloned().chain(known.disk.places().in_overlays(followed));
+        Ok(Self {
+            root: machine.path("/".as_ref()),
+            devices: paths.filter_map(|path| Some((device_at(machine, &path)?, path))).collect(),
+            segments: segments::save(machine, store)?,
+            last_number: Numbers::of(machine)?.last()?,
+            known,
+            disk,
+            stage,
+        })
+    }
+
+    pub(super) fn restore(
+        &self,
+        bindings: &[Binding<'_>],
+        files: &mut Files<'_>,
+        store: &Store,
+    ) -> io::Result<SealedMachine> {
+        let machine = self.known.boot()?;
+        let (root, (disk, stage)) = (machine.path("/".as_ref()), machine.boot().file_systems());
+        let mut devices = BTreeMap::new();
+        for (tree, path) in [(&self.disk, disk), (&self.stage, stage)] {
+            tree.restore((&path, &root), bindings, files, store)?;
+            devices.insert(tree.device, fs::metadata(path)?.dev());
+        }
+        devices
+            .extend(self.devices.iter().filter_map(|(old, path)| Some((*old, device_at(&machine, path)?))));
+        machine.times().lock().expect("no panic while the times are in use").move_to(&devices);
+        segments::restore(&self.segments, &machine, store)?;
+        Ok(machine)
+    }
+}
+
+fn device_at(machine: &SealedMachine, path: &Path) -> Option<u64> {
+    fs::symlink_metadata(machine.path(path)).ok().map(|file| file.dev())
+}

@@ -1,0 +1,98 @@
+//! Reads and sets the number that the last process of a machine has got, so that the next one gets a certain number.
+//!
+//! Only a process on the machine can do that, and only with the rights of the conductor, which programs lack.
+
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::net::UnixStream;
+
+use libc::{c_int, pid_t};
+
+use super::kernel::{about, number};
+use crate::linux::SealedMachine;
+use crate::linux::machine::launch;
+
+/// The first of a few numbers for processes that only help. Machines seldom count so far, and every kernel allows them.
+pub(super) const SPARE: pid_t = 32_760;
+const FILE: &str = "/proc/sys/kernel/ns_last_pid";
+/// The request that sets nothing. Any other is a number.
+const READ: &str = "?";
+
+/// The process that does it, for as long as this value lives.
+pub(super) struct Numbers {
+    helper: pid_t,
+    line: UnixStream,
+}
+
+impl Numbers {
+    pub(super) fn of(machine: &SealedMachine) -> io::Result<Self> {
+        let file =
+            File::options().read(true).write(true).open(machine.path(FILE.as_ref())).map_err(about(FILE))?;
+        let namespace = File::open(machine.boot().about("ns/pid"))?;
+        let (line, other_end) = UnixStream::pair()?;
+        match launch::clone_process(&[0])?.0 {
+            0 => serve(namespace.as_raw_fd(), file.as_raw_fd(), other_end.as_raw_fd()),
+            helper => Ok(Self { helper, line }),
+        }
+    }
+
+    pub(super) fn last(&self) -> io::Result<pid_t> {
+        self.ask(READ)
+    }
+
+    pub(super) fn set_last(&self, last: pid_t) -> io::Result<()> {
+        self.ask(&last.to_string()).map(drop)
+    }
+
+    fn ask(&self, request: &str) -> io::Result<pid_t> {
+        let mut answer = [0; 16];
+        let length = (&self.line).write_all(request.as_bytes()).and_then(|()| (&self.line).read(&mut answer));
+        let last = length.and_then(|length| number(str::from_utf8(answer[..length].trim_ascii()).ok(), 10));
+        let refusal =
+            "the kernel does not let Squall choose the numbers of processes (clone3 and ns_last_pid)";
+        last.map(|last| last as pid_t).map_err(|_| io::Error::other(refusal))
+    }
+}
+
+impl Drop for Numbers {
+    fn drop(&mut self) {
+        // The helper ends with its line.
+        let _ = self.line.shutdown(std::net::Shutdown::Both);
+        launch::wait_for_end(self.helper);
+    }
+}
+
+/// Creates a process in a namespace, which answers requests until the line ends or one fails.
+fn serve(namespace: c_int, file: c_int, line: c_int) -> ! {
+    // SAFETY: these are system calls whose buffers have the given lengths. Nothing allocates memory or takes a lock.
+    unsafe {
+        let signals = u64::MAX;
+        libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &raw const signals, 0, size_of::<u64>());
+        if libc::setns(namespace, libc::CLONE_NEWPID) != 0 {
+            libc::_exit(1);
+        }
+        libc::dup2(line, 0);
+        libc::dup2(file, 1);
+        libc::syscall(libc::SYS_close_range, 2, c_int::MAX, 0);
+        // A process that chooses its number leaves the count as it is.
+        let own_number = SPARE;
+        let arguments = [0, 0, 0, 0, libc::SIGCHLD as u64, 0, 0, 0, &raw const own_number as u64, 1];
+        if libc::syscall(libc::SYS_clone3, arguments.as_ptr(), size_of_val(&arguments)) != 0 {
+            libc::wait(std::ptr::null_mut());
+            libc::_exit(0);
+        }
+        let mut text = [0_u8; 16];
+        loop {
+            let length = libc::read(0, text.as_mut_ptr().cast(), text.len());
+            let sets = !text.starts_with(READ.as_bytes());
+            if length <= 0 || sets && libc::pwrite(1, text.as_ptr().cast(), length as usize, 0) < 0 {
+                libc::_exit(0);
+            }
+            let length = libc::pread(1, text.as_mut_ptr().cast(), text.len(), 0);
+            if length <= 0 || libc::write(0, text.as_ptr().cast(), length as usize) < 0 {
+                libc::_exit(0);
+            }
+        }
+    }
+}

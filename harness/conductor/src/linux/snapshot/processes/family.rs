@@ -1,0 +1,254 @@
+//! Creates empty processes and threads with their old numbers, parents, groups and sessions.
+//!
+//! All descend from a helper that starts like any program, so they have its namespaces, its filter and its time page.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::Path;
+
+use libc::{c_int, pid_t};
+
+use super::{Family, Process, statistics};
+use crate::linux::machine::launch;
+use crate::linux::snapshot::kernel::{field, number, read_text};
+use crate::linux::snapshot::numbers::{Numbers, SPARE};
+use crate::linux::snapshot::refuse;
+use crate::linux::snapshot::remote::Remote;
+use crate::linux::time::page::TimePage;
+use crate::linux::tracing::ptrace::{self, Stop};
+use crate::linux::tracing::status::Status;
+
+/// The number of the process that adopts the orphans of a machine.
+const INIT: pid_t = 1;
+/// The flags of `clone` for a child, for a sibling, and for a thread.
+const CHILD: c_int = libc::SIGCHLD;
+const SIBLING: c_int = libc::SIGCHLD | libc::CLONE_PARENT;
+const THREAD: c_int = libc::CLONE_VM
+    | libc::CLONE_FS
+    | libc::CLONE_FILES
+    | libc::CLONE_SIGHAND
+    | libc::CLONE_THREAD
+    | libc::CLONE_SYSVSEM;
+
+/// The numbers of a process on its machine.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Kin {
+    pub(super) number: pid_t,
+    parent: pid_t,
+    group: pid_t,
+    session: pid_t,
+}
+
+impl Kin {
+    pub(super) fn read(process: pid_t) -> io::Result<Self> {
+        let status = read_text(format!("/proc/{process}/status"))?;
+        let id = |name| field(&status, name, 10).map(|id| id as pid_t);
+        let parent = Status::read(id("PPid:")?).own_id().ok_or(io::ErrorKind::NotFound)?;
+        Ok(Self { number: id("NSpid:")?, parent, group: id("NSpgid:")?, session: id("NSsid:")? })
+    }
+}
+
+/// A child that has exited, and for which its parent has not waited yet.
+pub(super) struct Zombie {
+    number: pid_t,
+    code: c_int,
+    leads_session: bool,
+}
+
+impl Zombie {
+    pub(super) fn children_of(process: pid_t, threads: &[pid_t]) -> io::Result<Vec<Self>> {
+        const EXIT_STATUS: usize = 52;
+        let mut zombies = Vec::new();
+        for thread in threads {
+            for child in read_text(format!("/proc/{process}/task/{thread}/children"))?.split_whitespace() {
+                let child = number(Some(child), 10)? as pid_t;
+                if Status::read(child).state() == Some('Z') {
+                    let [status] = statistics(child, [EXIT_STATUS])?.map(|status| status as c_int);
+                    if !libc::WIFEXITED(status) {
+                        return refuse("a child that was killed, and for which it has not waited");
+                    }
+                    let Kin { number, session, .. } = Kin::read(child)?;
+                    zombies.push(Self {
+                        number,
+                        leads_session: session == number,
+                        code: libc::WEXITSTATUS(status),
+                    });
+                }
+            }
+        }
+        Ok(zombies)
+    }
+}
+
+/// New threads. They end with this value, unless a program has taken them over.
+#[derive(Default)]
+pub(in crate::linux::snapshot) struct Newborn {
+    /// All that live, in the order of their creation.
+    alive: Vec<pid_t>,
+    by_old_id: BTreeMap<pid_t, pid_t>,
+}
+
+impl Newborn {
+    /// Returns the thread that stands for a saved one. One that had ended by then gets a number that no thread has.
+    pub(in crate::linux::snapshot) fn id_of(&self, old: pid_t) -> pid_t {
+        self.by_old_id.get(&old).copied().unwrap_or(pid_t::MAX)
+    }
+
+    pub(in crate::linux::snapshot) fn hand_over(mut self) {
+        self.alive.clear();
+    }
+
+    fn end(&mut self, process: pid_t) {
+        self.alive.retain(|id| *id != process);
+        launch::end(process);
+    }
+}
+
+impl Drop for Newborn {
+    fn drop(&mut self) {
+        self.alive.iter().for_each(|id| ptrace::send_signal(*id, libc::SIGKILL));
+        // The kernel reports the first thread of a process last.
+        self.alive.iter().rev().copied().for_each(launch::wait_for_end);
+    }
+}
+
+/// A new process that can create others, with the program that it has loaded.
+#[derive(Clone, Copy)]
+struct Creator<'a> {
+    id: pid_t,
+    executable: &'a Path,
+}
+
+struct Nursery<'a> {
+    family: &'a [Process],
+    time: &'a TimePage,
+    numbers: &'a Numbers,
+    newborn: Newborn,
+    /// The last of the spare numbers that is in use. The start of the first helper takes two.
+    spare: pid_t,
+}
+
+impl Family {
+    /// Creates all processes and threads. `launch` starts a program, and stops it before its first instruction.
+    pub(in crate::linux::snapshot) fn create(
+        &self,
+        launch: impl FnOnce(&Path) -> io::Result<pid_t>,
+        time: &TimePage,
+        numbers: &Numbers,
+    ) -> io::Result<Newborn> {
+        let mut nursery =
+            Nursery { family: &self.0, time, numbers, newborn: Newborn::default(), spare: SPARE + 2 };
+        let executable = &self.0[0].executable;
+        numbers.set_last(SPARE)?;
+        let helper = Creator { id: launch(executable)?, executable };
+        nursery.newborn.alive.push(helper.id);
+        time.install(helper.id)?;
+
+        let mut helpers = vec![helper.id];
+        for leader in self.0.iter().filter(|one| one.kin.parent == INIT && one.kin.session == one.kin.number)
+        {
+            nursery.create(leader, helper, SIBLING)?;
+        }
+        // The leader of a daemon's session is gone.
+        let mut sessions: BTreeSet<pid_t> = self.0.iter().map(|process| process.kin.session).collect();
+        for Process { kin, zombies, .. } in &self.0 {
+            sessions.retain(|leader| {
+                *leader != kin.number && zombies.iter().all(|zombie| zombie.number != *leader)
+            });
+        }
+        for session in sessions {
+            let id = nursery.spawn(helper.id, SIBLING, session)?;
+            helpers.push(id);
+            nursery.begin_session(Creator { id, ..helper }, session)?;
+        }
+        nursery.join_groups()?;
+        helpers.into_iter().for_each(|id| nursery.newborn.end(id));
+        Ok(nursery.newborn)
+    }
+}
+
+impl<'a> Nursery<'a> {
+    /// Creates a process with its threads and all its descendants.
+    fn create(&mut self, process: &'a Process, creator: Creator<'a>, flags: c_int) -> io::Result<()> {
+        let Process { kin, executable, .. } = process;
+        let own = Creator { id: self.spawn(creator.id, flags, kin.number)?, executable };
+        self.newborn.by_old_id.insert(process.table.process, own.id);
+        if executable != creator.executable {
+            self.load(own)?;
+        }
+        let children = self.family.iter().filter(|child| child.kin.parent == kin.number);
+        let (later, earlier): (Vec<_>, Vec<_>) =
+            children.partition(|child| [kin.session, child.kin.number].contains(&child.kin.session));
+        earlier.into_iter().try_for_each(|child| self.create(child, own, CHILD))?;
+        if kin.session == kin.number {
+            self.begin_session(own, kin.session)?;
+        } else if kin.group == kin.number {
+            Remote::new(own.id).call(libc::SYS_setpgid, &[0, 0])?;
+        }
+        later.into_iter().try_for_each(|child| self.create(child, own, CHILD))?;
+        for Zombie { number, code, leads_session } in &process.zombies {
+            let id = self.spawn(own.id, CHILD, *number)?;
+            if *leads_session {
+                self.begin_session(Creator { id, ..own }, *number)?;
+            }
+            Remote::new(id).leave(libc::SYS_exit_group, &[*code as u64])?;
+            self.newborn.alive.retain(|other| *other != id);
+        }
+        for thread in &process.threads[1..] {
+            let id = self.spawn(own.id, THREAD, thread.number)?;
+            self.newborn.by_old_id.insert(thread.id, id);
+        }
+        Ok(())
+    }
+
+    /// Lets a new process lead a session, and creates the orphans in it.
+    fn begin_session(&mut self, leader: Creator<'a>, session: pid_t) -> io::Result<()> {
+        Remote::new(leader.id).call(libc::SYS_setsid, &[])?;
+        let is_orphan = |one: &&Process| {
+            (one.kin.parent, one.kin.session) == (INIT, session) && one.kin.number != session
+        };
+        for orphan in self.family.iter().filter(is_orphan) {
+            self.spare += 1;
+            let parent = self.spawn(leader.id, CHILD, self.spare)?;
+            self.create(orphan, Creator { id: parent, ..leader }, CHILD)?;
+            self.newborn.end(parent);
+            Remote::new(leader.id).call(libc::SYS_wait4, &[self.spare as u64, 0, libc::WNOHANG as u64])?;
+            self.spare -= 1;
+        }
+        Ok(())
+    }
+
+    fn spawn(&mut self, creator: pid_t, flags: c_int, number: pid_t) -> io::Result<pid_t> {
+        self.numbers.set_last(number - 1)?;
+        let mut remote = Remote::new(creator);
+        let given = remote.call(libc::SYS_clone, &[flags as u64]);
+        self.newborn.alive.extend(remote.born);
+        match (given? as pid_t == number, remote.born) {
+            (true, Some(id)) => Ok(id),
+            _ => refuse("a process that cannot get its number again"),
+        }
+    }
+
+    fn load(&self, Creator { id, executable }: Creator<'_>) -> io::Result<()> {
+        let mut remote = Remote::new(id);
+        let path = remote.place_path(executable);
+        let arguments = remote.place_words(&[path, 0]);
+        match remote.leave(libc::SYS_execve, &[path, arguments, 0])? {
+            Stop::Executed => self.time.install(id),
+            _ => refuse(format!("executed {}, which does not start again", executable.display())),
+        }
+    }
+
+    fn join_groups(&self) -> io::Result<()> {
+        for Process { kin, table, .. } in self.family {
+            let id = self.newborn.id_of(table.process);
+            if kin.group != kin.number {
+                Remote::new(id).call(libc::SYS_setpgid, &[0, kin.group as u64])?;
+            }
+            if Kin::read(id)? != *kin {
+                return refuse("a process that cannot join its session again");
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,280 @@
+//! The memory of a process: its mappings, and the pages that no file has.
+
+use std::fs::{self, File};
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+
+use libc::{c_int, pid_t};
+use squall_durability::PAGE_BYTES;
+
+use super::{Supplies, statistics};
+use crate::linux::snapshot::descriptors::table::Chute;
+use crate::linux::snapshot::kernel::{bytes_of, number, read_text};
+use crate::linux::snapshot::refuse;
+use crate::linux::snapshot::remote::Remote;
+use crate::linux::snapshot::sources::{NamelessFiles, Source};
+use crate::linux::snapshot::store::{Content, Store, joined};
+use crate::linux::time::page::{SPARE_CODE, SPARE_DATA};
+use crate::linux::tracing::memory::{Address, Memory};
+
+/// The words of `VmFlags` in `/proc/PID/smaps`, with the arguments of `mmap` and `madvise` that give them.
+const PROTECTIONS: [(&str, c_int); 3] =
+    [("rd", libc::PROT_READ), ("wr", libc::PROT_WRITE), ("ex", libc::PROT_EXEC)];
+const FLAGS: [(&str, c_int); 2] = [("gd", libc::MAP_GROWSDOWN), ("nr", libc::MAP_NORESERVE)];
+const ADVICE: [(&str, c_int); 5] = [
+    ("dc", libc::MADV_DONTFORK),
+    ("wf", libc::MADV_WIPEONFORK),
+    ("dd", libc::MADV_DONTDUMP),
+    ("hg", libc::MADV_HUGEPAGE),
+    ("nh", libc::MADV_NOHUGEPAGE),
+];
+/// The bits of `/proc/PID/pagemap` for a page in memory or in swap, and for a page of a file or a guard.
+const EXISTS: u64 = 1 << 63 | 1 << 62;
+const IS_NOT_OWN: u64 = 1 << 61 | 1 << 58;
+/// The number of pages that are asked about at once.
+const PAGES_PER_LOOK: usize = 2_048;
+/// The fields of `/proc/PID/stat` in the order of `prctl_mm_map`. It lacks the end of the heap, which has this index.
+const LANDMARKS: [usize; 11] = [26, 27, 45, 46, 47, 47, 28, 48, 49, 50, 51];
+const HEAP_END: usize = 5;
+
+pub(super) struct AddressSpace {
+    areas: Vec<Area>,
+    /// The bounds of the code, the heap, the stack, the arguments and the environment.
+    landmarks: [u64; LANDMARKS.len()],
+    auxiliary_vector: Vec<u8>,
+}
+
+struct Area {
+    addresses: Range<u64>,
+    backing: Backing,
+    offset: u64,
+    is_shared: bool,
+    flags: String,
+    has_own_pages: bool,
+    is_swapped: bool,
+    content: Content,
+}
+
+#[derive(PartialEq)]
+enum Backing {
+    Anonymous,
+    File(Source),
+    /// The shared memory of System V with this id.
+    Segment(u64),
+    /// The ring of `io_setup`, with room for so many events.
+    Ring(u64),
+    /// Every process has it from its start: the kernel's code, or the time page.
+    Given,
+}
+
+impl AddressSpace {
+    pub(super) fn save(
+        remote: &mut Remote,
+        nameless: &mut NamelessFiles,
+        store: &mut Store,
+    ) -> io::Result<Self> {
+        let process = remote.id;
+        let page_map = File::open(format!("/proc/{process}/pagemap"))?;
+        let forced = File::open(format!("/proc/{process}/mem"))?;
+        // The first way is faster, and the second one ignores the protection.
+        let read = |at, room: &mut [u8]| {
+            Memory::of(process).read_into(Address(at), room).or_else(|_| forced.read_exact_at(room, at))
+        };
+        let mut areas = areas_of(process, "smaps")?;
+        for area in &mut areas {
+            let (Range { start, end }, offset) = (area.addresses.clone(), area.offset);
+            match area.backing {
+                Backing::File(Source::Nameless(id)) if area.is_shared => {
+                    let read = |at, room: &mut [u8]| read(at - offset + start, room);
+                    nameless.keep_mapped(
+                        (id, offset + end - start),
+                        area.used_pages(remote)?,
+                        read,
+                        store,
+                    )?;
+                }
+                Backing::Ring(_) => {
+                    let field = |nth: u64| Memory::of(process).read_u32(Address(start + 4 * nth));
+                    let (room, head, tail) = (field(1)?, field(2)?, field(3)?);
+                    if head != tail {
+                        return refuse("results of asynchronous I/O that it has not taken");
+                    }
+                    area.backing = Backing::Ring(room.into());
+                }
+                // This is mostly a library that was unpacked, loaded and removed.
+                Backing::File(Source::Nameless(_)) => {
+                    (area.backing, area.offset) = (Backing::Anonymous, 0);
+                    area.content = store.keep(area.has("rd").then_some(start..end), read)?;
+                }
+                _ if !area.is_shared && (area.has_own_pages || area.is_swapped) => {
+                    area.content = store.keep(joined(area.own_pages(&page_map)?), read)?;
+                }
+                _ => {}
+            }
+        }
+        let mut landmarks = statistics(process, LANDMARKS)?;
+        landmarks[HEAP_END] = remote.call(libc::SYS_brk, &[0])?;
+        Ok(Self { areas, landmarks, auxiliary_vector: fs::read(format!("/proc/{process}/auxv"))? })
+    }
+
+    /// Replaces the memory of a process that has just loaded the same executable.
+    pub(super) fn restore(
+        &self,
+        remote: &mut Remote,
+        chute: &Chute,
+        supplies: &Supplies<'_>,
+    ) -> io::Result<()> {
+        for Area { addresses, backing, .. } in areas_of(remote.id, "maps")? {
+            if backing != Backing::Given {
+                remote.queue(libc::SYS_munmap, &[addresses.start, addresses.end - addresses.start])?;
+            } else if !self.areas.iter().any(|old| old.backing == backing && old.addresses == addresses) {
+                return refuse("the kernel's code at an unusual address");
+            }
+        }
+        let mut arrived = None;
+        for area in &self.areas {
+            if let Backing::File(source) = &area.backing {
+                let access = if area.is_shared && area.has("mw") { libc::O_RDWR } else { libc::O_RDONLY };
+                if arrived.replace((source, access)) != Some((source, access)) {
+                    chute.pass(remote, &supplies.files.open(source, supplies.machine, access)?)?;
+                }
+            }
+            area.map(remote)?;
+        }
+        let vector = remote.place(&self.auxiliary_vector);
+        // The upper half of the last word leaves the executable as it is.
+        let layout =
+            [&self.landmarks[..], &[vector, self.auxiliary_vector.len() as u64 | u64::MAX << 32]].concat();
+        let (place, length) = (remote.place_words(&layout), size_of_val(&layout[..]) as u64);
+        remote.call(libc::SYS_prctl, &[libc::PR_SET_MM as u64, libc::PR_SET_MM_MAP as u64, place, length])?;
+
+        let forced = File::options().write(true).open(format!("/proc/{}/mem", remote.id))?;
+        let write = |at, bytes: &[u8]| {
+            Memory::of(remote.id).write(Address(at), bytes).or_else(|_| forced.write_all_at(bytes, at))
+        };
+        self.areas.iter().try_for_each(|area| supplies.store.give(&area.content, write))
+    }
+}
+
+impl Area {
+    /// Reads a line of `/proc/PID/maps`.
+    fn parse(line: &str) -> io::Result<Self> {
+        let pair = |word: Option<&str>, separator| -> io::Result<(u64, u64)> {
+            let (first, second) = word.and_then(|word| word.split_once(separator)).unzip();
+            Ok((number(first, 16)?, number(second, 16)?))
+        };
+        let mut words = line.splitn(6, ' ');
+        let (start, end) = pair(words.next(), '-')?;
+        let is_shared = words.next().is_some_and(|permissions| permissions.ends_with('s'));
+        let offset = number(words.next(), 16)?;
+        let (major, minor) = pair(words.next(), ':')?;
+        let id = (libc::makedev(major as u32, minor as u32), number(words.next(), 10)?);
+        let backing = match words.next().unwrap_or_default().trim_start() {
+            name if name.starts_with("[v") || (start..end).contains(&SPARE_DATA.start) => Backing::Given,
+            name if name.starts_with("/[aio]") => Backing::Ring(0),
+            name if name.starts_with("/SYSV") => Backing::Segment(id.1),
+            name if name.starts_with('/') => Backing::File(Source::new(name.as_ref(), id)),
+            _ if is_shared => Backing::File(Source::Nameless(id)),
+            _ => Backing::Anonymous,
+        };
+        let (flags, has_own_pages, is_swapped, content) = Default::default();
+        Ok(Self {
+            addresses: start..end,
+            backing,
+            offset,
+            is_shared,
+            flags,
+            has_own_pages,
+            is_swapped,
+            content,
+        })
+    }
+
+    fn has(&self, flag: &str) -> bool {
+        self.flags.contains(flag)
+    }
+
+    fn arguments<const N: usize>(&self, table: [(&str, c_int); N]) -> impl Iterator<Item = u64> {
+        table.into_iter().filter(|(flag, _)| self.has(flag)).map(|(_, argument)| argument as u64)
+    }
+
+    /// Returns the numbers of its pages, in pieces.
+    fn pieces(&self) -> impl Iterator<Item = Range<u64>> {
+        let (first, end) = (self.addresses.start / PAGE_BYTES, self.addresses.end / PAGE_BYTES);
+        (first..end).step_by(PAGES_PER_LOOK).map(move |start| start..end.min(start + PAGES_PER_LOOK as u64))
+    }
+
+    /// Returns the pages of a private mapping that the process has written.
+    fn own_pages(&self, page_map: &File) -> io::Result<Vec<u64>> {
+        let mut pages = Vec::new();
+        for piece in self.pieces() {
+            let mut entries = vec![[0; 8]; (piece.end - piece.start) as usize];
+            page_map.read_exact_at(entries.as_flattened_mut(), 8 * piece.start)?;
+            let bits = piece.zip(entries.into_iter().map(u64::from_ne_bytes));
+            pages.extend(
+                bits.filter(|(_, bits)| bits & EXISTS != 0 && bits & IS_NOT_OWN == 0).map(|(page, _)| page),
+            );
+        }
+        Ok(pages)
+    }
+
+    /// Returns the pages of the file behind a shared mapping that any process has used. Reading the others would create them.
+    fn used_pages(&self, remote: &mut Remote) -> io::Result<Vec<u64>> {
+        let mut pages = Vec::new();
+        for piece in self.pieces() {
+            let (start, length) = (piece.start * PAGE_BYTES, (piece.end - piece.start) * PAGE_BYTES);
+            let marks: [u64; PAGES_PER_LOOK / 8] =
+                remote.ask(libc::SYS_mincore, |place| [start, length, place])?;
+            let used = piece.zip(bytes_of(&marks)).filter(|(_, mark)| mark & 1 == 1 || self.is_swapped);
+            pages.extend(
+                used.map(|(page, _)| page - self.addresses.start / PAGE_BYTES + self.offset / PAGE_BYTES),
+            );
+        }
+        Ok(pages)
+    }
+
+    /// Maps the area in a process at which its file has just arrived.
+    fn map(&self, remote: &mut Remote) -> io::Result<()> {
+        let (start, length) = (self.addresses.start, self.addresses.end - self.addresses.start);
+        let kind = match self.backing {
+            Backing::Given => return Ok(()),
+            Backing::Ring(room) => {
+                // The kernel doubles the room, and chooses an address that may overlap the right one.
+                let [chosen] = remote.ask(libc::SYS_io_setup, |place| [room.saturating_sub(2) / 2, place])?;
+                let (aside, flags) = (SPARE_CODE.end, (libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED) as u64);
+                remote.queue(libc::SYS_mremap, &[chosen, length, length, flags, aside])?;
+                return remote.queue(libc::SYS_mremap, &[aside, length, length, flags, start]);
+            }
+            Backing::Segment(id) => {
+                let flags = if self.has("wr") { 0 } else { libc::SHM_RDONLY };
+                return remote.queue(libc::SYS_shmat, &[id, start, flags as u64]);
+            }
+            Backing::Anonymous => libc::MAP_PRIVATE | libc::MAP_ANONYMOUS,
+            Backing::File(_) if self.is_shared => libc::MAP_SHARED,
+            Backing::File(_) => libc::MAP_PRIVATE,
+        };
+        let flags = (kind | libc::MAP_FIXED) as u64 | self.arguments(FLAGS).sum::<u64>();
+        let protection = self.arguments(PROTECTIONS).sum();
+        remote.queue(libc::SYS_mmap, &[start, length, protection, flags, Chute::ARRIVAL, self.offset])?;
+        self.arguments(ADVICE)
+            .try_for_each(|advice| remote.queue(libc::SYS_madvise, &[start, length, advice]))
+    }
+}
+
+/// Reads the areas of a process from its file `maps`, or with their details from `smaps`.
+fn areas_of(process: pid_t, file: &str) -> io::Result<Vec<Area>> {
+    let mut areas: Vec<Area> = Vec::new();
+    for line in read_text(format!("/proc/{process}/{file}"))?.lines() {
+        let (name, value) = line.split_once(' ').unwrap_or((line, ""));
+        match (name, areas.last_mut()) {
+            ("Anonymous:", Some(area)) => area.has_own_pages = value.trim() != "0 kB",
+            ("Swap:", Some(area)) => area.is_swapped = value.trim() != "0 kB",
+            ("VmFlags:", _) if value.contains("ht") => return refuse("huge pages of hugetlbfs"),
+            ("VmFlags:", Some(area)) => area.flags = value.into(),
+            _ if name.ends_with(':') => {}
+            _ => areas.push(Area::parse(line)?),
+        }
+    }
+    Ok(areas)
+}

@@ -1,0 +1,115 @@
+//! The processes of a program. They are made again in two steps.
+//!
+//! First the [`family`] is created: each process with its number, its parent, its executable and its threads, none of which runs an
+//! instruction of its own. Then each is filled with its [`memory`], its descriptors, its [`settings`], and the state of each [`thread`].
+
+mod family;
+mod memory;
+mod settings;
+mod thread;
+
+use std::path::PathBuf;
+use std::{fs, io};
+
+use libc::pid_t;
+
+use self::family::{Kin, Newborn, Zombie};
+use self::memory::AddressSpace;
+use self::settings::Settings;
+use self::thread::{Halt, ThreadImage};
+use super::descriptors::Opened;
+use super::descriptors::table::Table;
+use super::kernel::{number, read_text};
+use super::refuse;
+use super::remote::Remote;
+use super::sources::{Files, NamelessFiles};
+use super::store::Store;
+use crate::linux::SealedMachine;
+
+/// The processes of a program, by their numbers on the machine.
+pub(super) struct Family(Vec<Process>);
+
+struct Process {
+    kin: Kin,
+    zombies: Vec<Zombie>,
+    executable: PathBuf,
+    table: Table,
+    memory: AddressSpace,
+    settings: Settings,
+    /// The first thread comes first.
+    threads: Vec<ThreadImage>,
+}
+
+/// The things with which new processes are filled.
+pub(super) struct Supplies<'a> {
+    pub(super) machine: &'a SealedMachine,
+    pub(super) files: &'a Files<'a>,
+    pub(super) opened: &'a Opened,
+    pub(super) store: &'a Store,
+}
+
+impl Family {
+    /// Saves the processes that have these tables of descriptors.
+    pub(super) fn save(
+        tables: Vec<Table>,
+        machine: &SealedMachine,
+        nameless: &mut NamelessFiles,
+        store: &mut Store,
+    ) -> io::Result<Self> {
+        let mut processes = Vec::new();
+        for mut table in tables {
+            let id = table.process;
+            for view in ["root", "ns/mnt", "ns/user", "ns/pid_for_children", "ns/ipc"] {
+                if fs::read_link(format!("/proc/{id}/{view}"))? != fs::read_link(machine.boot().about(view))?
+                {
+                    return refuse("a root directory or a namespace of its own");
+                }
+            }
+            let threads = threads_of(id)?;
+            let (settings, memory) = Halt::read(id)?.lend(id, |remote| {
+                table.complete(remote)?;
+                Ok((Settings::read(remote)?, AddressSpace::save(remote, nameless, store)?))
+            })?;
+            processes.push(Process {
+                kin: Kin::read(id)?,
+                zombies: Zombie::children_of(id, &threads)?,
+                executable: fs::read_link(format!("/proc/{id}/exe"))?,
+                threads: threads.into_iter().map(ThreadImage::save).collect::<io::Result<_>>()?,
+                table,
+                memory,
+                settings,
+            });
+        }
+        processes.sort_by_key(|process| process.kin.number);
+        Ok(Self(processes))
+    }
+
+    pub(super) fn fill(&self, newborn: &Newborn, supplies: &Supplies<'_>) -> io::Result<()> {
+        for Process { kin, table, memory, settings, threads, .. } in &self.0 {
+            let remote = &mut Remote::new(newborn.id_of(table.process));
+            settings.restore(remote, kin.number)?;
+            let chute = table.open_chute(remote)?;
+            memory.restore(remote, &chute, supplies)?;
+            table.restore(remote, chute, supplies.opened)?;
+            threads.iter().try_for_each(|thread| thread.restore(newborn.id_of(thread.id), kin.number))?;
+        }
+        Ok(())
+    }
+}
+
+fn threads_of(process: pid_t) -> io::Result<Vec<pid_t>> {
+    let entries = fs::read_dir(format!("/proc/{process}/task"))?;
+    entries.map(|entry| Ok(number(entry?.file_name().to_str(), 10)? as pid_t)).collect()
+}
+
+/// Returns fields of `/proc/PID/stat`, by their numbers in proc(5).
+fn statistics<const N: usize>(process: pid_t, numbers: [usize; N]) -> io::Result<[u64; N]> {
+    let line = read_text(format!("/proc/{process}/stat"))?;
+    // The second field is the name, which may have spaces.
+    let (_, from_third) = line.rsplit_once(") ").unwrap_or_default();
+    let mut values = [0; N];
+    for (value, nth) in values.iter_mut().zip(numbers) {
+        *value = number(from_third.split_whitespace().nth(nth - 3), 10)?;
+    }
+    Ok(values)
+}

@@ -1,0 +1,91 @@
+//! The settings of a process in the kernel: its directory, its limits, and how it takes signals.
+
+use std::path::PathBuf;
+use std::{fs, io};
+
+use libc::pid_t;
+
+use crate::linux::snapshot::kernel::{field, read_text};
+use crate::linux::snapshot::refuse;
+use crate::linux::snapshot::remote::Remote;
+use crate::linux::tracing::ptrace::{self, SignalDetails};
+
+const SIGNALS: u64 = 64;
+const LIMITS: u64 = 16;
+/// The command of `membarrier` that lists the registrations of a process, and the commands that make them.
+const GET_REGISTRATIONS: u64 = 1 << 9;
+const REGISTRATIONS: [u64; 3] = [1 << 2, 1 << 4, 1 << 6];
+
+pub(super) struct Settings {
+    directory: PathBuf,
+    umask: u64,
+    limits: Vec<[u64; 2]>,
+    /// Each signal with its `sigaction`.
+    actions: Vec<(u64, [u64; 4])>,
+    pending: Vec<SignalDetails>,
+    adopts_orphans: u64,
+    barriers: u64,
+}
+
+impl Settings {
+    pub(super) fn read(remote: &mut Remote) -> io::Result<Self> {
+        let status = read_text(format!("/proc/{}/status", remote.id))?;
+        let filters = |status: &str| field(status, "Seccomp_filters:", 10);
+        if filters(&status)? > filters(&read_text("/proc/thread-self/status")?)? + 1 {
+            return refuse("a filter of system calls of its own");
+        }
+        // The action for a child's end has flags that count without a handler.
+        let changed =
+            field(&status, "SigCgt:", 16)? | field(&status, "SigIgn:", 16)? | 1 << (libc::SIGCHLD - 1);
+        let mut actions = Vec::new();
+        for signal in
+            (1..=SIGNALS).filter(|signal| ![libc::SIGKILL, libc::SIGSTOP].contains(&(*signal as i32)))
+        {
+            let action = match changed >> (signal - 1) & 1 {
+                0 => [0; 4],
+                _ => remote.ask(libc::SYS_rt_sigaction, |place| [signal, 0, place, SIGNALS / 8])?,
+            };
+            actions.push((signal, action));
+        }
+        let limits = (0..LIMITS).map(|limit| remote.ask(libc::SYS_getrlimit, |place| [limit, place]));
+        let limits = limits.collect::<io::Result<_>>()?;
+        let [adopts_orphans] =
+            remote.ask(libc::SYS_prctl, |place| [libc::PR_GET_CHILD_SUBREAPER as u64, place])?;
+        // Before Linux 6.3, a process gets all that the kernel offers.
+        let mut barriers = |command| remote.call(libc::SYS_membarrier, &[command]);
+        Ok(Self {
+            barriers: barriers(GET_REGISTRATIONS).or_else(|_| barriers(0)).unwrap_or(0),
+            directory: fs::read_link(format!("/proc/{}/cwd", remote.id))?,
+            umask: field(&status, "Umask:", 8)?,
+            pending: ptrace::pending_signals(remote.id, true),
+            limits,
+            actions,
+            adopts_orphans,
+        })
+    }
+
+    /// Gives the settings to the process with this number on its machine.
+    pub(super) fn restore(&self, remote: &mut Remote, number: pid_t) -> io::Result<()> {
+        let directory = remote.place_path(&self.directory);
+        remote.queue(libc::SYS_chdir, &[directory])?;
+        remote.queue(libc::SYS_umask, &[self.umask])?;
+        remote.queue(libc::SYS_prctl, &[libc::PR_SET_CHILD_SUBREAPER as u64, self.adopts_orphans])?;
+        for (limit, values) in (0..).zip(&self.limits) {
+            let place = remote.place_words(values);
+            remote.queue(libc::SYS_setrlimit, &[limit, place])?;
+        }
+        for command in REGISTRATIONS.into_iter().filter(|command| self.barriers & command != 0) {
+            remote.queue(libc::SYS_membarrier, &[command])?;
+        }
+        // The first action discards the signal that the new zombies have sent.
+        for (signal, action) in [(libc::SIGCHLD as u64, [0; 4])].iter().chain(&self.actions) {
+            let place = remote.place_words(action);
+            remote.queue(libc::SYS_rt_sigaction, &[*signal, place, 0, SIGNALS / 8])?;
+        }
+        for details in &self.pending {
+            let place = remote.place(details);
+            remote.queue(libc::SYS_rt_sigqueueinfo, &[number as u64, details[0].into(), place])?;
+        }
+        Ok(())
+    }
+}

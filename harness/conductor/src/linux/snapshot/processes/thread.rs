@@ -1,0 +1,116 @@
+//! What the kernel knows of one thread: its registers, its signals, and the place at which it has stopped.
+
+use std::io;
+
+use libc::{pid_t, user_regs_struct};
+
+use crate::linux::snapshot::kernel::{field, read_text};
+use crate::linux::snapshot::remote::Remote;
+use crate::linux::tracing::ptrace::{self, SignalDetails, Stop};
+
+/// The way in which a thread has stopped. Calls for the conductor change just this.
+pub(super) struct Halt {
+    registers: user_regs_struct,
+    blocked: u64,
+    /// The signals that are blocked until the thread goes on, as behind `ppoll`; `None` if it stands before a call.
+    blocked_for_now: Option<u64>,
+}
+
+impl Halt {
+    pub(super) fn read(id: pid_t) -> io::Result<Self> {
+        let for_now = || field(&read_text(format!("/proc/{id}/status"))?, "SigBlk:", 16);
+        Ok(Self {
+            registers: ptrace::registers(id),
+            blocked: ptrace::blocked_signals(id),
+            blocked_for_now: (!ptrace::is_at_filter(id)).then(for_now).transpose()?,
+        })
+    }
+
+    /// Lets a thread make calls, and then stops it in this way, also after an error.
+    pub(super) fn lend<T>(&self, id: pid_t, act: impl FnOnce(&mut Remote) -> io::Result<T>) -> io::Result<T> {
+        let mut remote = Remote::new(id);
+        let result = act(&mut remote);
+        let mask = remote.place_words(self.blocked_for_now.as_slice());
+        let rest = remote.flush();
+        ptrace::block_signals(id, self.blocked);
+        if self.blocked_for_now.is_some() {
+            // This call leaves the kernel with both sets of signals when it is interrupted.
+            let (orig_rax, rsi) = (libc::SYS_rt_sigsuspend as u64, size_of::<u64>() as u64);
+            ptrace::set_registers(
+                id,
+                &user_regs_struct { orig_rax, rdi: mask, rsi, ..ptrace::registers(id) },
+            );
+            ptrace::interrupt(id);
+            ptrace::resume(id, 0);
+            if ptrace::wait(id) != Stop::Interrupted {
+                return Err(io::Error::other("a thread has not stopped again"));
+            }
+        }
+        ptrace::set_registers(id, &self.registers);
+        rest.and(result)
+    }
+}
+
+pub(super) struct ThreadImage {
+    /// Its number for the conductor, and that on its machine.
+    pub(super) id: pid_t,
+    pub(super) number: pid_t,
+    halt: Halt,
+    vector_registers: Vec<u8>,
+    name: [u64; 2],
+    niceness: i64,
+    signal_stack: [u64; 3],
+    pending: Vec<SignalDetails>,
+    /// The signal for the end of its parent.
+    orphan_signal: u64,
+    /// The word that the kernel clears at the end of the thread, and the list of the futexes that it releases then.
+    cleared_word: u64,
+    robust_list: [u64; 2],
+}
+
+impl ThreadImage {
+    pub(super) fn save(id: pid_t) -> io::Result<Self> {
+        let halt = Halt::read(id)?;
+        halt.lend(id, |remote| {
+            let mut setting =
+                |option: libc::c_int| remote.ask(libc::SYS_prctl, |place| [option as u64, place]);
+            let name = setting(libc::PR_GET_NAME)?;
+            let [orphan_signal, _] = setting(libc::PR_GET_PDEATHSIG)?;
+            let [cleared_word, _] = setting(libc::PR_GET_TID_ADDRESS)?;
+            Ok(Self {
+                id,
+                number: remote.call(libc::SYS_gettid, &[])? as pid_t,
+                halt: Halt { ..halt },
+                vector_registers: ptrace::extended_state(id)?,
+                name,
+                // The call adds 20, so that no result looks like an error.
+                niceness: 20 - remote.call(libc::SYS_getpriority, &[0, 0])? as i64,
+                signal_stack: remote.ask(libc::SYS_sigaltstack, |place| [0, place])?,
+                pending: ptrace::pending_signals(id, false),
+                orphan_signal,
+                cleared_word,
+                robust_list: remote.ask(libc::SYS_get_robust_list, |place| [0, place, place + 8])?,
+            })
+        })
+    }
+
+    /// Makes a new thread this one. Its process has this number on the machine.
+    pub(super) fn restore(&self, id: pid_t, process: pid_t) -> io::Result<()> {
+        self.halt.lend(id, |remote| {
+            let name = remote.place_words(&self.name);
+            remote.queue(libc::SYS_prctl, &[libc::PR_SET_NAME as u64, name])?;
+            remote.queue(libc::SYS_prctl, &[libc::PR_SET_PDEATHSIG as u64, self.orphan_signal])?;
+            remote.queue(libc::SYS_setpriority, &[0, 0, self.niceness as u64])?;
+            remote.queue(libc::SYS_set_tid_address, &[self.cleared_word])?;
+            remote.queue(libc::SYS_set_robust_list, &self.robust_list)?;
+            let stack = remote.place_words(&self.signal_stack);
+            remote.queue(libc::SYS_sigaltstack, &[stack])?;
+            self.pending.iter().try_for_each(|details| {
+                let arguments =
+                    [process as u64, self.number as u64, details[0].into(), remote.place(details)];
+                remote.queue(libc::SYS_rt_tgsigqueueinfo, &arguments)
+            })
+        })?;
+        ptrace::set_extended_state(id, &self.vector_registers)
+    }
+}

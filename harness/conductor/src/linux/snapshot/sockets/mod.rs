@@ -1,0 +1,205 @@
+//! The sockets of programs: those of [`tcp`], of UDP and of [`unix`], each with its [`options`].
+
+mod options;
+mod tcp;
+mod unix;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+
+use libc::c_int;
+
+use self::options::Options;
+pub(super) use self::unix::Binding;
+use super::descriptors::{FileIndex, Found, Opened};
+use super::kernel::{about, checked, count, read_text, shows};
+use super::refuse;
+use crate::linux::NetworkCard;
+use crate::linux::network::addresses;
+use crate::linux::tracing::copies::open_socket;
+
+#[derive(Default)]
+pub(super) struct Sockets(BTreeMap<FileIndex, Socket>);
+
+struct Socket {
+    machine: usize,
+    card: usize,
+    family: c_int,
+    kind: c_int,
+    options: Options,
+    /// Its address and that of its peer, which may be empty.
+    local: Vec<u8>,
+    peer: Vec<u8>,
+    state: State,
+}
+
+enum State {
+    /// A socket of UDP, or one of TCP that is new.
+    Plain,
+    Listening,
+    Connection(tcp::Connection),
+    Unix(unix::Socket),
+}
+
+impl Sockets {
+    pub(super) fn add(&mut self, index: FileIndex, found: &Found, card: &NetworkCard) -> io::Result<()> {
+        let Found { file, seat, .. } = found;
+        let property = |name| options::number(file, libc::SOL_SOCKET, name);
+        let (family, kind) = (property(libc::SO_DOMAIN)?, property(libc::SO_TYPE)?);
+        let is_listening = property(libc::SO_ACCEPTCONN)? == 1;
+        if shows(file, libc::POLLERR | libc::POLLPRI) {
+            return refuse("a socket with an error that it has not seen");
+        }
+        if (is_listening || kind != libc::SOCK_STREAM) && shows(file, libc::POLLIN) {
+            return refuse("connections or datagrams that wait for it");
+        }
+        let (options, local) = (Options::read(file), addresses::query(libc::getsockname, file));
+        let state = match (family, property(libc::SO_PROTOCOL)?) {
+            (libc::AF_UNIX, _) => {
+                State::Unix(card.enter(|| unix::Socket::read(found, &local, is_listening))?)
+            }
+            (libc::AF_INET | libc::AF_INET6, libc::IPPROTO_TCP) if is_listening => State::Listening,
+            (libc::AF_INET | libc::AF_INET6, libc::IPPROTO_TCP) => {
+                tcp::Connection::read(file)?.map_or(State::Plain, State::Connection)
+            }
+            (libc::AF_INET | libc::AF_INET6, libc::IPPROTO_UDP) if !card.enter(has_joined_group) => {
+                State::Plain
+            }
+            (_, libc::IPPROTO_UDP) => return refuse("joined a group for multicast"),
+            _ => return refuse("a socket that is not of TCP, UDP or Unix"),
+        };
+        // Unlike `getpeername`, this also knows the peer that has not answered yet.
+        let peer = options::get(file, libc::SOL_SOCKET, libc::SO_PEERNAME, local.len()).unwrap_or_default();
+        let (machine, card) = (seat.machine, seat.card);
+        self.0.insert(index, Socket { machine, card, family, kind, options, local, peer, state });
+        Ok(())
+    }
+
+    /// Makes the sockets. They are [complete](Self::complete) once their [bindings](Self::bindings) are made.
+    pub(super) fn create(&self, cards: &[NetworkCard]) -> io::Result<Opened> {
+        let (mut opened, mut pairs) = (Opened::new(), unix::Pairs::default());
+        // A connection may take a port that is in use, and the others may not.
+        let mut in_order: Vec<_> = self.0.iter().collect();
+        in_order.sort_by_key(|(_, socket)| matches!(socket.state, State::Connection(_)));
+        for (index, socket) in in_order {
+            opened.insert(*index, cards[socket.card].enter(|| socket.create(&mut pairs))?);
+        }
+        // A connection within a machine sends nothing before both of its ends exist.
+        for (index, socket) in &self.0 {
+            if let State::Connection(connection) = &socket.state {
+                cards[socket.card]
+                    .enter(|| connection.release(&opened[index], &socket.local, &socket.peer))?;
+                socket.options.apply(&opened[index])?;
+            }
+        }
+        Ok(opened)
+    }
+
+    /// Returns the sockets that have a file on the machine with this index.
+    pub(super) fn bindings<'a>(&'a self, machine: usize, opened: &'a Opened) -> Vec<Binding<'a>> {
+        let binding = |(index, socket): (_, &'a Socket)| match &socket.state {
+            State::Unix(own) if socket.machine == machine => own.binding(&opened[index], &socket.local),
+            _ => None,
+        };
+        self.0.iter().filter_map(binding).collect()
+    }
+
+    pub(super) fn complete(&self, opened: &Opened) -> io::Result<()> {
+        self.0.iter().try_for_each(|(index, socket)| match &socket.state {
+            State::Unix(own) => own.complete(&opened[index]),
+            _ => Ok(()),
+        })
+    }
+}
+
+impl Socket {
+    fn create(&self, pairs: &mut unix::Pairs) -> io::Result<File> {
+        let kind = self.kind | libc::SOCK_NONBLOCK;
+        let socket = match &self.state {
+            State::Unix(own) => own.create(kind, &self.local, pairs)?,
+            _ => open_socket(self.family, kind, 0)?,
+        };
+        self.options.apply(&socket)?;
+        match &self.state {
+            State::Plain => {
+                if addresses::internet(&self.local).is_some_and(|address| address.port() != 0) {
+                    bind(&socket, &self.local)?;
+                }
+                if !self.peer.is_empty() {
+                    connect(&socket, &self.peer)?;
+                }
+            }
+            State::Listening => {
+                bind(&socket, &self.local)?;
+                succeeded("listen", addresses::listen(&socket))?;
+            }
+            State::Connection(connection) => connection.restore(&socket, &self.local, &self.peer)?,
+            State::Unix(_) => {}
+        }
+        Ok(socket)
+    }
+}
+
+/// Returns true if a socket in the current network has joined a group. Every device is in that of all hosts.
+fn has_joined_group() -> bool {
+    let groups = read_text("/proc/thread-self/net/igmp").unwrap_or_default();
+    groups.lines().any(|line| line.starts_with('\t') && !line.contains("010000E0"))
+}
+
+/// Checks that no closed socket of the current network has bytes left to send. No descriptor leads to such a one.
+pub(super) fn check_closed_ones() -> io::Result<()> {
+    for table in ["tcp", "tcp6"] {
+        for line in read_text(format!("/proc/thread-self/net/{table}")).unwrap_or_default().lines() {
+            // Its inode is 0, and its timer is the one that asks for room.
+            if let [_, _, _, _, _, timer, _, _, _, "0", ..] = line.split_whitespace().collect::<Vec<_>>()[..]
+                && timer.starts_with("04:")
+            {
+                return refuse("closed a connection whose last bytes are under way");
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the bytes that wait in a stream, and leaves them there.
+fn unread(socket: &File) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0_u8; count(socket, libc::FIONREAD)?];
+    if !bytes.is_empty() {
+        let mut room = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
+        // SAFETY: a message is valid with zeros.
+        let mut message =
+            libc::msghdr { msg_iov: &raw mut room, msg_iovlen: 1, ..unsafe { std::mem::zeroed() } };
+        // SAFETY: the message has one buffer, of the given length.
+        let length = unsafe {
+            libc::recvmsg(socket.as_raw_fd(), &raw mut message, libc::MSG_PEEK | libc::MSG_DONTWAIT)
+        };
+        if checked("recvmsg", length as i64)? != bytes.len() as i64
+            || message.msg_flags & libc::MSG_CTRUNC != 0
+        {
+            return refuse("descriptors that wait in a socket");
+        }
+    }
+    Ok(bytes)
+}
+
+fn bind(socket: &File, address: &[u8]) -> io::Result<()> {
+    succeeded("bind", addresses::apply(libc::bind, socket, address))
+}
+
+fn connect(socket: &File, address: &[u8]) -> io::Result<()> {
+    succeeded("connect", addresses::apply(libc::connect, socket, address))
+}
+
+fn shut_down(socket: &File, how: c_int) -> io::Result<()> {
+    // SAFETY: the call has no pointers.
+    checked("shutdown", unsafe { libc::shutdown(socket.as_raw_fd(), how) }).map(drop)
+}
+
+fn succeeded(call: &str, error: c_int) -> io::Result<()> {
+    match error {
+        0 | libc::EINPROGRESS => Ok(()),
+        _ => Err(about(call)(io::Error::from_raw_os_error(error))),
+    }
+}

@@ -1,0 +1,92 @@
+//! The options of a socket that change what a program sees. The kernel has no list of those that were set.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+
+use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKET, c_int};
+
+use crate::linux::snapshot::kernel::checked;
+
+const KEPT: [(c_int, c_int); 26] = [
+    (IPPROTO_IP, libc::IP_TOS),
+    (IPPROTO_IP, libc::IP_FREEBIND),
+    (IPPROTO_IP, libc::IP_PKTINFO),
+    (IPPROTO_IP, libc::IP_RECVERR),
+    (IPPROTO_IP, libc::IP_RECVTOS),
+    (IPPROTO_IPV6, libc::IPV6_V6ONLY),
+    (IPPROTO_IPV6, libc::IPV6_RECVPKTINFO),
+    (IPPROTO_TCP, libc::TCP_NODELAY),
+    (IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT),
+    (IPPROTO_TCP, libc::TCP_INQ),
+    (IPPROTO_TCP, libc::TCP_KEEPIDLE),
+    (IPPROTO_TCP, libc::TCP_KEEPINTVL),
+    (IPPROTO_UDP, libc::UDP_SEGMENT),
+    (IPPROTO_UDP, libc::UDP_GRO),
+    (SOL_SOCKET, libc::SO_REUSEADDR),
+    (SOL_SOCKET, libc::SO_REUSEPORT),
+    (SOL_SOCKET, libc::SO_BROADCAST),
+    (SOL_SOCKET, libc::SO_LINGER),
+    (SOL_SOCKET, libc::SO_OOBINLINE),
+    (SOL_SOCKET, libc::SO_PASSCRED),
+    (SOL_SOCKET, libc::SO_PRIORITY),
+    (SOL_SOCKET, libc::SO_RCVLOWAT),
+    (SOL_SOCKET, libc::SO_RCVTIMEO),
+    (SOL_SOCKET, libc::SO_SNDTIMEO),
+    (SOL_SOCKET, libc::SO_RCVBUF),
+    (SOL_SOCKET, libc::SO_SNDBUF),
+];
+const VALUE_BYTES_MAX: usize = 16;
+
+/// The level, the name and the value of each option that a socket has.
+pub(super) struct Options(Vec<(c_int, c_int, Vec<u8>)>);
+
+impl Options {
+    pub(super) fn read(socket: &File) -> Self {
+        let read = |(level, name)| Some((level, name, get(socket, level, name, VALUE_BYTES_MAX).ok()?));
+        Self(KEPT.into_iter().filter_map(read).collect())
+    }
+
+    /// Sets the options in which a socket differs.
+    pub(super) fn apply(&self, socket: &File) -> io::Result<()> {
+        for (level, name, value) in &self.0 {
+            if get(socket, *level, *name, VALUE_BYTES_MAX)? == *value {
+                continue;
+            }
+            match (*level, *name, value.first_chunk()) {
+                // The kernel doubles these.
+                (SOL_SOCKET, libc::SO_RCVBUF | libc::SO_SNDBUF, Some(size)) => {
+                    set(socket, *level, *name, &(c_int::from_ne_bytes(*size) / 2).to_ne_bytes())?;
+                }
+                _ => set(socket, *level, *name, value)?,
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn get(socket: &File, level: c_int, name: c_int, bytes_max: usize) -> io::Result<Vec<u8>> {
+    let (mut value, mut length) = (vec![0_u8; bytes_max], bytes_max as libc::socklen_t);
+    // SAFETY: the value has this length.
+    if unsafe {
+        libc::getsockopt(socket.as_raw_fd(), level, name, value.as_mut_ptr().cast(), &raw mut length)
+    } != 0
+    {
+        return Err(io::Error::last_os_error());
+    }
+    value.truncate(length as usize);
+    Ok(value)
+}
+
+pub(super) fn number(socket: &File, level: c_int, name: c_int) -> io::Result<c_int> {
+    let value = get(socket, level, name, size_of::<c_int>())?;
+    Ok(c_int::from_ne_bytes(value.try_into().map_err(|_| io::ErrorKind::InvalidData)?))
+}
+
+pub(super) fn set(socket: &File, level: c_int, name: c_int, value: &[u8]) -> io::Result<()> {
+    // SAFETY: the value has this length, and is only read.
+    let result = unsafe {
+        libc::setsockopt(socket.as_raw_fd(), level, name, value.as_ptr().cast(), value.len() as u32)
+    };
+    checked(&format!("the option {name} of a socket, at level {level}"), result).map(drop)
+}

@@ -1,0 +1,202 @@
+//! Connections of TCP. In the kernel's mode of repair, a socket shows and takes its sequence numbers, and connects without a packet.
+//!
+//! That gives only an open connection. One that a side has ended gets the peer's last packet once more.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::net::{SocketAddr, SocketAddrV4};
+
+use libc::{IPPROTO_TCP, SOL_SOCKET, c_int};
+
+use super::{bind, connect, options, shut_down, unread};
+use crate::linux::network::{addresses, isolation};
+use crate::linux::snapshot::kernel::{bytes_of, count, shows};
+use crate::linux::snapshot::refuse;
+use crate::linux::tracing::copies::open_socket;
+
+/// The states of a socket, as the kernel numbers them.
+const ESTABLISHED: u8 = 1;
+const SYN_SENT: u8 = 2;
+const FIN_WAIT1: u8 = 4;
+const FIN_WAIT2: u8 = 5;
+const CLOSE: u8 = 7;
+const CLOSE_WAIT: u8 = 8;
+/// The values of `TCP_REPAIR` and of `TCP_REPAIR_QUEUE`.
+const REPAIR_ON: c_int = 1;
+const REPAIR_OFF_SILENTLY: c_int = -1;
+const NO_QUEUE: c_int = 0;
+const RECEIVED: c_int = 1;
+const SENT: c_int = 2;
+/// The options of a handshake, and the bit by which `TCP_INFO` shows the second.
+const SEGMENT_OPTION: u32 = 2;
+const SCALE_OPTION: u32 = 3;
+const HAS_SCALES: u8 = 4;
+/// The flags of a packet.
+const FIN: u8 = 1;
+const RST: u32 = 4;
+const ACK: u8 = 16;
+
+pub(super) struct Connection {
+    state: u8,
+    /// The sequence numbers behind the last byte in each direction.
+    sent: u32,
+    received: u32,
+    unread: Vec<u8>,
+    segment_bytes: u32,
+    /// The scales of the peer's window and of the own one.
+    scales: Option<(u8, u8)>,
+    /// The fields of `tcp_repair_window`.
+    window: [u32; 5],
+}
+
+impl Connection {
+    /// Reads a socket that does not listen. Returns `None` if it is new.
+    pub(super) fn read(socket: &File) -> io::Result<Option<Self>> {
+        let [state, _, _, _, _, features, scales] = options::get(socket, IPPROTO_TCP, libc::TCP_INFO, 7)?[..]
+        else {
+            return Err(io::ErrorKind::InvalidData.into());
+        };
+        // Whatever was sent has arrived. Within a machine, only its confirmation may wait for a timer.
+        let state = if state == FIN_WAIT1 { FIN_WAIT2 } else { state };
+        match state {
+            CLOSE if !shows(socket, libc::POLLRDHUP) => return Ok(None),
+            SYN_SENT | CLOSE_WAIT => {}
+            ESTABLISHED | FIN_WAIT2 if !shows(socket, libc::POLLRDHUP) => {}
+            _ => return refuse("a connection that is about to end"),
+        }
+        if count(socket, libc::SIOCOUTQNSD)? > 0 {
+            return refuse("bytes that wait for room in a connection");
+        }
+        let reuses = options::get(socket, SOL_SOCKET, libc::SO_REUSEADDR, size_of::<c_int>())?;
+        set(socket, libc::TCP_REPAIR, REPAIR_ON)?;
+        let connection = Self::read_in_repair(socket, state);
+        set(socket, libc::TCP_REPAIR_QUEUE, NO_QUEUE)?;
+        set(socket, libc::TCP_REPAIR, REPAIR_OFF_SILENTLY)?;
+        // The mode of repair clears this option.
+        options::set(socket, SOL_SOCKET, libc::SO_REUSEADDR, &reuses)?;
+        let scales = (features & HAS_SCALES != 0).then_some((scales & 15, scales >> 4));
+        Ok(Some(Self { scales, ..connection? }))
+    }
+
+    fn read_in_repair(socket: &File, state: u8) -> io::Result<Self> {
+        let number = |name| options::number(socket, IPPROTO_TCP, name).map(c_int::cast_unsigned);
+        let end_of =
+            |queue| set(socket, libc::TCP_REPAIR_QUEUE, queue).and_then(|()| number(libc::TCP_QUEUE_SEQ));
+        let window = options::get(socket, IPPROTO_TCP, libc::TCP_REPAIR_WINDOW, size_of::<[u32; 5]>())?;
+        Ok(Self {
+            state,
+            // The beginning and the end of a stream each take a number.
+            sent: end_of(SENT)?.wrapping_sub(matches!(state, SYN_SENT | FIN_WAIT2).into()),
+            received: end_of(RECEIVED)?.wrapping_sub((state == CLOSE_WAIT).into()),
+            unread: unread(socket)?,
+            segment_bytes: number(libc::TCP_MAXSEG)?,
+            scales: None,
+            window: std::array::from_fn(|index| u32::from_ne_bytes(window.as_chunks().0[index])),
+        })
+    }
+
+    /// Makes a new socket this connection. It stays in the mode of repair until it is [released](Self::release).
+    pub(super) fn restore(&self, mut socket: &File, local: &[u8], peer: &[u8]) -> io::Result<()> {
+        set(socket, libc::TCP_REPAIR, REPAIR_ON)?;
+        for (queue, first) in
+            [(SENT, self.sent), (RECEIVED, self.received.wrapping_sub(self.unread.len() as u32))]
+        {
+            set(socket, libc::TCP_REPAIR_QUEUE, queue)?;
+            set(socket, libc::TCP_QUEUE_SEQ, first as c_int)?;
+        }
+        bind(socket, local)?;
+        if self.state == SYN_SENT {
+            return Ok(());
+        }
+        connect(socket, peer)?;
+        let mut agreed = vec![SEGMENT_OPTION, self.segment_bytes];
+        if let Some((of_peer, own)) = self.scales {
+            agreed.extend([SCALE_OPTION, u32::from(of_peer) | u32::from(own) << 16]);
+        }
+        set_numbers(socket, libc::TCP_REPAIR_OPTIONS, &agreed)?;
+        socket.write_all(&self.unread)?;
+        let [updated_at, of_peer, largest, own, announced_at] = self.window;
+        let before_end = |at: u32| if at == self.received.wrapping_add(1) { self.received } else { at };
+        let window = [before_end(updated_at), of_peer, largest, own, before_end(announced_at)];
+        set_numbers(socket, libc::TCP_REPAIR_WINDOW, &window)?;
+        // Only a change of the headers lets the kernel compute the size of segments again.
+        options::set(socket, libc::IPPROTO_IP, libc::IP_OPTIONS, &[])?;
+        if self.state == FIN_WAIT2 {
+            set(socket, libc::TCP_REPAIR_QUEUE, SENT)?;
+            shut_down(socket, libc::SHUT_WR)?;
+        }
+        Ok(())
+    }
+
+    /// Ends the mode of repair, in the network of the socket.
+    pub(super) fn release(&self, socket: &File, local: &[u8], peer: &[u8]) -> io::Result<()> {
+        set(socket, libc::TCP_REPAIR_QUEUE, NO_QUEUE)?;
+        set(socket, libc::TCP_REPAIR, REPAIR_OFF_SILENTLY)?;
+        isolation::note_packet();
+        let (flags, confirmed) = match self.state {
+            SYN_SENT => return connect(socket, peer),
+            CLOSE_WAIT => (ACK | FIN, self.sent),
+            FIN_WAIT2 => (ACK, self.sent.wrapping_add(1)),
+            _ => return Ok(()),
+        };
+        let [Some(SocketAddr::V4(from)), Some(SocketAddr::V4(to))] = [peer, local].map(addresses::internet)
+        else {
+            return refuse("a connection of IPv6 that one side has ended");
+        };
+        // A peer on the same machine may be gone, and its kernel would answer the confirmation with a reset.
+        ignore_resets(socket)?;
+        let raw = open_socket(libc::AF_INET, libc::SOCK_RAW, libc::IPPROTO_RAW)?;
+        addresses::send_to(
+            &raw,
+            &self.packet((from, to), flags, confirmed),
+            &addresses::bytes_of(to.into()),
+        )?;
+        isolation::settle();
+        set(socket, libc::TCP_QUICKACK, 1)?;
+        // One wait is for the confirmation, and one for the reset.
+        isolation::settle();
+        isolation::settle();
+        options::set(socket, SOL_SOCKET, libc::SO_DETACH_FILTER, &[0; 4])
+    }
+
+    /// Returns a packet of the peer without bytes. The kernel completes the header of IP.
+    fn packet(&self, (from, to): (SocketAddrV4, SocketAddrV4), flags: u8, confirmed: u32) -> Vec<u8> {
+        let window = (self.window[1] >> self.scales.map_or(0, |(of_peer, _)| of_peer)) as u16;
+        let hosts = [from.ip().octets(), to.ip().octets()].concat();
+        let ports = [from.port(), to.port()].map(u16::to_be_bytes).concat();
+        let numbers = [self.received, confirmed].map(u32::to_be_bytes).concat();
+        // The header has five words, and ends with its checksum and two zeros.
+        let header = [&ports[..], &numbers, &[5 << 4, flags], &window.to_be_bytes()].concat();
+        let summed = [&hosts[..], &[0, IPPROTO_TCP as u8, 0, 20], &header].concat();
+        let sum: u32 = summed.as_chunks().0.iter().map(|pair| u32::from(u16::from_be_bytes(*pair))).sum();
+        let checksum = !((sum % 0xffff) as u16);
+        let of_ip = [0x45, 0, 0, 0, 0, 0, 0, 0, 64, IPPROTO_TCP as u8, 0, 0];
+        [&of_ip[..], &hosts, &header, &checksum.to_be_bytes(), &[0, 0]].concat()
+    }
+}
+
+fn ignore_resets(socket: &File) -> io::Result<()> {
+    const FLAGS_OFFSET: u32 = 13;
+    let instruction = |code: u32, jt, k| libc::sock_filter { code: code as u16, jt, jf: 0, k };
+    let filter = [
+        instruction(libc::BPF_LD | libc::BPF_B | libc::BPF_ABS, 0, FLAGS_OFFSET),
+        instruction(libc::BPF_JMP | libc::BPF_JSET, 1, RST),
+        instruction(libc::BPF_RET, 0, u32::MAX),
+        instruction(libc::BPF_RET, 0, 0),
+    ];
+    options::set(
+        socket,
+        SOL_SOCKET,
+        libc::SO_ATTACH_FILTER,
+        &bytes_of(&[filter.len() as u64, filter.as_ptr() as u64]),
+    )
+}
+
+fn set(socket: &File, name: c_int, value: c_int) -> io::Result<()> {
+    set_numbers(socket, name, &[value as u32])
+}
+
+fn set_numbers(socket: &File, name: c_int, numbers: &[u32]) -> io::Result<()> {
+    let bytes: Vec<u8> = numbers.iter().flat_map(|number| number.to_ne_bytes()).collect();
+    options::set(socket, IPPROTO_TCP, name, &bytes)
+}

@@ -1,0 +1,169 @@
+//! Sockets of Unix. Each connection becomes a pair of sockets, so it loses the name and the process of its listener.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use libc::c_int;
+
+use super::{bind, shut_down, unread};
+use crate::linux::files::paths;
+use crate::linux::network::addresses;
+use crate::linux::snapshot::descriptors::Found;
+use crate::linux::snapshot::kernel::{apart, checked};
+use crate::linux::snapshot::refuse;
+use crate::linux::tracing::copies::open_socket;
+
+/// The request of sock_diag(7), what it is to show, and the attributes of its answer.
+const BY_FAMILY: u32 = 20;
+const SHOW_PEER_AND_QUEUES: u32 = 0x14;
+const PEER: u32 = 2;
+const QUEUES: u32 = 4;
+const SHUTDOWN: u32 = 6;
+
+pub(super) struct Socket {
+    inode: u32,
+    /// The inode of the other end of a connection; 0 if that is closed.
+    peer: Option<u32>,
+    unread: Vec<u8>,
+    /// The argument of `shutdown` that ends the same directions.
+    shutdown: Option<c_int>,
+    /// The number of connections that may wait at a listener.
+    backlog: Option<u32>,
+    /// The inode of its file, and the directory from which its name leads there.
+    file: Option<(u64, PathBuf)>,
+}
+
+/// The pairs of which one end was asked for: the other end and that one, by the old inode of the other end.
+#[derive(Default)]
+pub(super) struct Pairs(BTreeMap<u32, [File; 2]>);
+
+impl Socket {
+    /// Reads a socket of the current network.
+    pub(super) fn read(found: &Found, local: &[u8], is_listening: bool) -> io::Result<Self> {
+        let inode = found.file.metadata()?.ino() as u32;
+        let facts = diagnose(inode)?;
+        let peer = facts.get(&PEER).copied();
+        if let Some(other @ 1..) = peer
+            && diagnose(other)?.get(&PEER) != Some(&inode)
+        {
+            return refuse("a socket of Unix that sends datagrams to a name");
+        }
+        let mut file = None;
+        if let (Some(path), None, Some(process)) = (path_in(local), peer, found.process) {
+            let directory =
+                if path.is_relative() { fs::read_link(format!("/proc/{process}/cwd"))? } else { "/".into() };
+            let Some(named) = paths::find(process, &directory.join(path)) else {
+                return refuse(format!("a socket that is no longer at {}", path.display()));
+            };
+            file = Some((named.metadata()?.ino(), directory));
+        }
+        Ok(Self {
+            inode,
+            peer,
+            unread: if is_listening { Vec::new() } else { unread(&found.file)? },
+            shutdown: facts.get(&SHUTDOWN).and_then(|bits| (*bits as u8).checked_sub(1)).map(c_int::from),
+            backlog: facts.get(&QUEUES).copied().filter(|_| is_listening),
+            file,
+        })
+    }
+
+    pub(super) fn create(&self, kind: c_int, local: &[u8], pairs: &mut Pairs) -> io::Result<File> {
+        let Some(peer) = self.peer else {
+            let socket = open_socket(libc::AF_UNIX, kind, 0)?;
+            if addresses::unix(local).is_some() && path_in(local).is_none() {
+                bind(&socket, local)?;
+            }
+            return Ok(socket);
+        };
+        let [own, mut other] = pairs.0.remove(&self.inode).map_or_else(|| new_pair(kind), Ok)?;
+        other.write_all(&self.unread)?;
+        pairs.0.insert(peer, [other, own.try_clone()?]);
+        Ok(own)
+    }
+
+    pub(super) fn binding<'a>(&'a self, socket: &'a File, address: &'a [u8]) -> Option<Binding<'a>> {
+        self.file.as_ref().map(|(inode, directory)| Binding { socket, address, inode: *inode, directory })
+    }
+
+    pub(super) fn complete(&self, socket: &File) -> io::Result<()> {
+        if self.file.is_some() && path_in(&addresses::query(libc::getsockname, socket)).is_none() {
+            return refuse("a socket whose file was not found again");
+        }
+        if let Some(backlog) = self.backlog {
+            // SAFETY: the call has no pointers.
+            checked("listen", unsafe { libc::listen(socket.as_raw_fd(), backlog as c_int) })?;
+        }
+        self.shutdown.map_or(Ok(()), |how| shut_down(socket, how))
+    }
+}
+
+/// A socket that has yet to create its file.
+pub(in crate::linux::snapshot) struct Binding<'a> {
+    socket: &'a File,
+    address: &'a [u8],
+    inode: u64,
+    directory: &'a Path,
+}
+
+impl Binding<'_> {
+    /// Returns true if the file with this inode and this path in its file system is that of the socket.
+    pub(in crate::linux::snapshot) fn is_at(&self, inode: u64, path: &Path) -> bool {
+        inode == self.inode && path_in(self.address).and_then(Path::file_name) == path.file_name()
+    }
+
+    /// Creates the file on the machine with this root.
+    pub(in crate::linux::snapshot) fn bind(&self, root: &Path) -> io::Result<()> {
+        apart(|| {
+            // SAFETY: the call has no pointers. It gives this thread a root and a working directory of its own.
+            checked("unshare", unsafe { libc::unshare(libc::CLONE_FS) })?;
+            std::os::unix::fs::chroot(root)?;
+            std::env::set_current_dir(self.directory)?;
+            bind(self.socket, self.address)
+        })
+    }
+}
+
+/// Returns the path in an address; `None` for an abstract name.
+fn path_in(address: &[u8]) -> Option<&Path> {
+    addresses::unix(address)
+        .filter(|name| !name.starts_with(&[0]))
+        .map(|name| OsStr::from_bytes(name).as_ref())
+}
+
+fn new_pair(kind: c_int) -> io::Result<[File; 2]> {
+    let mut ends = [0; 2];
+    // SAFETY: the call writes two new descriptors.
+    unsafe {
+        checked("socketpair", libc::socketpair(libc::AF_UNIX, kind, 0, ends.as_mut_ptr()))?;
+        Ok(ends.map(|end| File::from_raw_fd(end)))
+    }
+}
+
+/// Asks the kernel about a socket. Returns the last number in each attribute of the answer.
+fn diagnose(inode: u32) -> io::Result<BTreeMap<u32, u32>> {
+    const HEADER_WORDS: usize = 8;
+    let mut kernel = open_socket(libc::AF_NETLINK, libc::SOCK_RAW, libc::NETLINK_SOCK_DIAG)?;
+    let header = [40, BY_FAMILY | (libc::NLM_F_REQUEST as u32) << 16, 0, 0];
+    let request = [libc::AF_UNIX as u32, u32::MAX, inode, SHOW_PEER_AND_QUEUES, u32::MAX, u32::MAX];
+    kernel.write_all(&header.into_iter().chain(request).flat_map(u32::to_ne_bytes).collect::<Vec<_>>())?;
+    let mut answer = [0; 256];
+    let length = kernel.read(&mut answer)?;
+    let words: Vec<u32> = answer[..length].as_chunks().0.iter().copied().map(u32::from_ne_bytes).collect();
+    let Some(mut rest) = words.get(HEADER_WORDS..).filter(|_| words[1] & 0xffff == BY_FAMILY) else {
+        return Err(io::Error::other("the kernel does not describe a socket of Unix (module unix_diag)"));
+    };
+    let mut facts = BTreeMap::new();
+    while let Some(head) = rest.first()
+        && let Some(([_, .., last], after)) = rest.split_at_checked((*head as u16).div_ceil(4).into())
+    {
+        facts.insert(head >> 16, *last);
+        rest = after;
+    }
+    Ok(facts)
+}
