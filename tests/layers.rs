@@ -88,10 +88,10 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "harness/programs",
         &[
-            "activity assertion_file assertions disk_faults disk_keys gaps http_headers last_words machine_keys manner_of_end messages packets payloads ports real_program sealed_machines search_path services sights standing stream_log test_folder",
-            "calls http_conditions pieces",
-            "line_client redis_client served_workloads",
-            "http_client served_promises",
+            "activity assertion_file assertions disk_faults disk_keys gaps http_headers last_words machine_keys manner_of_end messages packets payloads ports real_program search_path services sights standing stream_log tape test_folder",
+            "calls http_conditions pieces taped",
+            "line_client redis_client sealed_machines served_workloads shelf taped_program",
+            "http_client served_promises session",
             "client_protocol placeholders site wire",
             "connection leader maintenance operator rust_nodes",
             "life_cycle",
@@ -103,12 +103,14 @@ const LAYERS: &[(&str, &[&str])] = &[
             "node_commands program_run readiness rust_cluster",
             "hardware node_program",
             "network setup",
+            "class_archive",
             "server_run",
             "own_network shared_network sites",
             "machine node",
             "client_connections",
             "clients errand maelstrom_tests peers",
             "packed processes rust_clients",
+            "survivors",
             "command_clients server_node",
             "command_run rust_system",
         ],
@@ -237,7 +239,7 @@ fn without_folders_of_programs((name, mut text): (String, String)) -> (String, S
     // These two folders have code of their own, and the others only list their files.
     let own = if ["clients", "network"].contains(&folder) { folder } else { "lib" };
     let path = if file == "mod.rs" { own } else { file };
-    for subject in ["clients", "cluster", "maelstrom", "network", "running", "servers"] {
+    for subject in ["clients", "cluster", "maelstrom", "network", "running", "servers", "snapshots"] {
         for letter in 'a'..='z' {
             text = text.replace(&format!("crate::{subject}::{letter}"), &format!("crate::{letter}"));
         }

@@ -45,7 +45,7 @@ fn probe(mode: &str, plan: &str, options: &str) -> Ended {
 #[test]
 fn nodes_have_names_addresses_and_the_same_ports() {
     if can_run() {
-        let Ended { code, text, log, .. } = probe("calm", "", "--duration 1s --check-determinism");
+        let Ended { code, text, log, .. } = probe("calm", "", "--seed 1 --duration 1s --check-determinism");
         assert!(log.contains("all is as on a network"), "{text}\n{log}");
         assert!(code == 0 && text.contains("n2 has tried to reach 10.0.0.77"), "{text}");
     }

@@ -63,6 +63,7 @@ mod server_maintenance;
 mod server_promises;
 mod server_roles;
 mod server_seeds;
+mod server_snapshots;
 mod server_stories;
 #[cfg(unix)]
 mod servers;

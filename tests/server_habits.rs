@@ -62,7 +62,7 @@ impl Server {
         self.write("faults", plan);
         let faults = if plan.is_empty() { "--nemesis none" } else { "--plan faults" };
         self.finish(
-            self.command(&format!("run {faults} --seed {seed} --duration 600ms --clients 5 --shrink 0s")),
+            self.command(&format!("run {faults} --seed {seed} --duration 1200ms --clients 5 --shrink 0s")),
         )
     }
 }
@@ -145,8 +145,9 @@ fn clocks_agree_unless_the_plan_is_older_than_that_rule() {
         all.into_iter().collect::<std::collections::BTreeSet<_>>().len()
     };
     assert_eq!(seconds(&server.run("", 0).1), 1);
-    server.write("old.json", &server.read("results/latest/plan.json"));
-    server.replace("old.json", r#""schema": 3"#, r#""schema": 1"#);
+    let mut old: serde_json::Value = server.read("results/latest/plan.json").parse().expect("a plan");
+    (old["schema"], old["config"]["rules"]) = (1.into(), serde_json::json!({}));
+    server.write("old.json", &old.to_string());
     assert!(seconds(&server.finish(server.command("replay old.json")).1) > 1);
     assert!(server.read("results/latest/plan.json").contains(r#""schema": 1"#));
 }

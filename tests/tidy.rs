@@ -208,6 +208,7 @@ fn only_the_store_writes_files() {
         "harness/conductor/",
         "harness/engine/src/trial/own_process.rs",
         "harness/images/",
+        "harness/programs/src/servers/class_archive.rs",
         "harness/programs/src/servers/sites.rs",
         "harness/programs/src/servers/setup.rs",
         "harness/programs/src/running/assertion_file.rs",

@@ -16,6 +16,7 @@ pub(crate) fn build_of_squall(program: &Path, folder: &Path, arguments: &str) ->
     for name in ["SQUALL_SEED", "SQUALL_SEEDS", "SQUALL_JOBS", "SQUALL_RESULTS", "GITHUB_ACTIONS"] {
         command.env_remove(name);
     }
+    command.env("SQUALL_CACHE", concat!(env!("CARGO_TARGET_TMPDIR"), "/cache"));
     command.current_dir(folder).args(arguments.split_whitespace()).stdin(Stdio::null());
     command
 }

@@ -32,3 +32,8 @@ pub(crate) fn can_simulate_servers() -> bool {
     let missing = squall::programs::examine_machine().into_iter().find_map(|(_, result)| result.err());
     missing.inspect(|reason| skip(&reason.to_string())).is_none()
 }
+
+/// Returns true if this machine allows snapshots of servers, and skips the test otherwise.
+pub(crate) fn can_take_snapshots() -> bool {
+    squall_conductor::check_snapshots().inspect_err(|reason| skip(&reason.to_string())).is_ok()
+}

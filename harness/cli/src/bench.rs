@@ -1,12 +1,15 @@
 //! `squall bench`: compares the speed of the simulators.
 
 use std::ops::Range;
+use std::path::PathBuf;
 
 use clap::Args;
+use squall_workloads::choice::WorkloadChoice;
 
 use squall_engine::trial::Simulator;
 use squall_pipeline::clocks::saturated;
 use squall_pipeline::experiment::TestedSystem;
+use squall_pipeline::programs::{Programs, tested_system};
 use squall_pipeline::soak::{SimulatorSpeed, measure_simulators};
 
 use super::console::table;
@@ -22,6 +25,9 @@ pub(super) struct BenchCommand {
     /// The seeds from A to B, without B
     #[arg(long, value_name = "A..B", value_parser = flags::seeds, default_value = "0..20")]
     seeds: Range<u64>,
+    /// Measure the servers of this cluster file instead: their seeds and effective faults per CPU minute, with and without snapshots
+    #[arg(long, value_name = "FILE")]
+    servers: Option<PathBuf>,
     #[command(flatten)]
     output: OutputFlags,
 }
@@ -55,6 +61,11 @@ impl BenchCommand {
             requested.simulator.is_none(),
             "`squall bench` always measures all simulators; remove --simulator"
         );
+        if let Some(file) = &self.servers {
+            let workload = requested.workload.as_deref().map(WorkloadChoice::parse);
+            let servers = tested_system(Programs::Servers(file), workload.as_ref(), None, false)?;
+            return super::bench_servers::execute(&servers.experiment(&requested)?, self.seeds, &self.output);
+        }
         let experiment = system.experiment(&requested)?;
         let mut progress = ProgressMeter::new(&console, "seeds", self.seeds.end - self.seeds.start);
         let speeds = measure_simulators(&experiment, self.seeds.clone(), &mut || {

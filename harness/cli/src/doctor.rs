@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use squall_pipeline::programs::examine_machine;
+use squall_pipeline::programs::{check_snapshots, examine_machine};
 
 use super::console::Console;
 use super::exit::Exit;
@@ -26,7 +26,12 @@ pub(super) struct DoctorCommand {}
 impl DoctorCommand {
     pub(super) fn execute(self) -> anyhow::Result<Exit> {
         let findings = examine_machine();
-        let lines = findings.iter().map(|(ability, result)| match result {
+        // Without these, tests only take longer.
+        let snapshots = (
+            "snapshots, which spare servers their boot (optional): checkpoint and restore",
+            check_snapshots(),
+        );
+        let lines = findings.iter().chain([&snapshots]).map(|(ability, result)| match result {
             Ok(()) => format!("yes  {ability}\n"),
             Err(error) => format!("no   {ability}: {error}\n"),
         });

@@ -9,6 +9,7 @@
 
 mod bench;
 mod bench_check;
+mod bench_servers;
 mod binding;
 mod check;
 mod completions;

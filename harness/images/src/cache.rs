@@ -10,17 +10,19 @@ use crate::layer::Layers;
 use crate::manifests::{Listed, Platform};
 use crate::tree::set_mode;
 
-/// Returns the cache of this user, and creates it if it is new.
-pub(crate) fn directory() -> Result<PathBuf, String> {
+/// Returns the directory in which Squall caches things for this user, which may not exist yet.
+pub fn cache_directory() -> Option<PathBuf> {
     let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let usual = || {
         Some(variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")))?.join("squall"))
     };
+    variable("SQUALL_CACHE").or_else(usual)
+}
+
+/// Returns the cache of images, and creates it if it is new.
+pub(crate) fn directory() -> Result<PathBuf, String> {
     let remedy = "set SQUALL_CACHE to a directory that you can write";
-    let cache = variable("SQUALL_CACHE")
-        .or_else(usual)
-        .ok_or_else(|| format!("images need a cache; {remedy}"))?
-        .join("images-1");
+    let cache = cache_directory().ok_or_else(|| format!("images need a cache; {remedy}"))?.join("images-1");
     // Images have directories in which everyone may write.
     let created = fs::create_dir_all(&cache).and_then(|()| set_mode(&cache, 0o700));
     created

@@ -18,5 +18,7 @@ mod search;
 mod tree;
 
 pub use accounts::Login;
+#[doc(hidden)]
+pub use cache::cache_directory;
 pub use image::{HealthCheck, Image, Settings};
 pub use search::Images;

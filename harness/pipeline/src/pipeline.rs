@@ -24,6 +24,10 @@ use squall_engine::trial::{RunResult, RunSpec};
 /// The time and the runs for finding what a failure needs, even if shrinking has used up its limit.
 const EXPLAINING_MIN: Duration = Duration::from_secs(1);
 const EXPLAINING_RUNS_MIN: u64 = 4;
+/// The per cent of the limit after which programs are shrunk no further. The rest is for the runs that confirm and explain the result.
+const PROGRAMS_SHRINKING_PERCENT: u64 = 60;
+/// The per cent after which no further future of a failure is tried.
+const FUTURES_PERCENT: u64 = 92;
 
 /// The folder and the record of a stored run, or the reason why it could not be stored.
 type Stored = Result<(PathBuf, RunRecord), StoreError>;
@@ -175,19 +179,25 @@ impl ShrunkRun {
         let effort = || Effort::since(system, before, stopwatch);
         let should_stop = || limit.percent(effort()) == 100 || is_interrupted();
         let on_progress = &|size, runs| on_progress(size, runs, limit.percent(effort()));
+        let share = if system.has_programs() { PROGRAMS_SHRINKING_PERCENT } else { 100 };
+        let has_had_its_share = || limit.percent(effort()) >= share || is_interrupted();
         // The shrinker counts runs as if it had one thread.
         let (runs_max, should_stop_shrinking): (u64, &(dyn Fn() -> bool + Sync)) = match limit {
             ShrinkLimit::Runs(runs) => (runs, is_interrupted),
-            _ => (RUNS_MAX, &should_stop),
+            _ => (RUNS_MAX, &has_had_its_share),
         };
         let options = ShrinkOptions { jobs, runs_max, should_stop: should_stop_shrinking, on_progress };
-        let Some(shrunk) = shrink_plan(&experiment, plan, &options) else { return Ok(None) };
+        let Some(mut shrunk) = shrink_plan(&experiment, plan, &options) else { return Ok(None) };
         let shrinking = effort();
+        shrunk.outcome.futures = shrunk
+            .try_futures(&experiment, &|| limit.percent(effort()) >= FUTURES_PERCENT || is_interrupted());
         let should_stop = || {
             let Effort { wall, runs, .. } = effort();
             let has_had_enough =
                 wall >= shrinking.wall + EXPLAINING_MIN && runs >= shrinking.runs + EXPLAINING_RUNS_MIN;
-            should_stop() && has_had_enough || is_interrupted()
+            // The runs of programs are too long to be made beyond a limit of time.
+            let is_strict = system.has_programs() && !matches!(limit, ShrinkLimit::Runs(_));
+            should_stop() && (has_had_enough || is_strict) || is_interrupted()
         };
         let (story, changed) = shrunk.explain(&experiment, &should_stop).unzip();
         let has_test = system.traits().is_in_squall;

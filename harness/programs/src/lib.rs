@@ -14,6 +14,7 @@ mod network;
 mod running;
 
 mod servers;
+mod snapshots;
 
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -27,8 +28,8 @@ use squall_engine::trial::{
 use squall_workloads::promises::Promise;
 use squall_workloads::test_commands::TestCommands;
 use squall_workloads::{
-    BankWorkload, CounterWorkload, Decide, KeyValue, LogWorkload, MaelstromTest, MaelstromWorkload,
-    SetWorkload, Transactions, Workload,
+    BankWorkload, CounterWorkload, KeyValue, LogWorkload, MaelstromTest, MaelstromWorkload, SetWorkload,
+    Transactions, Workload,
 };
 
 use clients::{Clients, WorkloadClients};
@@ -62,6 +63,12 @@ pub use squall_engine::compat::sentences::ASSERTION_CHECK;
 #[doc(hidden)]
 pub use squall_engine::facts::line_shape;
 use squall_engine::released_run_functions;
+#[doc(hidden)]
+pub use squall_images::cache_directory;
+
+use crate::servers::class_archive::ClassArchive;
+use crate::snapshots::session::Session;
+use crate::snapshots::shelf::Shelf;
 #[doc(hidden)]
 pub use squall_engine::trial::RecordedCall;
 
@@ -147,13 +154,21 @@ fn program_context(context: &RunContext, is_in_real_time: bool) -> RunContext {
 pub struct ServerSystem {
     cluster: Arc<ClusterFile>,
     setup: Arc<Setup>,
+    classes: Arc<ClassArchive>,
+    shelf: Arc<Shelf>,
     is_in_real_time: bool,
 }
 
 impl ServerSystem {
     /// Creates the cluster that a file describes.
     pub fn new(cluster: ClusterFile) -> Self {
-        Self { cluster: Arc::new(cluster), setup: Arc::default(), is_in_real_time: false }
+        Self {
+            shelf: Shelf::new(cluster.limits.snapshots_bytes()).into(),
+            cluster: Arc::new(cluster),
+            setup: Arc::default(),
+            classes: Arc::default(),
+            is_in_real_time: false,
+        }
     }
 
     /// Lets the servers run in real time. Their runs are not repeatable, and a crash loses no files.
@@ -236,6 +251,39 @@ impl ServerSystem {
         prepared.map_err(|reason| self.cluster.error(reason))
     }
 
+    /// Returns true if the servers have simulated time and addresses of their own, which snapshots need.
+    #[doc(hidden)]
+    pub fn can_have_snapshots(&self) -> bool {
+        !self.is_in_real_time && self.cluster.simulated_ports().has_own_addresses()
+    }
+
+    /// Returns true if the command of the servers starts a JVM.
+    #[doc(hidden)]
+    pub fn is_in_java(&self) -> bool {
+        ClassArchive::command_of(&self.cluster).is_some()
+    }
+
+    /// Lets all further runs boot the servers, for this reason.
+    #[doc(hidden)]
+    pub fn give_up_snapshots(&self, reason: &str) {
+        self.shelf.close(reason.into());
+    }
+
+    /// Makes the run of a plan by one attempt or more, with the snapshots that its context allows.
+    fn make<T>(
+        &self,
+        plan: &RunSpec<T>,
+        context: &RunContext,
+        attempt: impl Fn(&Arc<ProgramRun>) -> RunResult,
+    ) -> RunResult {
+        let new = || Session::new(&self.shelf, plan, context.snapshots, self.cluster.servers);
+        let session =
+            self.can_have_snapshots().then(new).flatten().map(|session| Arc::new(Mutex::new(session)));
+        let mut outcome = ProgramRun::make_with(session.as_ref(), self.is_in_real_time, context, attempt);
+        session.iter().for_each(|session| lock(session).complete(&mut outcome));
+        outcome
+    }
+
     /// Runs a plan. `clients` creates the clients of a server when it starts.
     fn run<C: Clients, W: Workload<Spec = C::Spec> + Clone>(
         &self,
@@ -290,19 +338,22 @@ impl ServerSystem {
             cluster: Arc::clone(&self.cluster),
             programs: Arc::clone(programs),
             setup: Arc::clone(&self.setup),
-            routes: ports.routes(self.cluster.machines()),
+            classes: Arc::clone(&self.classes),
+            routes: OnceLock::new(),
             ports,
             readiness: Arc::clone(&readiness),
             elections: 0.into(),
             folder: data.as_ref().map(|data| data.path().to_owned()),
-            decide: Decide::new(plan.key),
             hardware: Arc::clone(&hardware),
         });
         let start = move |boot: Boot<()>| ServerNode::new(&boot, &run, clients(&run.programs));
         let system =
             driven(nodes, start).ordered_links().with_machines(hardware).sparing(plan.config.nodes - nodes);
         let system = system.serving(self.cluster.servers, self.cluster.life_cycle.ready_timeout);
+        let session = programs.session.clone();
+        let system = system.guarded(move || Attempt::begin(session.clone()));
         let mut outcome = programs.complete(simulate(&system, &context));
+        outcome.files_read.extend(lock(&self.setup.files_read).iter().cloned());
         lock(&activity).complete(&mut outcome);
         readiness.complete(outcome)
     }
@@ -317,11 +368,29 @@ impl ServerSystem {
         context: &RunContext,
     ) -> RunResult {
         let timeout = Duration::from_millis(plan.config.timeout_ms);
-        ProgramRun::make(self.is_in_real_time, context, |programs| {
+        self.make(plan, context, |programs| {
             let (own, protocol) = (workload.clone(), self.cluster.protocol().clone());
             let clients = move |_: &_| WorkloadClients::new(own.clone(), protocol.clone(), timeout);
             self.run(programs, workload, plan, context, clients)
         })
+    }
+}
+
+/// An attempt at a run of servers, on its thread.
+struct Attempt(Option<Arc<Mutex<Session>>>);
+
+impl Attempt {
+    fn begin(session: Option<Arc<Mutex<Session>>>) -> Self {
+        session.iter().for_each(|session| lock(session).begin());
+        Self(session)
+    }
+}
+
+impl Drop for Attempt {
+    fn drop(&mut self) {
+        servers::survivors::end_all();
+        // After a panic, the session is not used again.
+        self.0.iter().flat_map(|session| session.lock()).for_each(|mut session| session.end());
     }
 }
 

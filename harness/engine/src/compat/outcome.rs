@@ -189,6 +189,8 @@ impl From<RunResult> for Outcome {
     fn from(result: RunResult) -> Self {
         let checks = result.all_checks();
         let RunResult {
+            uses_snapshots: _,
+            futures: _,
             findings,
             checks: _,
             files_read: _,
@@ -288,6 +290,8 @@ impl From<Outcome> for RunResult {
             files_read: BTreeSet::new(),
             activity: None,
             proof: None,
+            uses_snapshots: false,
+            futures: Vec::new(),
         }
     }
 }

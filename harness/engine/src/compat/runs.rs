@@ -44,6 +44,7 @@ pub fn with_debugger<R>(node: u64, at: Duration, debugger: Debugger, run: impl F
 /// Returns the context of a run that a released function starts.
 pub fn context(options: RunOptions) -> RunContext {
     RunContext {
+        snapshots: crate::trial::SnapshotUse::None,
         calls: CALLS.with_borrow(Clone::clone),
         debugger: DEBUGGER.with_borrow(Clone::clone),
         ..options.into()

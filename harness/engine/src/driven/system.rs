@@ -1,5 +1,6 @@
 //! A system of driven nodes, which a trial can test.
 
+use std::any::Any;
 use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use std::sync::Arc;
 use squall_model::node::{Micros, NodeId};
 use squall_workloads::{Decide, Workload, network_shape};
 
-use crate::sim::{Latency, ServerMachines, World, WorldConfig};
+use crate::sim::{Latency, ServerMachines, Timing, World, WorldConfig};
 use crate::trial::RunningCluster;
 use crate::trial::{
     OpOf, RetOf, RunContext, RunOptions, RunResult, RunSpec, Service, SimulatedThread, Simulator, SystemMode,
@@ -29,6 +30,7 @@ pub struct Driven<N: DrivenNode> {
     server_latency: Option<network_shape::Latency>,
     service: Service,
     machines: Option<Arc<dyn ServerMachines>>,
+    guard: Option<Arc<dyn Fn() -> Box<dyn Any> + Send + Sync>>,
     start: StartNode<N>,
 }
 
@@ -57,6 +59,7 @@ pub fn driven<N: DrivenNode>(
         server_latency: None,
         service: Service::default(),
         machines: None,
+        guard: None,
         start: Arc::new(start),
     }
 }
@@ -111,6 +114,13 @@ impl<N: DrivenNode> Driven<N> {
         Self { machines: Some(machines), ..self }
     }
 
+    /// Calls a function on the thread of each run before it begins, and drops the result there after its nodes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn guarded<G: 'static>(self, guard: impl Fn() -> G + Send + Sync + 'static) -> Self {
+        Self { guard: Some(Arc::new(move || Box::new(guard()))), ..self }
+    }
+
     /// Begins to set up model checking of these nodes: every interleaving of a few operations, whose history must be
     /// linearizable by `spec`.
     ///
@@ -137,6 +147,7 @@ impl<N: DrivenNode> Driven<N> {
     ) -> RunResult {
         let nodes = &|| (1..=plan.config.nodes).map(|node| format!("n{node}")).collect();
         SimulatedThread { key: plan.key, config: &plan.config, context, nodes }.run(Box::new(|| {
+            let _guard = self.guard.as_ref().map(|guard| guard());
             squall_still::watch(true);
             let clients = plan.script.len() as u64;
             let world = self.world(&plan.without_script(), clients, context.options);
@@ -154,10 +165,11 @@ impl<N: DrivenNode> Driven<N> {
     }
 
     fn world(&self, plan: &RunSpec<()>, clients: u64, options: RunOptions) -> World<Host<N>> {
-        let decide = Decide::new(plan.key);
+        let Timing { key, latency_ms: (min_ms, max_ms), sync_ms } = plan.first_timing();
+        let decide = Decide::new(key);
         let config = WorldConfig {
-            latency: Latency { min_ms: plan.config.latency_min_ms, max_ms: plan.config.latency_max_ms },
-            sync_ms: (plan.config.sync_min_ms, plan.config.sync_max_ms),
+            latency: Latency { min_ms, max_ms },
+            sync_ms,
             decide,
             trace: options.trace,
             has_connected_clients: true,

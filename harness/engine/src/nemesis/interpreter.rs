@@ -185,6 +185,18 @@ impl Interpreter {
         std::mem::take(&mut self.events)
     }
 
+    /// Drops the faults that have not begun. The others go on as planned.
+    pub(crate) fn call_off(&mut self, surface: &mut dyn Surface) {
+        for fault in self.faults.iter_mut().filter(|fault| !matches!(fault.state, FaultState::Active(_))) {
+            if matches!(std::mem::replace(&mut fault.state, FaultState::Over), FaultState::Armed) {
+                surface.disarm(fault.planned.id);
+            }
+        }
+        for fired in surface.take_fired() {
+            surface.let_go(fired.fault);
+        }
+    }
+
     /// Ends all active faults, drops those that have not begun, and starts every server that is down.
     pub(crate) fn heal_all(&mut self, surface: &mut dyn Surface) -> Vec<FaultChange> {
         self.healed = true;

@@ -37,6 +37,8 @@ pub use panics::{NEEDS_TURMOIL, PanicRecorder};
 pub(crate) use panics::{Panic, in_place};
 pub use planned_schedule::{PlannedAction, PlannedEvent, PlannedSchedule};
 pub(crate) use recorded_world::RecordedWorld;
+#[doc(hidden)]
+pub use recorded_world::{Pause, Timing};
 pub(crate) use simulation::{CLIENTS, HostFuture, Simulation};
 #[doc(hidden)]
 pub use squall_still::elapsed;

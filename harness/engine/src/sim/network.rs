@@ -107,7 +107,7 @@ pub(crate) struct Network {
     servers: usize,
     endpoints: usize,
     links: Vec<Link>,
-    latency: Latency,
+    pub(crate) latency: Latency,
     /// The latency between two servers, if it is another one than that of clients.
     pub(crate) server_latency: Option<network_shape::Latency>,
 }

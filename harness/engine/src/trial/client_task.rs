@@ -34,6 +34,8 @@ pub(crate) struct ClientProgress {
     pub(crate) chaos_began: Micros,
     /// True once the system has answered for the first time.
     pub(crate) has_answered: bool,
+    /// The number of clients that have yet to greet their servers.
+    pub(crate) greeting: usize,
     /// The time of the last successful operation.
     pub(crate) last_success: Micros,
     /// The time of the first successful operation after all faults had ended.
@@ -67,8 +69,12 @@ pub(super) struct ClientTask {
     pub(crate) servers: Vec<NodeName>,
     /// The index of the server to which this client connects first, and for its final reads.
     pub(crate) home: usize,
+    /// True if the client asks that server once before the run begins, so that its program is a part of a shared boot.
+    pub(crate) greets: bool,
     /// The time after which an operation or a connection attempt fails.
     pub(crate) timeout: Duration,
+    /// The same for a request before the chaos phase.
+    pub(crate) boot_timeout: Duration,
     /// The part of the chaos phase that a schedule covers, in milliseconds.
     pub(crate) scheduled_ms: Range<u64>,
 }
@@ -98,6 +104,9 @@ impl ClientTask {
         let mut session = self.connect(ProcessId(self.client as u64), self.home).await;
         if self.client == 0 && !self.rules.has_no_ping {
             self.ping(&mut session).await;
+        }
+        if self.greets {
+            self.greet(&mut session).await;
         }
         let phase = &self.shared.phase;
         phase.reached(RunPhase::Chaos).await;
@@ -158,9 +167,11 @@ impl ClientTask {
 
     /// Sends a request and waits for its result: until the timeout, and again while the system is known to work on it.
     async fn invoke(&self, op: &AnyOp, session: &mut Session) -> Result<AnyRet, OpError> {
+        let timeout =
+            if self.shared.phase.current() == RunPhase::Start { self.boot_timeout } else { self.timeout };
         let mut request = session.connection.invoke(op);
         loop {
-            if let Some(result) = self.shared.clock.timeout(self.timeout, request.as_mut()).await {
+            if let Some(result) = self.shared.clock.timeout(timeout, request.as_mut()).await {
                 return result;
             }
             if !self.operations.borrow().is_in_progress(Some(session.process)) {
@@ -186,6 +197,18 @@ impl ClientTask {
             }
             self.pause(next.is_some()).await;
         }
+    }
+
+    /// Sends one request to the client's own server, as soon as the system has answered.
+    async fn greet(&self, session: &mut Session) {
+        self.shared.progress.borrow_mut().greeting += 1;
+        while !self.shared.progress.borrow().has_answered {
+            self.shared.clock.sleep(RETRY_PAUSE).await;
+        }
+        let ping = self.operations.borrow().ping();
+        // A server that is not ready yet has the whole run for that.
+        let _ = self.invoke(&ping, session).await;
+        self.shared.progress.borrow_mut().greeting -= 1;
     }
 
     async fn execute_script(&self, session: &mut Session) {

@@ -21,6 +21,20 @@ pub struct RunContext {
     pub calls: Option<CallRecord>,
     /// The stop at which a program goes to a debugger.
     pub debugger: Option<DebuggerStop>,
+    /// The snapshots of servers that the run may resume and take.
+    pub snapshots: SnapshotUse,
+}
+
+/// The snapshots of servers that a run may resume and take.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum SnapshotUse {
+    /// The servers boot.
+    #[default]
+    None,
+    /// That of a shared boot, for one of many seeds.
+    Boot,
+    /// Also those along the last failing run with the same key, for a variation of it.
+    Moments,
 }
 
 impl From<RunOptions> for RunContext {

@@ -55,10 +55,10 @@ pub use variations::{DifferentEvent, NearestRun, Need, RunDifference, Variations
 #[doc(hidden)]
 pub use {
     call_kinds::CallKinds,
-    context::{CallRecord, Debugger, DebuggerStop, RecordedCall, RunContext},
+    context::{CallRecord, Debugger, DebuggerStop, RecordedCall, RunContext, SnapshotUse},
     mode::{ModeTraits, SystemMode},
     result::ServerActivity,
-    result::{FaultEpisode, RunResult},
+    result::{FaultEpisode, Futures, RunResult},
     rules::{Activity, TrialRules},
     run::ONE_THREAD,
     settings::{RunSettings, SwitchedBug, SystemRules},

@@ -58,6 +58,9 @@ pub struct RunResult {
     /// The processor time of the run on threads and in programs of its own.
     #[serde(skip)]
     pub processor_time: Duration,
+    /// True if the run has resumed a snapshot, or has tried to take one. A run from the boot must then confirm it.
+    #[serde(skip)]
+    pub uses_snapshots: bool,
     /// False if the run may differ when it is repeated: its programs had real time, or one was interrupted while it computed.
     pub is_repeatable: bool,
     /// The digest of the system calls of all programs; 0 if the run had none. It is no part of `digest`, because a runtime may
@@ -74,6 +77,20 @@ pub struct RunResult {
     /// The undoing with which the plan of this failure has passed, if further runs have found one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<Undoing>,
+    /// The moments of this failure from which other futures were tried, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub futures: Vec<Futures>,
+}
+
+/// The runs that are a failing one up to a moment, and go on with new random decisions and without further faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Futures {
+    /// The moment, in milliseconds from the start of the run.
+    pub from_ms: u64,
+    /// The number of these runs.
+    pub runs: u8,
+    /// The number of those that fail in the same way.
+    pub failing: u8,
 }
 
 /// The number of times that servers have gone through each of the things in which bugs hide.
@@ -90,6 +107,12 @@ pub struct ServerActivity {
     pub maintenance_begun: u64,
     /// Those of them that have succeeded.
     pub maintenance_done: u64,
+    /// True if the run has resumed a snapshot.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_resumed: bool,
+    /// True if it has booted because the servers can have no snapshot. A remark has the reason.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_snapshot: bool,
     /// The kinds of rare calls that were seen. Only a run that waits for such a call looks at them.
     #[serde(skip_serializing_if = "CallKinds::is_empty")]
     pub calls_seen: CallKinds,
@@ -156,12 +179,14 @@ impl RunResult {
             coverage: Coverage::default(),
             trace: Vec::new(),
             processor_time: Duration::ZERO,
+            uses_snapshots: false,
             is_repeatable: true,
             calls_digest: 0,
             turmoil_datagrams: 0,
             files_read: BTreeSet::new(),
             activity: None,
             proof: None,
+            futures: Vec::new(),
         }
     }
 

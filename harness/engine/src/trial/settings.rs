@@ -99,6 +99,16 @@ pub struct SystemRules {
     /// True if faults and clients begin while servers boot for the first time.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub from_boot: bool,
+    /// The key of all random decisions until the servers and a client of each are up. Plans with the same one begin alike, so their
+    /// runs can resume one snapshot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shared_boot: Option<u64>,
+    /// True if the programs of clients outlive the crash of their server.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lasting_clients: bool,
+    /// True if servers in Java start with an archive of their classes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub class_archive: bool,
     /// True if the disks of servers are written back when the cluster first serves, as if it had booted long ago.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub durable_boot: bool,
@@ -148,6 +158,11 @@ impl SystemRules {
             final_reads_ms: self.final_reads_ms.or(other.final_reads_ms),
             ..self
         }
+    }
+
+    /// Returns the key of the shared boot. A run whose faults begin during the boot shares none.
+    pub fn boot_key(&self) -> Option<u64> {
+        self.shared_boot.filter(|_| !self.from_boot)
     }
 }
 
@@ -374,5 +389,11 @@ impl RunSettings {
     /// Returns the mode whose fault model applies. A user's own system is treated like a replicated one.
     pub fn fault_model(&self) -> Mode {
         self.mode.protocol().unwrap_or(Mode::Paxos)
+    }
+
+    /// Returns the time after which a client gives up a request before the chaos phase. Plans with short timeouts can share a boot with
+    /// the usual ones.
+    pub fn boot_timeout_ms(&self) -> u64 {
+        self.rules.boot_key().map_or(self.timeout_ms, |_| self.timeout_ms.max(Self::default().timeout_ms))
     }
 }

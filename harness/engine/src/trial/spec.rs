@@ -8,6 +8,7 @@ use serde_json::Value;
 use squall_workloads::{ClientScript, Decide, ScriptSize, ScriptedStep, Workload};
 
 use crate::nemesis::{self, Limits, Mode, PlannedDisturbance, Selection};
+use crate::sim::Timing;
 use crate::sim::{LostMessage, PlannedSchedule};
 
 use super::config::{InvalidPlan, check_bounds, limits};
@@ -156,6 +157,23 @@ impl<T> RunSpec<T> {
     /// Returns a copy of the plan without the operations of the clients.
     pub fn without_script(&self) -> RunSpec<()> {
         self.with_script(Vec::new())
+    }
+
+    /// Returns the key and the times with which the run begins.
+    pub fn first_timing(&self) -> Timing {
+        // The latency of a message also depends on the number of clients, unless it is fixed.
+        let of_boot = |key| Timing { key, latency_ms: (1, 1), sync_ms: (1, 2) };
+        self.config.rules.boot_key().map_or(self.timing(), of_boot)
+    }
+
+    /// Returns the plan's own key and times.
+    pub fn timing(&self) -> Timing {
+        let RunSettings { latency_min_ms, latency_max_ms, sync_min_ms, sync_max_ms, .. } = self.config;
+        Timing {
+            key: self.key,
+            latency_ms: (latency_min_ms, latency_max_ms),
+            sync_ms: (sync_min_ms, sync_max_ms),
+        }
     }
 
     fn with_script<U>(&self, script: Vec<ClientScript<U>>) -> RunSpec<U> {

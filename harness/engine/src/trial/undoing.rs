@@ -41,6 +41,13 @@ pub enum Undoing {
         /// The time from the trigger to its beginning.
         later_ms: u64,
     },
+    /// The rest of the run is another one: no further fault begins, and all random decisions are new.
+    Future {
+        /// The time at which that begins, which lies in the chaos phase.
+        from_ms: u64,
+        /// The key of the new decisions.
+        key: u64,
+    },
 }
 
 impl Undoing {
@@ -49,7 +56,7 @@ impl Undoing {
         match *self {
             Self::Fault { id } => nemesis.without(id),
             Self::Moment { id, later_ms } => nemesis.postponing(id, later_ms.min(DURATION_MS_MAX)),
-            Self::Loss { .. } | Self::Stall { .. } => nemesis,
+            Self::Loss { .. } | Self::Stall { .. } | Self::Future { .. } => nemesis,
         }
     }
 

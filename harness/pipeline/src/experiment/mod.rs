@@ -26,7 +26,7 @@ use crate::compat::experiment::ReleasedConfig;
 use crate::determinism::{ConfirmedRun, confirm};
 use crate::story::prove;
 use squall_engine::trial::InvalidStep;
-use squall_engine::trial::{Minima, RunOptions, Simulator, limits};
+use squall_engine::trial::{Minima, RunOptions, Simulator, SnapshotUse, limits};
 
 pub use config::{ExperimentConfig, PlanText};
 pub use error::ExperimentError;
@@ -158,6 +158,17 @@ impl Experiment {
         self.execute_in(plan, &self.options.into())
     }
 
+    /// Runs one of many seeds. Servers may resume a snapshot of their boot, so the outcome must be [confirmed](Self::confirm).
+    #[doc(hidden)]
+    pub fn execute_seed(&self, plan: &RunSpec) -> RunResult {
+        self.execute_in(plan, &RunContext { snapshots: SnapshotUse::Boot, ..self.options.into() })
+    }
+
+    /// Runs a variation of a failing plan. Servers resume the last snapshot before the first difference.
+    pub(crate) fn execute_variation(&self, plan: &RunSpec) -> RunResult {
+        self.execute_in(plan, &RunContext { snapshots: SnapshotUse::Moments, ..self.options.into() })
+    }
+
     /// Runs a plan with other options, or with observers.
     pub fn execute_in(&self, plan: &RunSpec, context: &RunContext) -> RunResult {
         let began = thread_cpu_time();
@@ -179,6 +190,9 @@ impl Experiment {
     /// Runs a plan again if it has failed or `is_repeated`: see [`confirm`]. The second run is in the system's reference simulator.
     /// A failure of programs then gets the proof of its cause.
     pub fn confirm(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
+        if first.uses_snapshots && (is_repeated || first.verdict() >= Verdict::Unknown) {
+            return self.confirm_from_boot(plan, first);
+        }
         let reference =
             self.system.traits().reference_simulator.filter(|_| first.verdict() == Verdict::Invalid);
         let options = RunOptions { simulator: reference.unwrap_or(self.options.simulator), ..self.options };
@@ -190,10 +204,43 @@ impl Experiment {
         (outcome, difference)
     }
 
+    /// Confirms a run that has used snapshots. If the run from the boot differs, only that one counts.
+    fn confirm_from_boot(&self, plan: &RunSpec, mut resumed: RunResult) -> ConfirmedRun {
+        let has_failed = resumed.verdict() == Verdict::Invalid;
+        let mut booted = if has_failed { self.execute_traced(plan) } else { self.execute(plan) };
+        if (&booted.digest, booted.verdict()) == (&resumed.digest, resumed.verdict()) {
+            self.prove(plan, &mut booted);
+            return (booted, None);
+        }
+        if !booted.is_repeatable || !resumed.is_repeatable {
+            // A failure that may not repeat is still a failure.
+            if has_failed && booted.verdict() != Verdict::Invalid {
+                resumed.findings.add_remarks([
+                    "this run has used a snapshot, and no run from the boot could repeat it".into(),
+                ]);
+                return (resumed, None);
+            }
+            return self.confirm(plan, booted, false);
+        }
+        self.give_up_snapshots(plan);
+        // The servers may differ from run to run without any snapshot.
+        let (mut outcome, difference) = self.confirm(plan, booted, true);
+        outcome.findings.add_remarks([
+            "the run from a snapshot differed from this one, which has booted the servers".into(),
+        ]);
+        (outcome, difference)
+    }
+
+    /// Lets all further runs boot the servers, because a plan has given another run from a snapshot.
+    pub(crate) fn give_up_snapshots(&self, plan: &RunSpec) {
+        let reason = format!("seed {} gave another run from a snapshot than from the boot", plan.seed);
+        self.system.subject.runner().give_up_snapshots(&reason);
+    }
+
     /// Looks for the proof of the cause of a recorded failure in further runs, and adds it to the outcome.
     #[doc(hidden)]
     pub fn prove(&self, plan: &RunSpec, outcome: &mut RunResult) {
-        outcome.proof = prove(plan, outcome, &|plan| self.execute(plan));
+        outcome.proof = prove(plan, outcome, &|plan| self.execute_variation(plan));
     }
 }
 

@@ -37,6 +37,9 @@ pub trait Runner: fmt::Debug + Send + Sync {
     /// Runs a plan that has passed [`check`](Self::check).
     fn run(&self, plan: &RunSpec, context: &RunContext) -> RunResult;
 
+    /// Lets all further runs begin without a snapshot, for this reason.
+    fn give_up_snapshots(&self, _reason: &str) {}
+
     /// Checks that the system has what the selected faults need.
     fn check_selection(&self, selection: &Selection) -> Result<(), InvalidPlan> {
         let Some(fault) = selection.named_server_faults().into_iter().next() else { return Ok(()) };

@@ -209,7 +209,9 @@ impl GuidedSearch {
         let next = move || missing.lock().expect("no panic while it is held").next();
         let work = move |(_, candidate): &(u64, GuidedPlan)| {
             let stopwatch = Stopwatch::start();
-            (experiment.execute(&candidate.plan), stopwatch.wall_ms())
+            let outcome = experiment.execute_seed(&candidate.plan);
+            let needs_boot = outcome.uses_snapshots && outcome.verdict() >= Verdict::Unknown;
+            (if needs_boot { experiment.execute(&candidate.plan) } else { outcome }, stopwatch.wall_ms())
         };
         in_parallel_until::<_, _, E>(
             is_interrupted,

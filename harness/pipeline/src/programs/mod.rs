@@ -24,7 +24,7 @@ pub use squall_programs::{
 use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
 #[doc(hidden)]
 pub use {
-    squall_conductor::interrupt_programs,
+    squall_conductor::{check_snapshots, interrupt_programs},
     squall_programs::{ProcessSystem, WITHOUT_CHECKS, compose_services, standings},
 };
 

@@ -53,6 +53,7 @@ pub(super) fn experiment_of(
         model.into_iter().fold(workload, |workload, model| workload.judged_by(Arc::new(model.clone())))
     };
     let commands = if name == HEALTH { Some(health()) } else { cluster.test_commands() };
+    let identity = format!("{:?}", (&cluster, squall_programs::search_path()));
     let system = ServerSystem::new(cluster);
     let system = if is_in_real_time { system.in_real_time() } else { system };
     system.prepare()?;
@@ -90,6 +91,10 @@ pub(super) fn experiment_of(
         needs_clocks: Promise::from_name(name) == Some(Promise::Lease),
         has_transactions: ["transactions", "bank"].contains(&name),
         boot_targets: system.boot_targets(),
+        with_snapshots: system.can_have_snapshots().then(|| system.clone()),
+        // A test command is a new process each time, and the first ones belong to the plan.
+        shares_boots: system.can_have_snapshots() && steps_per_client.is_none(),
+        identity: (!is_in_real_time).then_some(identity),
         survey: Default::default(),
         tasks: system.maintenance(),
         failover: if is_measured { Failover::default() } else { Failover::known(0) },

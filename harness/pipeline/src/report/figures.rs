@@ -1,9 +1,11 @@
-//! Draws the figures by which Maelstrom's exercises are graded, as pictures without scripts.
+//! Draws the figures by which Maelstrom's exercises are graded, and the futures of a failure of servers, as pictures without scripts.
 
 use askama::Template;
 
+use super::html::PlotSection;
 use crate::figures::Figures;
 use squall_engine::trial::Actor;
+use squall_engine::trial::Futures;
 use squall_engine::trial::RunResult;
 
 /// The size of the area of a plot, in the units of its picture.
@@ -18,6 +20,7 @@ const DOT: u64 = 3;
 #[derive(Template)]
 #[template(path = "figures.html", config = "src/report/askama.toml")]
 struct FiguresSection {
+    title: &'static str,
     plots: Vec<Plot>,
 }
 
@@ -33,15 +36,40 @@ struct Plot {
 }
 
 /// Returns the section of a report that shows the figures of a run.
-pub(super) fn section(figures: &Figures, outcome: &RunResult) -> String {
+pub(super) fn section(figures: &Figures, outcome: &RunResult) -> PlotSection {
     let plots = [
         messages(figures, outcome),
         stable_latencies(figures, outcome),
         Some(availability(figures, outcome)),
     ];
-    FiguresSection { plots: plots.into_iter().flatten().collect() }
-        .render()
-        .expect("a template writes to memory")
+    rendered(&[("figures", "Graded figures")], plots.into_iter().flatten().collect())
+}
+
+/// Returns the section that shows how a failure became inevitable; `None` if no other futures were tried.
+pub(super) fn futures_section(outcome: &RunResult) -> Option<PlotSection> {
+    let width = WIDTH.checked_div(outcome.futures.len() as u64)?;
+    // The moments may be a millisecond apart, so each gets the same room.
+    let bar = |(nth, &Futures { from_ms, runs, failing }): (u64, _)| {
+        let height = scaled(failing.into(), runs.into(), HEIGHT).clamp(1, HEIGHT);
+        (
+            [nth * width, HEIGHT - height, width, height],
+            (nth * width + width / 2, format!("{from_ms} ms: {failing} of {runs}")),
+        )
+    };
+    let (marks, labels) = (0..).zip(&outcome.futures).map(bar).unzip();
+    let title = "The runs that fail if they go on from a moment with new timing and no further fault".into();
+    Some(rendered(
+        &[("figures", "The moment of no return")],
+        vec![Plot { title, top: "100 %".into(), marks, labels }],
+    ))
+}
+
+fn rendered(link: &'static [(&str, &str); 1], plots: Vec<Plot>) -> PlotSection {
+    let [(_, title)] = link;
+    PlotSection {
+        link,
+        markup: FiguresSection { title, plots }.render().expect("a template writes to memory"),
+    }
 }
 
 /// Returns the length that stands for a part of a whole, which has the length `all`.

@@ -48,8 +48,14 @@ struct Section<'a> {
     markup: &'a str,
 }
 
-/// Returns the sections for which a report has data. `figures` is the markup of the graded figures.
-fn sections<'a>(data: &ReportData, figures: Option<&'a str>) -> Vec<Section<'a>> {
+/// A section of plots, with the anchor and the text of its link.
+pub(super) struct PlotSection {
+    pub(super) link: &'static [(&'static str, &'static str)],
+    pub(super) markup: String,
+}
+
+/// Returns the sections for which a report has data.
+fn sections<'a>(data: &ReportData, figures: Option<&'a PlotSection>) -> Vec<Section<'a>> {
     let story = Section { links: &[("story", "How it came about")], markup: include_str!("page/story.html") };
     let picture =
         Section { links: &[("happened", "What happened")], markup: include_str!("page/picture.html") };
@@ -67,7 +73,7 @@ fn sections<'a>(data: &ReportData, figures: Option<&'a str>) -> Vec<Section<'a>>
         data.picture.is_some().then_some(picture),
         (!data.violations.is_empty()).then_some(why),
         (!data.operations.is_empty()).then_some(operations),
-        figures.map(|markup| Section { links: &[("figures", "Graded figures")], markup }),
+        figures.map(|plots| Section { links: plots.link, markup: &plots.markup }),
     ];
     all.into_iter().flatten().collect()
 }
@@ -145,8 +151,8 @@ pub fn render(data: &ReportData) -> String {
     render_with_figures(data, None)
 }
 
-/// Does the same as [`render`], with the markup of the section of graded figures.
-pub(super) fn render_with_figures(data: &ReportData, figures: Option<String>) -> String {
+/// Does the same as [`render`], with a section of plots.
+pub(super) fn render_with_figures(data: &ReportData, figures: Option<PlotSection>) -> String {
     page(data, figures, None)
 }
 
@@ -156,7 +162,7 @@ pub(super) fn render_with_notes(data: &ReportData, notes: &serde_json::Value) ->
     page(data, None, Some(notes))
 }
 
-fn page(data: &ReportData, figures: Option<String>, notes: Option<&serde_json::Value>) -> String {
+fn page(data: &ReportData, figures: Option<PlotSection>, notes: Option<&serde_json::Value>) -> String {
     assert_eq!(data.meta.schema, SCHEMA, "this build renders schema {SCHEMA}");
     for violation in &data.violations {
         let ends = violation.edges.iter().flat_map(|edge| [edge.from, edge.to]);
@@ -173,7 +179,7 @@ fn page(data: &ReportData, figures: Option<String>, notes: Option<&serde_json::V
         statistics: &data.statistics,
     };
     let style = [STYLE, include_str!("page/picture.css")].concat();
-    let sections = sections(data, figures.as_deref());
+    let sections = sections(data, figures.as_ref());
     let link = |(anchor, text): &(&str, &str)| format!("    <a href=\"#{anchor}\">{text}</a>\n");
     // Every trial links this page, so it needs no template engine. Nothing here is a user's text but `data`, which is escaped.
     let page = format!(

@@ -53,7 +53,8 @@ pub fn run_page(
     }
     #[cfg(feature = "programs")]
     let figures = crate::figures::figures(&plan.config, outcome)
-        .map(|figures| super::figures::section(&figures, outcome));
+        .map(|figures| super::figures::section(&figures, outcome))
+        .or_else(|| super::figures::futures_section(outcome));
     #[cfg(not(feature = "programs"))]
     let figures = None;
     render_with_figures(&data, figures)

@@ -11,6 +11,9 @@ use crate::experiment::Experiment;
 use super::{Cause, ShrinkOptions};
 use squall_engine::trial::{RunResult, RunSpec};
 
+/// The most plans of which it is remembered that they pass.
+const PASSED_MAX: usize = 64;
+
 /// Runs candidate plans, and counts the runs until a limit is reached.
 pub(super) struct CandidateRunner<'a> {
     experiment: Experiment,
@@ -18,13 +21,15 @@ pub(super) struct CandidateRunner<'a> {
     limits: &'a ShrinkOptions<'a>,
     runs: u64,
     stopped: bool,
+    /// The plans of programs that have passed since the last one that has failed. Different edits often give the same plan.
+    passed: Vec<RunSpec>,
 }
 
 impl<'a> CandidateRunner<'a> {
     /// Creates a runner that has already used one run, the one that established the cause.
     pub(super) fn new(experiment: Experiment, cause: Cause, limits: &'a ShrinkOptions<'a>) -> Self {
         assert!(limits.jobs > 0, "candidates need at least one thread");
-        Self { experiment, cause, limits, runs: 1, stopped: false }
+        Self { experiment, cause, limits, runs: 1, stopped: false, passed: Vec::new() }
     }
 
     /// Returns true if a limit is reached, so that no further candidate may run.
@@ -48,12 +53,16 @@ impl<'a> CandidateRunner<'a> {
         let found: Mutex<Option<(usize, RunResult)>> = Mutex::new(None);
         let first = || found.lock().expect("no panic while it is held").as_ref().map(|(at, _)| *at);
         let (experiment, cause, should_stop) = (&self.experiment, &self.cause, self.limits.should_stop);
+        let passed = &self.passed;
         let work = || {
             loop {
                 let at = next.fetch_add(1, Ordering::Relaxed);
                 let Some(plan) = plans.get(at) else { return };
                 if first().is_some_and(|first| first < at) || should_stop() {
                     return;
+                }
+                if passed.contains(plan) {
+                    continue;
                 }
                 let Some(outcome) = failing_run(plan, experiment, cause) else { continue };
                 let mut found = found.lock().expect("no panic while it is held");
@@ -70,13 +79,21 @@ impl<'a> CandidateRunner<'a> {
         });
         self.stopped = should_stop();
         let found = found.into_inner().expect("no panic while it was held");
-        self.runs += found.as_ref().map_or(plans.len(), |(at, _)| at + 1) as u64;
-        found.map(|(at, outcome)| (at, plans.swap_remove(at), outcome))
+        let tried = &plans[..found.as_ref().map_or(plans.len(), |(at, _)| at + 1)];
+        self.runs += tried.iter().filter(|plan| !passed.contains(plan)).count() as u64;
+        let Some((at, outcome)) = found else {
+            if self.experiment.system().has_programs() {
+                self.passed.extend(plans.into_iter().take(PASSED_MAX - self.passed.len()));
+            }
+            return None;
+        };
+        self.passed.clear();
+        Some((at, plans.swap_remove(at), outcome))
     }
 }
 
 /// Runs a plan. Returns the outcome if the plan can run and fails with this cause.
 fn failing_run(plan: &RunSpec, experiment: &Experiment, cause: &Cause) -> Option<RunResult> {
-    let outcome = experiment.for_spec(plan).ok()?.execute(plan);
+    let outcome = experiment.for_spec(plan).ok()?.execute_variation(plan);
     cause.is_in(&outcome).then_some(outcome)
 }

@@ -15,7 +15,9 @@
 mod candidates;
 mod coincidences;
 mod edits;
+mod from_the_end;
 mod limit;
+mod no_return;
 pub mod regression;
 mod sizes;
 mod timetable;
@@ -239,6 +241,7 @@ pub fn shrink_plan(
         else {
             continue;
         };
+        let (original, uses_snapshots) = (plan, shrinker.uses_snapshots);
         let (plan, cause, runs, is_minimal) = shrinker.run();
         let confirming =
             experiment.for_spec(&plan).expect("candidates are checked").with_simulator(confirming);
@@ -247,6 +250,10 @@ pub fn shrink_plan(
             confirming.prove(&plan, &mut confirmed);
             let is_own = !traits.is_in_squall;
             return Some(ShrunkPlan { plan, outcome: confirmed, cause, runs, is_minimal, simulator, is_own });
+        }
+        if uses_snapshots {
+            experiment.give_up_snapshots(&plan);
+            return shrink_plan(experiment, original, options);
         }
     }
     None
@@ -262,19 +269,33 @@ struct Shrinker<'a> {
     candidates: CandidateRunner<'a>,
     /// True if runs take long enough to save them.
     is_slow: bool,
+    /// True if runs of servers resume snapshots.
+    uses_snapshots: bool,
 }
 
 impl<'a> Shrinker<'a> {
     /// Runs the plan once to find its cause. Returns `None` if it does not fail.
     fn new(plan: &RunSpec, experiment: Experiment, options: &'a ShrinkOptions<'a>) -> Option<Self> {
         let plan = RunSpec { minima: None, ..plan.clone() };
-        let outcome = experiment.execute(&plan);
+        let mut outcome = experiment.execute_variation(&plan);
+        if outcome.uses_snapshots && outcome.verdict() != Verdict::Invalid {
+            experiment.give_up_snapshots(&plan);
+            outcome = experiment.execute(&plan);
+        }
         let cause = Cause::from_result(&outcome).filter(|_| has_simulated_time(&outcome))?;
         // If an invariant inside the cluster breaks, the rest of the run does not matter.
         let run_options = RunOptions { until_breach: cause.check == "monitor", ..experiment.options() };
         let is_slow = experiment.system().traits().is_slow;
         let candidates = CandidateRunner::new(experiment.with_options(run_options), cause.clone(), options);
-        Some(Self { options, cause, timetable: Timetable::new(&plan, &outcome), plan, candidates, is_slow })
+        Some(Self {
+            options,
+            cause,
+            timetable: Timetable::new(&plan, &outcome),
+            plan,
+            candidates,
+            is_slow,
+            uses_snapshots: outcome.uses_snapshots,
+        })
     }
 
     /// Shrinks the plan. Returns the result, its cause, the number of runs, and whether the plan is minimal.
@@ -302,7 +323,10 @@ impl<'a> Shrinker<'a> {
 
     /// Shrinks the current plan in rounds, until one changes nothing.
     fn minimized(&mut self) -> RunSpec {
-        if self.is_slow {
+        let shares_boot = self.plan.config.rules.boot_key().is_some();
+        if shares_boot {
+            self.shrink_from_the_end();
+        } else if self.is_slow {
             // The largest steps come first, and those that make runs shorter.
             let end_ms = self.plan.config.duration_ms.min(self.timetable.failed_ms + 1);
             let used = edits::without_idle_steps(&self.plan, &self.timetable);
@@ -321,9 +345,11 @@ impl<'a> Shrinker<'a> {
         loop {
             let before = self.plan.clone();
             // The smallest cluster comes first, while the plan still holds much that can go wrong in it.
-            self.try_each(|plan, _| sizes::with_the_first_clients(plan));
+            if !shares_boot {
+                self.try_each(|plan, _| sizes::with_the_first_clients(plan));
+            }
             self.try_each(|plan, _| sizes::with_fewer_nodes(plan));
-            self.end_earlier(u64::MAX);
+            self.end_earlier(if shares_boot { COARSE_PARTS } else { u64::MAX });
             self.try_each(|plan, timetable| vec![edits::without_idle_steps(plan, timetable)]);
             self.thin_out(
                 |plan| plan.faults.len(),

@@ -138,7 +138,7 @@ impl<'a> Variator<'a> {
     fn run(&mut self, plan: &RunSpec) -> Option<RunResult> {
         let experiment = self.experiment.for_spec(plan).ok().filter(|_| !(self.should_stop)())?;
         self.runs += 1;
-        Some(experiment.execute(plan))
+        Some(experiment.execute_variation(plan))
     }
 
     /// Keeps a plan, and returns the name of its file. `change` describes it if it may be the nearest passing one.

@@ -14,6 +14,7 @@ impl ActivityTally {
         if let Some(changes) = seed.leader_changes {
             all.leader_changes = Some(all.leader_changes.unwrap_or(0).saturating_add(changes));
         }
+        all.lacks_snapshot |= seed.lacks_snapshot;
         all.calls_seen.add(&seed.calls_seen);
         all.calls_crashed.add(&seed.calls_crashed);
         all.crashes = all.crashes.saturating_add(seed.crashes);
@@ -47,6 +48,10 @@ impl ActivityTally {
                 .into_iter()
                 .chain([crashes, aimed, maintenance])
                 .chain(places)
+                .chain(
+                    all.lacks_snapshot
+                        .then(|| "some seeds had no snapshot: see the remarks in seeds.jsonl".into()),
+                )
                 .collect::<Vec<String>>()
                 .join("; "),
         )

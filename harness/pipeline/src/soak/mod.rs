@@ -21,6 +21,8 @@ mod seed_line;
 mod seeds;
 mod speed;
 mod statistics;
+#[doc(hidden)]
+pub mod throughput;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -131,12 +133,23 @@ fn run_seed(settings: &SoakSettings, seed: u64) -> SeedResult {
     let CampaignExperiment { experiment, flags } = settings.campaign.experiment_for(seed);
     let (stopwatch, cpu_began) = (Stopwatch::start(), thread_cpu_time());
     let plan = experiment.spec(seed);
-    let outcome = experiment.execute(&plan);
+    let outcome = experiment.execute_seed(&plan);
     let cpu_us = thread_cpu_us_since(cpu_began);
     let replay = experiment.system().invocation().command(&format!("run{flags} --seed {seed}"));
-    let run = RunLine::from_result(&plan.config, seed, &outcome, stopwatch.wall_ms(), replay);
-    let mut report = SeedResult { line: SeedLine::from_result(run, &outcome, cpu_us), failure: None };
+    let wall_ms = stopwatch.wall_ms();
+    let line_of = |outcome: &RunResult| {
+        SeedLine::from_result(
+            RunLine::from_result(&plan.config, seed, outcome, wall_ms, replay.clone()),
+            outcome,
+            cpu_us,
+        )
+    };
+    let mut report = SeedResult { line: line_of(&outcome), failure: None };
+    let resumed = outcome.uses_snapshots.then(|| (outcome.digest.clone(), outcome.verdict()));
     let (recorded, difference) = experiment.confirm(&plan, outcome, settings.check_determinism);
+    if resumed.is_some_and(|resumed| resumed != (recorded.digest.clone(), recorded.verdict())) {
+        report.line = line_of(&recorded);
+    }
     if let Some(difference) = difference {
         report.line.note_difference(&difference.to_string());
     }

@@ -12,6 +12,8 @@ mod files;
 pub(crate) mod host_file;
 #[cfg(feature = "soaks")]
 mod lines;
+#[cfg(feature = "programs")]
+pub(crate) mod measurements;
 #[cfg(feature = "soaks")]
 mod merged_folder;
 #[cfg(feature = "object-store")]

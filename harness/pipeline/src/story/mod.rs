@@ -20,6 +20,7 @@ use squall_checker::{Edge, EdgeKind, Violation};
 use squall_model::breach::breach_name;
 
 use squall_engine::trial::Story;
+use squall_engine::trial::{Futures, StoryStep};
 
 use cause::{Cause, find_cause};
 use record::{Ending, RecordedOperation, RecordedRun};
@@ -131,7 +132,23 @@ pub(crate) fn find_story_against(
         machines::add_testimony(&mut story, failure);
     }
     logs::add_telling_lines(&mut story, outcome, passing);
+    if let Some(step) = step_of_no_return(&outcome.futures) {
+        story.steps.insert(story.steps.partition_point(|other| other.at_us < step.at_us), step);
+    }
     Some(story)
+}
+
+/// Returns the first moment from which every future that was tried has failed.
+fn step_of_no_return(all: &[Futures]) -> Option<StoryStep> {
+    let first = all.iter().position(|futures| futures.failing == futures.runs)?;
+    let Futures { from_ms, runs, .. } = all[first];
+    let before = all[..first]
+        .last()
+        .map(|last| format!("; from {} ms, {} of {}", last.from_ms, last.failing, last.runs));
+    let text = format!(
+        "no return: {runs} of {runs} runs fail that go on from here with new timing and no further fault"
+    );
+    Some(StoryStep { at_us: from_ms.saturating_mul(1_000), text: text + &before.unwrap_or_default() })
 }
 
 /// Returns the name of a cause of which only the violation is known. Anomalies that the same mistake causes by chance have one name.

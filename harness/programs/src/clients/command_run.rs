@@ -138,9 +138,20 @@ impl ServerSystem {
         plan: &RunSpec<CommandStep>,
         context: &RunContext,
     ) -> (RunResult, bool) {
-        ProgramRun::make(self.is_in_real_time, context, |programs| {
-            self.attempt_branch(programs, commands, (first.clone(), last.clone()), setup_ms, plan, context)
-        })
+        let is_set_up = std::cell::Cell::new(false);
+        let outcome = self.make(plan, context, |programs| {
+            let (outcome, has_signalled) = self.attempt_branch(
+                programs,
+                commands,
+                (first.clone(), last.clone()),
+                setup_ms,
+                plan,
+                context,
+            );
+            is_set_up.set(has_signalled);
+            outcome
+        });
+        (outcome, is_set_up.get())
     }
 
     fn attempt_branch(

@@ -37,6 +37,8 @@ use crate::clients::served_workloads::{OpOf, ServedWorkload};
 const PROGRAMS_MAX: usize = 100;
 /// The time after an operation's timeout at which its connection is closed, or its program ended.
 const ABANDON: Duration = Duration::from_secs(5);
+/// The time after the restart of a server in which its old client programs may fail more than once.
+const RECONNECT: Duration = Duration::from_secs(1);
 /// The most bytes of an answer.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
 
@@ -66,6 +68,11 @@ pub(crate) trait Clients: fmt::Debug + Sized + 'static {
 
     /// Returns the time at which a program of a client continues by itself.
     fn continues_at(&self, machine: &Machine) -> Option<Duration>;
+
+    /// Removes and returns the programs that outlive the crash of the server.
+    fn take_survivors(&mut self) -> Option<Self> {
+        None
+    }
 }
 
 /// The clients of a workload whose operations are calls.
@@ -86,6 +93,7 @@ impl<W: ServedWorkload> WorkloadClients<W> {
             timeout,
             requests: BTreeMap::new(),
             idle: Vec::new(),
+            since: None,
             kept: KeptConnections::default(),
         };
         Self { workload, operations: BTreeMap::new(), trying: BTreeSet::new(), callers }
@@ -140,7 +148,8 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
         let (replies, mut has_acted) = self.callers.advance(machine);
         let mut results = Vec::new();
         for (id, reply) in replies {
-            let op = self.operations.remove(&id).expect("each request has an operation");
+            // No operation waits for the answer to a request from before a crash.
+            let Some(op) = self.operations.remove(&id) else { continue };
             let has_tried = self.trying.remove(&id);
             if matches!(reply, Reply::Ok(_) | Reply::Declined(_)) {
                 machine.readiness().note_first_write();
@@ -157,10 +166,28 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
 
     fn continues_at(&self, machine: &Machine) -> Option<Duration> {
         let programs = self.callers.requests.values().filter_map(|request| match &request.way {
-            Way::Program(running) => running.program.continues_at(machine.now),
+            Way::Program(client) => client.running.program.continues_at(machine.now),
             Way::Connection(_) | Way::SecondConnection(_) => None,
         });
         programs.min()
+    }
+
+    fn take_survivors(&mut self) -> Option<Self> {
+        let Callers { protocol: protocol @ ClientProtocol::Command { .. }, timeout, requests, idle, .. } =
+            &mut self.callers
+        else {
+            return None;
+        };
+        let mut survivors = Self::new(self.workload.clone(), protocol.clone(), *timeout);
+        requests.values_mut().for_each(|request| request.is_outlived = true);
+        let busy = requests.values_mut().filter_map(|request| match &mut request.way {
+            Way::Program(client) => Some(&mut **client),
+            Way::Connection(_) | Way::SecondConnection(_) => None,
+        });
+        busy.chain(&mut *idle).for_each(|client| client.errors_since_crash = Some(0));
+        (survivors.callers.requests, survivors.callers.idle) =
+            (std::mem::take(requests), std::mem::take(idle));
+        Some(survivors)
     }
 }
 
@@ -171,8 +198,28 @@ struct Callers {
     timeout: Duration,
     requests: BTreeMap<RequestId, Request>,
     /// The programs that wait for the next call.
-    idle: Vec<MachineProgram>,
+    idle: Vec<ClientProgram>,
+    /// The time at which the server has started.
+    since: Option<Duration>,
     kept: KeptConnections,
+}
+
+#[derive(Debug)]
+struct ClientProgram {
+    running: MachineProgram,
+    /// The number of its errors, from the crash of its server until its next success.
+    errors_since_crash: Option<u32>,
+}
+
+impl ClientProgram {
+    /// Notes a reply. A program need not know how to connect again, so one that keeps failing after a crash makes way for a new one.
+    fn note(&mut self, reply: &Reply, has_had_time: bool) {
+        let has_failed = matches!(reply, Reply::Fail(_) | Reply::Info(_));
+        self.errors_since_crash = self.errors_since_crash.filter(|_| has_failed).map(|errors| errors + 1);
+        if has_had_time && self.errors_since_crash > Some(1) {
+            self.running.program.stop();
+        }
+    }
 }
 
 /// A call without a reply.
@@ -182,6 +229,8 @@ struct Request {
     way: Way,
     received: Vec<u8>,
     abandoned_at: Duration,
+    /// True if the server has crashed since. A success then says nothing about the connection.
+    is_outlived: bool,
 }
 
 /// The way of a request to the server.
@@ -190,7 +239,7 @@ enum Way {
     Connection(ClientConnection),
     /// The connection of a compare-and-set that has read the version.
     SecondConnection(ClientConnection),
-    Program(Box<MachineProgram>),
+    Program(Box<ClientProgram>),
 }
 
 impl Callers {
@@ -208,36 +257,38 @@ impl Callers {
                 Way::Connection(self.kept.send(&bytes, machine)?)
             }
             ClientProtocol::Command { command, .. } => {
-                let mut running = match self.idle.pop() {
-                    Some(mut running) => {
-                        line_client::reply(None, &mut machine.run(&mut running).0).map_or(Ok(running), Err)?
-                    }
+                let mut client = match self.idle.pop() {
+                    Some(mut client) => line_client::reply(None, &mut machine.run(&mut client.running).0)
+                        .map_or(Ok(client), Err)?,
                     None if self.requests.len() >= PROGRAMS_MAX => {
                         return Err(Reply::Fail(format!("{PROGRAMS_MAX} clients wait for answers")));
                     }
                     None => machine
                         .client_command(command.words())
                         .and_then(|command| machine.start(command))
+                        .map(|running| ClientProgram { running, errors_since_crash: None })
                         .map_err(|error| Reply::Unusable(format!("does not start: {error}")))?,
                 };
-                running.program.write_input(&line_client::request(&call));
-                Way::Program(running.into())
+                client.running.program.write_input(&line_client::request(&call));
+                Way::Program(client.into())
             }
         };
         let abandoned_at = machine.now.steady + self.timeout + ABANDON;
-        self.requests.insert(id, Request { call, way, received: Vec::new(), abandoned_at });
+        self.requests
+            .insert(id, Request { call, way, received: Vec::new(), abandoned_at, is_outlived: false });
         Ok(())
     }
 
     /// Returns the replies that are complete, and whether a client has done anything that the server may notice.
     fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, Reply)>, bool) {
         let (mut replies, mut has_acted) = (Vec::new(), false);
+        let has_had_time = machine.now.steady > *self.since.get_or_insert(machine.now.steady) + RECONNECT;
         for (id, request) in &mut self.requests {
             let (mut reply, acted) = request.advance(&self.protocol, &mut self.kept, machine);
             let is_too_long = request.received.len() > ANSWER_BYTES_MAX;
             if reply.is_none() && (is_too_long || machine.now.steady >= request.abandoned_at) {
-                if let Way::Program(running) = &mut request.way {
-                    running.program.stop();
+                if let Way::Program(client) = &mut request.way {
+                    client.running.program.stop();
                 }
                 reply = Some(if is_too_long {
                     Reply::Unusable(format!("has an answer of more than {} MiB", ANSWER_BYTES_MAX >> 20))
@@ -245,6 +296,11 @@ impl Callers {
                     Reply::Info("timed out".into())
                 });
                 has_acted = true;
+            }
+            if let (Way::Program(client), Some(reply)) = (&mut request.way, &reply)
+                && !request.is_outlived
+            {
+                client.note(reply, has_had_time);
             }
             replies.extend(reply.map(|reply| (*id, reply)));
             has_acted |= acted;
@@ -254,7 +310,9 @@ impl Callers {
         let may_keep = !self.requests.values().any(Request::has_new_connection);
         for Request { way, received, .. } in ended {
             match way {
-                Way::Program(running) => self.idle.extend(running.program.is_running().then_some(*running)),
+                Way::Program(client) => {
+                    self.idle.extend(client.running.program.is_running().then_some(*client))
+                }
                 Way::Connection(connection) | Way::SecondConnection(connection) => {
                     if may_keep && keeps_connection(&received) {
                         self.kept.add(connection);
@@ -283,11 +341,16 @@ impl Request {
         let is_second = matches!(self.way, Way::SecondConnection(_));
         let connection = match &mut self.way {
             Way::Connection(way) | Way::SecondConnection(way) => &mut way.connection,
-            Way::Program(running) => {
+            Way::Program(client) => {
+                let ClientProgram { running, errors_since_crash } = &mut **client;
                 let (output, has_acted) = machine.run(running);
                 self.received.extend(output);
                 let reply = line_client::reply(Some(&self.call), &mut self.received);
                 return match running.program.failure() {
+                    Some(("exit", _)) if errors_since_crash.is_some() => {
+                        running.program.stop();
+                        (reply.or_else(|| Some(closed())), has_acted)
+                    }
                     Some((_, text)) if !matches!(reply, Some(Reply::Unusable(_))) => {
                         (Some(Reply::Unusable(text + &running.program.stop())), has_acted)
                     }

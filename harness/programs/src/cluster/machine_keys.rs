@@ -11,6 +11,8 @@ use squall_engine::sim::CLOCK_START;
 /// The memory of a program with its children, and the bytes of its output, unless the file has other limits.
 const MEMORY_BYTES: u64 = 4 << 30;
 const OUTPUT_BYTES: u64 = 64 << 20;
+/// The memory of all snapshots of a command.
+const SNAPSHOTS_MIB: u32 = 2_048;
 
 /// The start of the year 2200. Later times do not fit 64 bits of nanoseconds for long.
 const DATE_MAX: Duration = Duration::from_secs(7_258_118_400);
@@ -26,6 +28,7 @@ pub(crate) struct Limits {
     memory_mib: Option<NonZeroU32>,
     disk_mib: Option<NonZeroU32>,
     output_mib: Option<NonZeroU32>,
+    snapshots_mib: Option<u32>,
 }
 
 impl Limits {
@@ -39,6 +42,10 @@ impl Limits {
 
     pub(crate) fn output_bytes(self) -> u64 {
         self.output_mib.map_or(OUTPUT_BYTES, bytes)
+    }
+
+    pub(crate) fn snapshots_bytes(self) -> u64 {
+        u64::from(self.snapshots_mib.unwrap_or(SNAPSHOTS_MIB)) << 20
     }
 }
 

@@ -17,7 +17,9 @@ use std::time::Duration;
 use crate::cluster::ports::{Ports, Target};
 use crate::network::connection::Connection;
 use crate::network::packets::Datagram;
+use crate::network::wire::Wire;
 use crate::running::node_program::NodeProgram;
+use crate::snapshots::taped::TapedRoutes;
 
 /// One of the two machines of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +34,13 @@ pub(crate) enum Side {
 pub(crate) enum Outgoing {
     Connection(u32, Target, Connection),
     Datagram(u32, Datagram),
+}
+
+/// The network of the client programs that ask one node.
+#[derive(Debug)]
+pub(crate) struct ClientsSide {
+    wire: Wire,
+    routes: TapedRoutes,
 }
 
 /// The function that starts a program.
@@ -64,4 +73,12 @@ pub(crate) trait Network: fmt::Debug {
 
     /// Opens a connection to a machine of this node.
     fn connect(&mut self, target: Target) -> io::Result<Connection>;
+
+    /// Removes and returns the network of the client programs, if it can outlive the crash of this node.
+    fn take_clients_side(&mut self) -> Option<ClientsSide> {
+        None
+    }
+
+    /// Takes over the network that the client programs had before the last crash.
+    fn adopt(&mut self, _side: ClientsSide) {}
 }

@@ -11,9 +11,11 @@ use crate::cluster::ports::{PortKind, Ports, Target};
 use crate::network::connection::Connection;
 use crate::network::packets::Datagram;
 use crate::network::wire::{Departure, Wire};
-use crate::network::{Launch, Network, Outgoing, Side};
+use crate::network::{ClientsSide, Launch, Network, Outgoing, Side};
 use crate::running::node_program::NodeProgram;
 use crate::servers::server_run::ServerRun;
+use crate::snapshots::tape::Slot;
+use crate::snapshots::taped::TapedRoutes;
 
 /// The ports from which Squall's own clients connect. They lie below those that programs get.
 const SOURCES: std::ops::Range<u16> = 10_000..30_000;
@@ -28,7 +30,7 @@ pub(crate) struct OwnNetwork {
     server: Wire,
     /// The wire of the clients' machine, from the start of its first program, and its routes.
     clients: Option<Wire>,
-    client_routes: Routes,
+    client_routes: TapedRoutes,
     /// The port from which a client of Squall has connected last.
     source: u16,
 }
@@ -41,7 +43,7 @@ impl OwnNetwork {
             node,
             server: server.map_err(|error| run.programs.note_launch(node.into(), &error))?,
             clients: None,
-            client_routes: Routes::default(),
+            client_routes: Slot::of_routes(Routes::default()),
             source: SOURCES.start,
         })
     }
@@ -95,10 +97,9 @@ impl Network for OwnNetwork {
             _ => (self.server.card(), self.run.routes(self.node)),
         };
         card.enter(|| launch(program))?;
-        program
-            .simulated()
-            .expect("only simulated time has addresses")
-            .join_own_network(routes, self.node, &card);
+        program.simulated().expect("only simulated time has addresses").ask((routes, &card), |program| {
+            program.join_own_network(&routes.real(), self.node, &card.real())
+        });
         Ok(())
     }
 
@@ -129,7 +130,9 @@ impl Network for OwnNetwork {
                 Departure::TimeWait(address, since) if *address.ip() == self.run.ports.host(self.node) => {
                     let until_ns =
                         u64::try_from((since + TIME_WAIT).as_nanos()).expect("a time of this century");
-                    self.run.routes(self.node).note_time_wait(address.port(), until_ns);
+                    self.run
+                        .routes(self.node)
+                        .ask((address, until_ns), |routes| routes.note_time_wait(address.port(), until_ns));
                 }
                 Departure::TimeWait(..) => {}
                 Departure::Lost(words) => {
@@ -166,5 +169,13 @@ impl Network for OwnNetwork {
         };
         let wire = self.wire_to((*to.ip()).into()).ok_or(io::ErrorKind::ConnectionRefused)?;
         Ok(wire.connect(from, to)?.into())
+    }
+
+    fn take_clients_side(&mut self) -> Option<ClientsSide> {
+        Some(ClientsSide { wire: self.clients.take()?, routes: Arc::clone(&self.client_routes) })
+    }
+
+    fn adopt(&mut self, side: ClientsSide) {
+        (self.clients, self.client_routes) = (Some(side.wire), side.routes);
     }
 }

@@ -90,7 +90,9 @@ impl Network for SharedNetwork {
     fn start(&mut self, _side: Side, program: &mut NodeProgram, launch: &Launch<'_>) -> Result<(), String> {
         launch(program)?;
         if let Some(program) = program.simulated() {
-            program.join_network(self.run.routes(self.node), self.node, self.listener_port());
+            // This network has no snapshots, because the test has sockets of its own in it.
+            let routes = self.run.routes(self.node).real();
+            program.ask((), |program| program.join_network(&routes, self.node, self.listener_port()));
         }
         Ok(())
     }
@@ -99,7 +101,7 @@ impl Network for SharedNetwork {
         let connection =
             |accepted: io::Result<(TcpStream, _)>| accepted.and_then(|(socket, _)| Connection::new(socket));
         if let Some(program) = program.simulated() {
-            for traffic in program.take_traffic() {
+            for traffic in program.ask((), squall_conductor::Program::take_traffic) {
                 self.outgoing.extend(match traffic {
                     // Without a connection, the program has given up already.
                     Traffic::Connection { node, to } => {

@@ -17,9 +17,11 @@ use smoltcp::phy::{Checksum, Device, DeviceCapabilities, Medium, RxToken, TxToke
 use smoltcp::socket::tcp::{RecvError, Socket, SocketBuffer, State};
 use smoltcp::time::Instant;
 use smoltcp::wire::{HardwareAddress, IpCidr};
-use squall_conductor::{LaunchError, NetworkCard};
+use squall_conductor::LaunchError;
 
 use crate::network::packets::{Datagram, PACKET_BYTES_MAX, Packet};
+use crate::snapshots::tape::Slot;
+use crate::snapshots::taped::TapedCard;
 
 /// The bytes that are under way on a connection, in each direction.
 const WINDOW_BYTES: usize = 65_535;
@@ -46,7 +48,7 @@ pub(crate) enum Departure {
 pub(crate) struct Wire(Rc<RefCell<Stack>>);
 
 struct Stack {
-    card: NetworkCard,
+    card: TapedCard,
     interface: Interface,
     sockets: SocketSet<'static>,
     queues: Queues,
@@ -85,7 +87,7 @@ impl Wire {
         interface.routes_mut().add_default_ipv4_route(ROUTER).expect("room for a route");
         interface.set_any_ip(true);
         Ok(Self(Rc::new(RefCell::new(Stack {
-            card: NetworkCard::new(address)?,
+            card: Slot::of_card(address)?,
             interface,
             sockets: SocketSet::new(Vec::new()),
             queues,
@@ -103,7 +105,7 @@ impl Wire {
         WireStream { stack: Rc::clone(&self.0), pair, number, may_wait_for_room: false }
     }
 
-    pub(crate) fn card(&self) -> NetworkCard {
+    pub(crate) fn card(&self) -> TapedCard {
         self.0.borrow().card.clone()
     }
 

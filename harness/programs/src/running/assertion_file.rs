@@ -25,6 +25,14 @@ pub(crate) struct AssertionFile {
     open: Vec<(u64, Option<u64>)>,
 }
 
+/// The point up to which the files of a program were read.
+#[derive(Clone, Debug)]
+pub(crate) struct Reading {
+    current: u64,
+    known: u64,
+    open: Vec<(u64, Option<u64>)>,
+}
+
 impl AssertionFile {
     /// Creates a directory with the file.
     pub(crate) fn new(folder: &Path) -> Result<Self, String> {
@@ -53,6 +61,15 @@ impl AssertionFile {
             !read(files, *number, position, &mut lines).unwrap_or(false)
         });
         lines
+    }
+
+    pub(crate) fn reading(&self) -> Reading {
+        Reading { current: self.files.current(), known: self.known, open: self.open.clone() }
+    }
+
+    /// Goes on in a copy of the directory.
+    pub(crate) fn resume(folder: &Path, Reading { current, known, open }: Reading) -> io::Result<Self> {
+        Ok(Self { files: WriterFiles::resume(&folder.join(FILE_NAME), current)?, known, open })
     }
 }
 

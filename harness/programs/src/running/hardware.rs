@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Once};
 
-use squall_conductor::{DiskRules, FileDamage, Program, SealedMachine, StallChoice, Stalls, Tearing};
+use squall_conductor::{DiskRules, FileDamage, Program, StallChoice, Stalls, Tearing};
 use squall_engine::facts::{Happening, WaitReason};
 use squall_engine::nemesis::{Action, DiskEffect, DiskLoss, Family, Fault, FaultId};
 use squall_engine::nemesis::{CueEvent, ServerFault};
-use squall_engine::sim::{MachineNews, ServerMachines};
+use squall_engine::sim::{MachineNews, Pause, ServerMachines, Timing};
 use squall_engine::trial::{RunOptions, RunSpec, SystemRules};
 use squall_workloads::Decide;
 
@@ -19,6 +19,9 @@ use crate::cluster::leader::Traffic;
 use crate::cluster::operator::Agenda;
 use crate::running::disk_faults::DiskFaults;
 use crate::running::program_run::ProgramRun;
+use crate::running::standing::lock;
+use crate::snapshots::taped::TapedMachine;
+use crate::snapshots::taped_program::TapedProgram;
 
 /// The calls at which threads stall. Each fault draws one of these choices.
 const STALL_CHOICES: [StallChoice; 4] =
@@ -33,9 +36,7 @@ pub(crate) struct Hardware {
     run: Arc<ProgramRun>,
     /// The file system of the disks; `None` if the nodes have no simulated disk.
     file_system: Option<FileSystem>,
-    /// The shortest and the longest time of a sync.
-    sync_ns: (u64, u64),
-    decide: Decide,
+    tuning: Mutex<Tuning>,
     pub(crate) rules: SystemRules,
     /// True if the run records all stalls and syncs, and true if a trigger waits for a line of a log.
     is_traced: bool,
@@ -52,10 +53,18 @@ pub(crate) struct Hardware {
     machines: Mutex<BTreeMap<usize, NodeHardware>>,
 }
 
+/// The part of a plan that changes while programs run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Tuning {
+    timing: Timing,
+    /// True during a shared boot, on which nothing else of the plan may have an effect.
+    is_shared: bool,
+}
+
 /// The machine of a node, and the faults that are active there.
 #[derive(Debug, Default)]
 struct NodeHardware {
-    machine: Option<SealedMachine>,
+    machine: Option<TapedMachine>,
     disk: DiskFaults,
     /// The number of times that the server has started.
     starts: u64,
@@ -99,8 +108,8 @@ impl Hardware {
             servers,
             traffic: Mutex::new(Traffic::new(servers)),
             first_success: Once::new(),
-            sync_ns: (plan.config.sync_min_ms * 1_000_000, plan.config.sync_max_ms * 1_000_000),
-            decide: Decide::new(plan.key),
+            tuning: Tuning { timing: plan.first_timing(), is_shared: plan.config.rules.boot_key().is_some() }
+                .into(),
             rules: plan.config.rules,
             machines: Mutex::default(),
         })
@@ -108,47 +117,71 @@ impl Hardware {
 
     /// Lets faults reach a program of the node with this number, from 1. The files that its machine has before its first such
     /// program are durable.
-    pub(crate) fn install(&self, node: u64, machine: &SealedMachine, program: &mut Program) {
+    pub(crate) fn install(&self, node: u64, machine: &TapedMachine, program: &TapedProgram) {
         let server = usize::try_from(node - 1).expect("few nodes");
         let is_new = self.machine(server).is_none();
-        self.change(server, |own| own.machine = Some(machine.clone()));
-        program.allow_stalls();
+        self.change(server, |own| own.machine = Some(Arc::clone(machine)));
+        program.ask((), Program::allow_stalls);
         if self.is_traced || tracing::enabled!(tracing::Level::DEBUG) {
-            program.describe_spans();
+            program.ask((), Program::describe_spans);
         }
         let Some(file_system) = self.file_system else { return };
         let rules = match file_system {
             FileSystem::Ext4 => DiskRules::Ext4,
             FileSystem::Strict => DiskRules::Strict,
         };
-        if is_new && let Err(error) = machine.settle_disk(rules) {
+        if is_new && let Err(error) = machine.attempt((), |machine| machine.settle_disk(rules)) {
             self.run.gaps.note(format!("the disk of {} was not simulated: {error}", self.run.name(node)));
         }
-        program.follow_disk(self.sync_ns.0..=self.sync_ns.1);
-        if self.awaits_rare_calls || self.is_traced {
-            program.report_rare_calls(self.awaits_rare_calls);
-        }
+        self.tune_disk(program);
+    }
+
+    pub(crate) fn tuning(&self) -> Tuning {
+        *lock(&self.tuning)
+    }
+
+    pub(crate) fn decide(&self) -> Decide {
+        Decide::new(self.tuning().timing.key)
+    }
+
+    /// Tells the program of a server how long its syncs take now, and what to do at its rare calls.
+    pub(crate) fn tune_disk(&self, program: &TapedProgram) {
+        let Tuning { timing: Timing { sync_ms, .. }, is_shared } = self.tuning();
+        // A call is rare by its count since the first boot, and some of the plans that share a boot wait for one.
+        let halts = self.awaits_rare_calls || is_shared;
+        program.ask((sync_ms, halts, self.is_traced), |program| {
+            program.follow_disk(sync_ms.0 * 1_000_000..=sync_ms.1 * 1_000_000);
+            if halts || self.is_traced {
+                program.report_rare_calls(halts);
+            } else {
+                program.ignore_rare_calls();
+            }
+        });
     }
 
     /// Lets the program of a client stall, if the plan says so.
-    pub(crate) fn install_client(&self, machine: &SealedMachine, program: &mut Program) {
-        if self.rules.slow_clients {
+    pub(crate) fn install_client(&self, machine: &TapedMachine, program: &TapedProgram) {
+        if self.rules.slow_clients && !self.tuning().is_shared {
             let choice = StallChoice::Messages;
-            machine.set_stalls(Some(Stalls { key: 0, longest_ns: CLIENT_STALL_NS, choice }));
-            program.allow_stalls();
+            machine.ask((), |machine| {
+                machine.set_stalls(Some(Stalls { key: 0, longest_ns: CLIENT_STALL_NS, choice }))
+            });
+            program.ask((), Program::allow_stalls);
         }
     }
 
     /// Notes that an operation has succeeded. The first one makes the files of the boot durable, if the plan says so.
     pub(crate) fn note_success(&self) {
-        if self.rules.durable_boot {
+        if self.rules.durable_boot && !self.tuning().is_shared {
             self.first_success.call_once(|| self.write_back_disks());
         }
     }
 
     fn write_back_disks(&self) {
         for (server, own) in &*self.machines() {
-            if let Some(Err(error)) = own.machine.as_ref().map(SealedMachine::write_back_disk) {
+            if let Some(machine) = &own.machine
+                && let Err(error) = machine.attempt((), |machine| machine.write_back_disk())
+            {
                 let name = self.run.name(*server as u64 + 1);
                 self.run.gaps.note(format!("the disk of {name} was not written back: {error}"));
             }
@@ -171,8 +204,11 @@ impl Hardware {
         let (server, mut machines) = (node as usize - 1, self.machines());
         let is_first = machines.iter().all(|(other, own)| *other == server || own.restarted_by.is_none());
         let Some(own) = machines.get_mut(&server).filter(|_| is_first) else { return false };
-        let has_failed =
-            |fault: &u64| own.machine.as_ref().is_some_and(|machine| machine.has_failed_sync(*fault));
+        let has_failed = |fault: &u64| {
+            own.machine
+                .as_ref()
+                .is_some_and(|machine| machine.ask(fault, |machine| machine.has_failed_sync(*fault)))
+        };
         let fault = own.disk.restarting.filter(has_failed);
         let restarts = fault.is_some_and(|fault| own.restarted_by.replace(fault) != Some(fault));
         own.has_restarted |= restarts;
@@ -223,7 +259,7 @@ impl Hardware {
         self.machines.lock().expect("no panic while they are in use")
     }
 
-    fn machine(&self, server: usize) -> Option<SealedMachine> {
+    fn machine(&self, server: usize) -> Option<TapedMachine> {
         self.machines().get(&server)?.machine.clone()
     }
 
@@ -232,8 +268,10 @@ impl Hardware {
         let own = machines.entry(server).or_default();
         change(own);
         if let Some(machine) = &own.machine {
-            machine.set_disk_conditions(own.disk.conditions);
-            machine.set_stalls(own.stalls);
+            machine.ask((own.disk.conditions, own.stalls), |machine| {
+                machine.set_disk_conditions(own.disk.conditions);
+                machine.set_stalls(own.stalls);
+            });
         }
     }
 }
@@ -270,13 +308,13 @@ impl ServerMachines for Hardware {
     }
 
     fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffect)]) {
-        let faults = DiskFaults::new(effects, (!self.rules.has_old_meaning).then_some(self.decide));
+        let faults = DiskFaults::new(effects, (!self.rules.has_old_meaning).then_some(self.decide()));
         self.change(server, |own| own.disk = faults);
     }
 
     fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>) {
         let stalls = stalls.map(|(fault, longest_us)| {
-            let mut draw = self.decide.at("machine.stalls", &[server as u64, fault.into()]);
+            let mut draw = self.decide().at("machine.stalls", &[server as u64, fault.into()]);
             Stalls { key: draw.u64(), longest_ns: longest_us * 1_000, choice: *draw.pick(&STALL_CHOICES) }
         });
         self.change(server, |own| own.stalls = stalls);
@@ -295,15 +333,16 @@ impl ServerMachines for Hardware {
         }
         let Some(machine) = self.machine(server) else { return Vec::new() };
         if let Some(spared) = self.run.spared() {
-            machine.spare(spared);
+            machine.ask(format!("{spared:?}"), |machine| machine.spare(spared));
         }
-        if let Err(error) =
-            machine.lose_power(self.decide.at("machine.power", &[node, starts]).u64(), tearing)
+        let seed = self.decide().at("machine.power", &[node, starts]).u64();
+        if let Err(error) = machine
+            .attempt((seed, std::mem::discriminant(&tearing)), |machine| machine.lose_power(seed, tearing))
         {
             gaps.note(format!("the power loss of {} was not simulated: {error}", self.run.name(node)));
         }
         self.change(server, |own| own.has_rebooted = true);
-        machine.take_lost_changes().into_iter().map(Happening::Lost).collect()
+        machine.ask((), |machine| machine.take_lost_changes()).into_iter().map(Happening::Lost).collect()
     }
 
     fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String> {
@@ -313,12 +352,12 @@ impl ServerMachines for Hardware {
             _ => FileDamage::Wipe,
         };
         let node = server as u64 + 1;
-        let seed = self.decide.at("machine.damage", &[node, fault.into()]).u64();
+        let seed = self.decide().at("machine.damage", &[node, fault.into()]).u64();
         let machine = self.machine(server)?;
         if damage == FileDamage::Wipe {
             self.change(server, |own| (own.machine, own.has_rebooted) = (None, true));
         }
-        machine.damage_disk(seed, damage).unwrap_or_else(|error| {
+        machine.attempt((seed, damage), |machine| machine.damage_disk(seed, damage)).unwrap_or_else(|error| {
             self.run.gaps.note(format!(
                 "the damage to the disk of {} was not simulated: {error}",
                 self.run.name(node)
@@ -356,14 +395,23 @@ impl ServerMachines for Hardware {
         let Some(machine) = self.machine(server) else {
             return MachineNews { lines, ..MachineNews::default() };
         };
-        let (waits, disk_error) = (machine.take_waits(), machine.take_disk_error());
-        let activity = machine.take_activity();
+        let (waits, disk_error, activity, rare_calls) = machine.ask((), |machine| {
+            (
+                machine.take_waits(),
+                machine.take_disk_error(),
+                machine.take_activity(),
+                machine.take_rare_calls(),
+            )
+        });
         let has_restarted =
             self.machines().get_mut(&server).is_some_and(|own| std::mem::take(&mut own.has_restarted));
         let restart = has_restarted.then_some(Happening::RestartAfterFailedSync);
         let has_defect =
             self.machines().get_mut(&server).is_some_and(|own| std::mem::take(&mut own.has_defect));
-        let rare_calls = machine.take_rare_calls().into_iter().map(Happening::RareCall);
+        let rare_calls = rare_calls
+            .into_iter()
+            .filter(|call| self.awaits_rare_calls || self.is_traced && !call.has_returned)
+            .map(Happening::RareCall);
         MachineNews {
             has_defect,
             is_disk_disturbed: activity.is_disk_disturbed,
@@ -379,5 +427,16 @@ impl ServerMachines for Hardware {
             is_syncing: activity.is_syncing,
             has_renamed: activity.has_renamed,
         }
+    }
+
+    fn set_timing(&self, timing: Timing) {
+        *lock(&self.tuning) = Tuning { timing, is_shared: false };
+        self.note_success();
+    }
+
+    fn pause(&self, pause: Pause) -> bool {
+        let Some(session) = &self.run.session else { return true };
+        let stops = self.run.standing().calls;
+        lock(session).pause(pause, stops)
     }
 }

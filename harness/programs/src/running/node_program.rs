@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_conductor::{
-    Command, ContainerFiles, Cutoff, End, Program, SealedMachine, are_programs_interrupted,
-};
+use squall_conductor::{Command, ContainerFiles, Cutoff, End, Program, are_programs_interrupted};
 use squall_engine::driven::{DrivenNode, Io};
 use squall_engine::sim::CLOCK_START;
 
@@ -15,6 +13,8 @@ use crate::running::program_run::ProgramRun;
 use crate::running::real_program::RealProgram;
 use crate::running::real_time::TURN;
 use crate::running::stream_log::StreamLog;
+use crate::snapshots::taped::TapedMachine;
+use crate::snapshots::taped_program::TapedProgram;
 
 /// The time of a node.
 #[derive(Clone, Copy, Debug, Default)]
@@ -64,7 +64,7 @@ pub(crate) struct NodeProgram {
 
 #[derive(Debug)]
 enum Running {
-    Simulated(Box<Program>),
+    Simulated(TapedProgram),
     Real(RealProgram),
 }
 
@@ -97,7 +97,7 @@ impl NodeProgram {
     /// The reason why it does not start.
     pub(crate) fn start_on(
         &mut self,
-        machine: Option<&SealedMachine>,
+        machine: Option<&TapedMachine>,
         command: &Command,
         seed: u64,
         node: u64,
@@ -105,8 +105,9 @@ impl NodeProgram {
     ) -> Result<(), String> {
         self.node = node;
         let running = match (machine, &self.run.real_time) {
-            (Some(machine), _) => Program::launch_on(machine, command, seed, now.steady_ns())
-                .map(|program| Running::Simulated(program.into())),
+            (Some(machine), _) => {
+                TapedProgram::launch(machine, command, seed, now.steady_ns()).map(Running::Simulated)
+            }
             (None, time) => RealProgram::launch(command).map(|program| {
                 time.as_ref().expect("simulated time needs a machine").join(
                     node,
@@ -118,9 +119,9 @@ impl NodeProgram {
         };
         self.running = Some(running.map_err(|error| self.run.note_launch(node, &error))?);
         if let Some(Running::Simulated(program)) = &mut self.running {
-            program.expect_loops(&self.run.loops);
+            program.ask(&self.run.loops, |program| program.expect_loops(&self.run.loops));
             if StreamLog::wants_calls() || self.run.calls.is_some() {
-                program.log_calls();
+                program.ask((), Program::log_calls);
             }
         }
         Ok(())
@@ -132,14 +133,14 @@ impl NodeProgram {
     }
 
     /// Returns the program, if it runs in simulated time.
-    pub(crate) fn simulated(&mut self) -> Option<&mut Program> {
+    pub(crate) fn simulated(&mut self) -> Option<&mut TapedProgram> {
         if let Some(Running::Simulated(program)) = &mut self.running { Some(program) } else { None }
     }
 
     /// Adds bytes to the program's standard input.
     pub(crate) fn write_input(&mut self, bytes: &[u8]) {
         match &mut self.running {
-            Some(Running::Simulated(program)) => program.write_input(bytes),
+            Some(Running::Simulated(program)) => program.ask(bytes, |program| program.write_input(bytes)),
             Some(Running::Real(program)) => program.write_input(bytes),
             None => {}
         }
@@ -156,25 +157,22 @@ impl NodeProgram {
             Some(Running::Simulated(program)) => {
                 if self.log.as_ref().is_none_or(StreamLog::is_of_server)
                     && let Some(stop) = &self.run.debugger
-                    && program.end().is_none()
+                    && program.status.ending.is_none()
                 {
-                    stop.offer(self.node, || program.give_to_debugger());
+                    stop.offer(self.node, || program.ask((), Program::give_to_debugger));
                 }
-                program.set_wall_offset_ns(now.wall_ahead_ns);
-                program.skip_stalls(self.run.skips_stalls(self.node));
-                let stops = program.stops();
-                program.run(now.steady_ns());
-                self.run.standing().calls += program.stops() - stops;
-                if let Some(cutoff) = program.cutoff() {
-                    self.run.note_cutoff(self.node, cutoff);
+                let stops = program.status.stops;
+                let (streams, calls) =
+                    program.run(now.steady_ns(), now.wall_ahead_ns, self.run.skips_stalls(self.node));
+                self.run.standing().calls += program.status.stops - stops;
+                if let Some(ending) = &program.status.ending {
+                    ending.cutoff.iter().for_each(|cutoff| self.run.note_cutoff(self.node, cutoff));
+                    ending.unsupported.iter().for_each(|what| self.run.note_unsupported(self.node, what));
                 }
-                if let Some(what) = program.unsupported() {
-                    self.run.note_unsupported(self.node, what);
-                }
-                let (name, calls) = (StreamLog::name(self.log.as_ref()), program.take_logged_calls());
+                let name = StreamLog::name(self.log.as_ref());
                 StreamLog::add_calls(name, &calls);
                 self.run.calls.iter().for_each(|all| all.add(self.node, name, &calls));
-                [program.take_output(), program.take_errors()]
+                streams
             }
             Some(Running::Real(program)) => {
                 if are_programs_interrupted() {
@@ -210,13 +208,13 @@ impl NodeProgram {
     /// Returns the number of turns that the program has had in simulated time. Without a new one, it has done nothing. In real time,
     /// it may do something at any time.
     pub(crate) fn turns(&self) -> Option<u64> {
-        if let Some(Running::Simulated(program)) = &self.running { Some(program.turns()) } else { None }
+        if let Some(Running::Simulated(program)) = &self.running { Some(program.status.turns) } else { None }
     }
 
     /// Returns the time at which the program continues by itself. `None` if it waits for others.
     pub(crate) fn continues_at(&self, now: NodeTime) -> Option<Duration> {
         match self.running.as_ref()? {
-            Running::Simulated(program) => program.next_deadline_ns().map(Duration::from_nanos),
+            Running::Simulated(program) => program.status.next_deadline_ns.map(Duration::from_nanos),
             Running::Real(_) => Some(now.steady + TURN),
         }
     }
@@ -224,7 +222,7 @@ impl NodeProgram {
     /// Returns the way in which the program ended by itself.
     pub(crate) fn end(&self) -> Option<&End> {
         match self.running.as_ref()? {
-            Running::Simulated(program) => program.end(),
+            Running::Simulated(program) => Some(&program.status.ending.as_ref()?.end),
             Running::Real(program) => program.end(),
         }
     }
@@ -235,7 +233,7 @@ impl NodeProgram {
             return Some(("stuck", "was ended with its run".into()));
         }
         let absent = match &self.running {
-            Some(Running::Simulated(program)) => program.absent_call(),
+            Some(Running::Simulated(program)) => program.status.ending.as_ref()?.absent_call,
             _ => None,
         };
         let absent =

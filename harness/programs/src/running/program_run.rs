@@ -7,12 +7,13 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use squall_conductor::{
-    ContainerFiles, Cutoff, LaunchError, Preemption, Program, Spared, THREADS_MAX, WaitingLoop,
-    take_processor_time,
+    ContainerFiles, Cutoff, LaunchError, Preemption, Spared, THREADS_MAX, WaitingLoop, take_processor_time,
 };
 use squall_engine::trial::{CallRecord, DebuggerStop, RunContext, RunResult, Undoing};
 
 use crate::running::assertions::Assertions;
+use crate::snapshots::session::Session;
+use crate::snapshots::taped_program::TapedProgram;
 
 use crate::running::gaps::Gaps;
 use crate::running::real_time::RealTime;
@@ -40,12 +41,14 @@ pub(crate) struct ProgramRun {
     pub(crate) loops: Vec<WaitingLoop>,
     /// The thing that the plan undoes, if there is one.
     pub(crate) undone: OnceLock<Undoing>,
+    /// The snapshots of the run, if it may have some.
+    pub(crate) session: Option<Arc<Mutex<Session>>>,
     standing: Arc<Mutex<Standing>>,
     /// The reason why the run ends early, although its programs have done nothing wrong.
     cutoff: OnceLock<Cutoff>,
     /// The first computation that was interrupted, with its node.
     preemption: OnceLock<(u64, Preemption)>,
-    files_read: Mutex<BTreeSet<PathBuf>>,
+    pub(crate) files_read: Mutex<BTreeSet<PathBuf>>,
     processor_us: AtomicU64,
     calls_digest: AtomicU64,
     assertions: Mutex<Assertions>,
@@ -59,12 +62,26 @@ impl ProgramRun {
         context: &RunContext,
         attempt: impl Fn(&Arc<Self>) -> T,
     ) -> T {
+        Self::make_with(None, is_in_real_time, context, attempt)
+    }
+
+    /// Does the same with snapshots. The run also begins again if it has left the way of the one that has taken them.
+    pub(crate) fn make_with<T>(
+        session: Option<&Arc<Mutex<Session>>>,
+        is_in_real_time: bool,
+        context: &RunContext,
+        attempt: impl Fn(&Arc<Self>) -> T,
+    ) -> T {
         let (mut loops, mut processor_us) = (Vec::new(), 0);
         loop {
-            let run = Self::new(is_in_real_time, context, loops.clone(), processor_us);
+            let run = Self::new(session.cloned(), is_in_real_time, context, loops.clone(), processor_us);
             let result = attempt(&run);
             match run.cutoff.get() {
-                Some(Cutoff::Loop(found)) if loops.len() < LOOPS_MAX => loops.push(found.clone()),
+                Some(Cutoff::Loop(found)) if loops.len() < LOOPS_MAX => {
+                    loops.push(found.clone());
+                    session.iter().for_each(|session| lock(session).begin_anew());
+                }
+                _ if session.is_some_and(|session| lock(session).has_derailed()) => {}
                 _ => return result,
             }
             processor_us = run.processor_us.load(Ordering::Relaxed);
@@ -73,6 +90,7 @@ impl ProgramRun {
     }
 
     fn new(
+        session: Option<Arc<Mutex<Session>>>,
         is_in_real_time: bool,
         context: &RunContext,
         loops: Vec<WaitingLoop>,
@@ -86,6 +104,7 @@ impl ProgramRun {
             debugger: context.debugger.clone(),
             sights: Sights::default(),
             loops,
+            session,
             undone: OnceLock::new(),
             standing: Standing::begin(),
             cutoff: OnceLock::new(),
@@ -170,16 +189,19 @@ impl ProgramRun {
     }
 
     /// Notes what a program of a node has shown, just before it ends.
-    pub(crate) fn note_program(&self, node: u64, program: &Program, container: Option<&ContainerFiles>) {
-        self.calls_digest.fetch_add(program.digest(), Ordering::Relaxed);
-        if let Some(preemption) = program.preemption() {
-            self.preemption.get_or_init(|| (node, preemption.clone()));
+    pub(crate) fn note_program(&self, node: u64, program: &TapedProgram, container: Option<&ContainerFiles>) {
+        let (digest, preemption, files_read) = program.ask((), |program| {
+            (program.digest(), program.preemption().cloned(), program.files_read().to_vec())
+        });
+        self.calls_digest.fetch_add(digest, Ordering::Relaxed);
+        if let Some(preemption) = preemption {
+            self.preemption.get_or_init(|| (node, preemption));
         }
         let on_host = |path: &PathBuf| match container {
             Some(files) => files.source_of(path),
             None => (!OWN_DIRECTORIES.iter().any(|own| path.starts_with(own))).then(|| path.clone()),
         };
-        lock(&self.files_read).extend(program.files_read().iter().filter_map(on_host));
+        lock(&self.files_read).extend(files_read.iter().filter_map(on_host));
     }
 
     /// Counts the processor time of the programs that have ended.
@@ -205,7 +227,10 @@ impl ProgramRun {
         outcome.is_repeatable = self.real_time.is_none() && !was_interrupted;
         outcome.files_read = std::mem::take(&mut lock(&self.files_read));
         outcome.calls_digest = self.calls_digest.load(Ordering::Relaxed);
-        outcome.processor_time += Duration::from_micros(self.processor_us.load(Ordering::Relaxed));
+        // A further attempt at the run also counts the time of this one's thread.
+        let own_us = u64::try_from(outcome.processor_time.as_micros()).expect("a time of this century");
+        outcome.processor_time +=
+            Duration::from_micros(self.processor_us.fetch_add(own_us, Ordering::Relaxed));
         if let Some((node, Preemption { thread, stack })) = self.preemption.get() {
             let node = self.name(*node);
             let place = if stack.is_empty() { String::new() } else { format!(" in {}", stack.join(" < ")) };

@@ -1,15 +1,18 @@
 //! The sealed machines of a run. Each is created when its first program starts, and keeps its files until the run ends.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use squall_conductor::{Command, HostFiles, LaunchError, SealedMachine};
+
+use crate::snapshots::tape::Slot;
+use crate::snapshots::taped::TapedMachine;
 
 /// The machines of a run, by their names.
 #[derive(Debug, Default)]
 pub(crate) struct SealedMachines {
     files: OnceLock<HostFiles>,
-    machines: Mutex<BTreeMap<String, SealedMachine>>,
+    machines: Mutex<BTreeMap<String, TapedMachine>>,
 }
 
 impl SealedMachines {
@@ -19,14 +22,14 @@ impl SealedMachines {
         name: &str,
         commands: impl FnOnce() -> Vec<Command>,
         create: impl FnOnce(&str, &HostFiles) -> Result<SealedMachine, LaunchError>,
-    ) -> Result<SealedMachine, LaunchError> {
+    ) -> Result<TapedMachine, LaunchError> {
         let mut machines = self.machines.lock().expect("no panic while they are in use");
         if !machines.contains_key(name) {
             machines.insert(
                 name.to_owned(),
-                create(name, self.files.get_or_init(|| HostFiles::new(&commands())))?,
+                Slot::create(name, || create(name, self.files.get_or_init(|| HostFiles::new(&commands()))))?,
             );
         }
-        Ok(machines[name].clone())
+        Ok(Arc::clone(&machines[name]))
     }
 }

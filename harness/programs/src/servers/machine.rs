@@ -23,7 +23,7 @@ use crate::network::own_network::OwnNetwork;
 use crate::network::packets::Datagram;
 use crate::network::shared_network::SharedNetwork;
 use crate::network::{Network, Outgoing, Side};
-use crate::running::assertion_file::AssertionFile;
+use crate::running::hardware::Tuning;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::standing::{Stage, lock};
 use crate::running::stream_log::SERVER;
@@ -31,6 +31,7 @@ use crate::servers::readiness::{Lack, Readiness, Signs};
 use crate::servers::server_run::ServerRun;
 use crate::servers::setup::set_up_on_host;
 use crate::servers::site::Site;
+use crate::snapshots::taped::TapedAssertions;
 
 /// The time between two attempts to reach a server in real time that has shown no sign of life.
 const PROBE: Duration = Duration::from_millis(500);
@@ -42,7 +43,8 @@ const CONNECTIONS_PER_RESET: u64 = 4;
 pub(crate) struct MachineProgram {
     pub(crate) program: NodeProgram,
     side: Side,
-    assertions: AssertionFile,
+    assertions: TapedAssertions,
+    tuning: Tuning,
 }
 
 /// The machine of a server.
@@ -119,7 +121,7 @@ impl Machine {
         Arc::clone(&self.run.cluster)
     }
 
-    fn network(&mut self) -> &mut dyn Network {
+    pub(crate) fn network(&mut self) -> &mut dyn Network {
         self.network.as_deref_mut().expect("the machine has booted")
     }
 
@@ -164,7 +166,7 @@ impl Machine {
 
     /// Returns a number below a bound, which depends only on the plan and on this place in a connection.
     pub(crate) fn draw_for_stream(&self, place: &[u64], bound: u64) -> u64 {
-        self.run.decide.at("server.parts", place).below(bound)
+        self.run.hardware.decide().at("server.parts", place).below(bound)
     }
 
     /// Gives the machine its network, and its disk what the setup or the last crash has left.
@@ -179,12 +181,12 @@ impl Machine {
         };
         self.network = Some(network.map_err(|error| format!("has no network: {error}"))?);
         if run.hardware.take_reboot(number) {
-            run.routes(number).end_time_waits();
+            run.routes(number).ask((), |routes| routes.end_time_waits());
         }
         let site = self.site(Side::Server)?;
         let set_up = match (&site.machine, self.restarts) {
             (Some(machine), _) if run.hardware.is_blank(number) => {
-                run.setup.install(&run.cluster, number, machine)
+                machine.attempt((), |machine| run.setup.install(&run.cluster, number, machine))
             }
             (None, 0) => set_up_on_host(&run.cluster, number, self.ports(), &site.data),
             _ => Ok(()),
@@ -197,7 +199,7 @@ impl Machine {
         let name = if index == 0 { SERVER.into() } else { format!("sidecar {index}") };
         let is_upgraded = self.run.hardware.agenda(self.number, |agenda| agenda.is_upgraded);
         let command =
-            self.command(Side::Server, self.cluster().services(self.number, is_upgraded)[index].words())?;
+            self.service_command(self.cluster().services(self.number, is_upgraded)[index].words())?;
         let command = match &self.cluster().rust {
             Some(nodes) => nodes.assign(
                 command,
@@ -211,6 +213,19 @@ impl Machine {
         let is_on_host = self.role().container.is_none();
         service.program.simulated().into_iter().for_each(|program| program.allow_background(is_on_host));
         Ok(service)
+    }
+
+    /// Returns the command of a server, with the archive of its classes if the plan asks for one.
+    fn service_command(&self, words: &[String]) -> Result<Command, String> {
+        let ServerRun { cluster, setup, classes, hardware, .. } = &*self.run;
+        if hardware.rules.class_archive
+            && let Some(machine) = self.site(Side::Server)?.machine
+            && let Some(words) = classes.added_to(words, cluster, setup)
+        {
+            machine.attempt((), |machine| classes.install(machine))?;
+            return self.command(Side::Server, &words);
+        }
+        self.command(Side::Server, words)
     }
 
     /// Starts the process in which the clients of a Rust system ask this node.
@@ -263,7 +278,8 @@ impl Machine {
         let (command, assertions) = site.with_assertions(&name, command)?;
         let command =
             command.stalling_anywhere(side == Side::Server && self.run.hardware.rules.stalls_anywhere);
-        let seed = self.run.decide.at("server.program", &[node, self.restarts, self.started]).u64();
+        let seed =
+            self.run.hardware.decide().at("server.program", &[node, self.restarts, self.started]).u64();
         let mut program = NodeProgram::new(&self.run.programs).logged(log_name, side == Side::Server);
         program.container = site.container.clone();
         let launch =
@@ -277,11 +293,28 @@ impl Machine {
             Some((machine, program)) => self.run.hardware.install_client(machine, program),
             None => {}
         }
-        Ok(MachineProgram { program, side, assertions })
+        Ok(MachineProgram { program, side, assertions, tuning: self.run.hardware.tuning() })
+    }
+
+    /// Tells a program that the run has another timing, if it does not know that yet.
+    fn retune(&self, running: &mut MachineProgram) {
+        let (hardware, tuning) = (&self.run.hardware, self.run.hardware.tuning());
+        if std::mem::replace(&mut running.tuning, tuning) != tuning
+            && let Some(program) = running.program.simulated()
+        {
+            let key = hardware.decide().key;
+            program.ask(key, |program| program.reseed(key));
+            if running.side == Side::Server {
+                hardware.tune_disk(program);
+            } else if let Ok(Site { machine: Some(machine), .. }) = self.site(Side::Clients) {
+                hardware.install_client(&machine, program);
+            }
+        }
     }
 
     /// Lets a program run until it waits. Returns what it has written to its standard output, and whether it has done anything.
     pub(crate) fn run(&mut self, running: &mut MachineProgram) -> (Vec<u8>, bool) {
+        self.retune(running);
         let before = running.program.turns();
         let output = running.program.run(self.now);
         let has_acted = before.is_some() && running.program.turns() != before;
@@ -332,7 +365,7 @@ impl Machine {
     /// Returns true if the connection with this identity sends bytes again that a cut of the network has lost.
     pub(crate) fn repeats_lost_bytes(&self, id: [u64; 3]) -> bool {
         self.run.ports.has_own_addresses()
-            && self.run.decide.at("server.repeats", &id).below(CONNECTIONS_PER_RESET) > 0
+            && self.run.hardware.decide().at("server.repeats", &id).below(CONNECTIONS_PER_RESET) > 0
     }
 
     /// Reads or changes the signs of life of the server.
@@ -361,9 +394,9 @@ impl Machine {
             is_listening |= self.connect(PortKind::Client).is_ok()
                 || port.is_none() && self.connect(PortKind::Peer).is_ok();
         }
-        if let Some(port) =
-            port.filter(|port| run.ports.has_own_addresses() && run.routes(node).is_only_local(*port))
-        {
+        if let Some(port) = port.filter(|port| {
+            run.ports.has_own_addresses() && run.routes(node).ask(port, |routes| routes.is_only_local(*port))
+        }) {
             let words = format!(
                 "listened at {}:{port}, only at localhost; bind 0.0.0.0 or {{host}}",
                 run.ports.host(node)
@@ -436,6 +469,11 @@ impl Machine {
 
     pub(crate) fn finish_step(&self) {
         self.run.hardware.agenda(self.number, Agenda::finish_step);
+    }
+
+    /// Returns true if the plan lets client programs outlive the crash of this node.
+    pub(crate) fn has_lasting_clients(&self) -> bool {
+        self.run.hardware.rules.lasting_clients && self.network.is_some()
     }
 
     /// Returns true if clients must still wait for the cluster.

@@ -1,5 +1,6 @@
 //! A server as a node of the simulated world: its machine, its processes, and its setup.
 
+pub(crate) mod class_archive;
 pub(crate) mod errand;
 pub(crate) mod machine;
 pub(crate) mod packed;
@@ -11,3 +12,4 @@ pub(crate) mod server_run;
 pub(crate) mod setup;
 pub(crate) mod site;
 mod sites;
+pub(crate) mod survivors;

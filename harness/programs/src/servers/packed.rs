@@ -83,6 +83,7 @@ pub(crate) trait AnyClients: Debug {
     fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, PackedResult)>, bool);
 
     fn continues_at(&self, machine: &Machine) -> Option<Duration>;
+    fn take_survivors(&mut self) -> Option<Box<dyn AnyClients>>;
 }
 
 type PackedResult = Result<Packed, OpError>;
@@ -102,5 +103,9 @@ impl<C: Clients> AnyClients for C {
 
     fn continues_at(&self, machine: &Machine) -> Option<Duration> {
         Clients::continues_at(self, machine)
+    }
+
+    fn take_survivors(&mut self) -> Option<Box<dyn AnyClients>> {
+        Some(Box::new(Clients::take_survivors(self)?))
     }
 }

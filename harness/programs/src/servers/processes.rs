@@ -201,7 +201,7 @@ impl Processes {
                 match (operator.signal(), server.program.simulated()) {
                     _ if *has_asked => {}
                     (Some(signal), Some(program)) => {
-                        program.signal(signal);
+                        program.ask(signal, |program| program.signal(signal));
                         *has_asked = true;
                     }
                     _ => *has_asked = self.operator.advance(machine, ("stop", words), CHECK).is_some(),

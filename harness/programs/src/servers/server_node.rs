@@ -15,6 +15,7 @@ use crate::servers::machine::Machine;
 use crate::servers::packed::{AnyClients, Packed, PackedSpec};
 use crate::servers::processes::{Failure, Processes};
 use crate::servers::server_run::ServerRun;
+use crate::servers::survivors;
 
 /// The most turns of a program at one time, while it has more to send than a socket holds, or clients on its machine.
 const TURNS_MAX: usize = 1_000;
@@ -59,6 +60,10 @@ impl ServerNode {
         machine.begin_turn(NodeTime::of(io));
         if processes.is_none() {
             machine.boot().map_err(|error| of_node(("start", error)))?;
+            if let Some((programs, side)) = survivors::take(machine.number) {
+                *clients = programs;
+                machine.network().adopt(side);
+            }
         }
         let processes = processes.get_or_insert_with(|| Processes::new(machine));
         machine.take_has_delivered();
@@ -124,6 +129,12 @@ impl ServerNode {
 impl Drop for ServerNode {
     fn drop(&mut self) {
         self.keep_last_words();
+        if self.machine.has_lasting_clients()
+            && let Some(programs) = self.clients.take_survivors()
+            && let Some(side) = self.machine.network().take_clients_side()
+        {
+            survivors::keep(self.machine.number, (programs, side));
+        }
     }
 }
 

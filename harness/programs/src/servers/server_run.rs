@@ -2,33 +2,33 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
-
-use squall_conductor::Routes;
-use squall_workloads::Decide;
+use std::sync::{Arc, Mutex, OnceLock};
 
 use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::ports::Ports;
 use crate::running::activity::Activity;
 use crate::running::hardware::Hardware;
 use crate::running::program_run::ProgramRun;
+use crate::servers::class_archive::ClassArchive;
 use crate::servers::readiness::Readiness;
 use crate::servers::setup::Setup;
+use crate::snapshots::tape::Slot;
+use crate::snapshots::taped::TapedRoutes;
 
 /// The things that the servers of a run have in common.
 #[derive(Debug)]
 pub(crate) struct ServerRun {
     pub(crate) cluster: Arc<ClusterFile>,
     pub(crate) setup: Arc<Setup>,
+    pub(crate) classes: Arc<ClassArchive>,
     pub(crate) programs: Arc<ProgramRun>,
     /// The ports at which the servers listen.
     pub(crate) ports: Ports,
     /// The addresses that programs have bound in the network of each node, in simulated time.
-    pub(crate) routes: Vec<Routes>,
+    pub(crate) routes: OnceLock<Vec<TapedRoutes>>,
     pub(crate) readiness: Arc<Readiness>,
     /// The folder with the data of all servers, in real time. In simulated time, each machine has its own.
     pub(crate) folder: Option<PathBuf>,
-    pub(crate) decide: Decide,
     /// The number of times that a server has said that it has become the leader.
     pub(crate) elections: AtomicU64,
     pub(crate) hardware: Arc<Hardware>,
@@ -36,8 +36,10 @@ pub(crate) struct ServerRun {
 }
 
 impl ServerRun {
-    pub(crate) fn routes(&self, node: u32) -> &Routes {
-        &self.routes[node as usize - 1]
+    pub(crate) fn routes(&self, node: u32) -> &TapedRoutes {
+        // They are made on the thread of the run, which has the tape.
+        let create = || self.ports.routes(self.cluster.machines()).into_iter().map(Slot::of_routes).collect();
+        &self.routes.get_or_init(create)[node as usize - 1]
     }
 
     pub(crate) fn is_in_real_time(&self) -> bool {

@@ -3,11 +3,11 @@
 //! The command runs once, before all runs and without faults. It has simulated time and fixed random numbers, so that its files are
 //! the same in every process and a stored run repeats.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use squall_conductor::{Command, DATA_DIRECTORY, HostFiles, Routes, SealedMachine, isolate_network};
@@ -18,7 +18,9 @@ use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::ports::Ports;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::program_run::ProgramRun;
-use crate::running::standing::Stage;
+use crate::running::standing::{Stage, lock};
+use crate::snapshots::tape::Slot;
+use crate::snapshots::taped::TapedMachine;
 
 /// The time that the command may take.
 const SETUP_MAX: Duration = Duration::from_secs(600);
@@ -31,11 +33,15 @@ const BETWEEN_NODES_NS: i64 = 61_001_001_000;
 const CLOCK_START_NS: i64 = CLOCK_START.as_secs() as i64 * 1_000_000_000;
 
 /// The least time between two turns of the command.
-const STEP: Duration = Duration::from_micros(100);
+pub(crate) const STEP: Duration = Duration::from_micros(100);
 
 /// The results of the setup of a cluster, in simulated time.
 #[derive(Debug, Default)]
-pub(crate) struct Setup(OnceLock<Result<Vec<Arc<Content>>, String>>);
+pub(crate) struct Setup {
+    contents: OnceLock<Result<Vec<Arc<Content>>, String>>,
+    /// The files of the host that the commands have read.
+    pub(crate) files_read: Mutex<BTreeSet<PathBuf>>,
+}
 
 /// The entries of a directory and of those below it, each after its parent.
 #[derive(Debug, Default)]
@@ -62,7 +68,9 @@ impl Setup {
                 let content = match done.iter().find(|(other, _)| *other == input) {
                     Some((_, content)) => Arc::clone(content),
                     None => ProgramRun::make(false, &RunContext::default(), |programs| {
-                        run_sealed(programs, cluster, node, &ports)
+                        let content = run_sealed(programs, cluster, node, &ports);
+                        lock(&self.files_read).append(&mut lock(&programs.files_read));
+                        content
                     })
                     .map_err(|error| format!("the setup of {} {error}", cluster.name(node)))?
                     .into(),
@@ -74,7 +82,7 @@ impl Setup {
         // The network and the processor of a thread are those of its programs.
         let on_own_thread =
             || std::thread::scope(|scope| scope.spawn(run_all).join().expect("the setup does not panic"));
-        self.0.get_or_init(on_own_thread).as_deref().map_err(Clone::clone)
+        self.contents.get_or_init(on_own_thread).as_deref().map_err(Clone::clone)
     }
 
     /// Runs the setup now.
@@ -124,6 +132,15 @@ fn write_files(cluster: &ClusterFile, node: u32, ports: &Ports, data: &Path) -> 
     })
 }
 
+/// Creates a machine that reaches no other, in a new network of the current thread.
+pub(crate) fn lone_machine(cluster: &ClusterFile, ports: &Ports) -> Result<TapedMachine, String> {
+    let files = HostFiles::new(&cluster.all_commands(ports));
+    let machine = isolate_network().and_then(|()| {
+        Slot::create((), || SealedMachine::in_current_network("setup", &files, cluster.limits.disk_bytes()))
+    });
+    machine.map_err(|error| format!("has no machine: {error}"))
+}
+
 /// Runs the command of a node on a machine of its own, and returns the files that it leaves.
 fn run_sealed(
     programs: &Arc<ProgramRun>,
@@ -131,11 +148,8 @@ fn run_sealed(
     node: u32,
     ports: &Ports,
 ) -> Result<Content, String> {
-    let files = HostFiles::new(&cluster.all_commands(ports));
-    let machine = isolate_network()
-        .and_then(|()| SealedMachine::in_current_network("setup", &files, cluster.limits.disk_bytes()));
-    let machine = machine.map_err(|error| format!("has no machine: {error}"))?;
-    let disk = machine.path(Path::new(DATA_DIRECTORY));
+    let machine = lone_machine(cluster, ports)?;
+    let disk = machine.real().path(Path::new(DATA_DIRECTORY));
     write_files(cluster, node, ports, &disk).map_err(|error| format!("has no files: {error}"))?;
     run(
         programs,
@@ -154,7 +168,7 @@ fn run_sealed(
 /// Runs a command to its end: in simulated time on a machine, or else in real time.
 fn run(
     programs: &Arc<ProgramRun>,
-    machine: Option<&SealedMachine>,
+    machine: Option<&TapedMachine>,
     cluster: &ClusterFile,
     node: u32,
     command: &Command,
@@ -168,7 +182,7 @@ fn run(
     let mut program = NodeProgram::new(programs).logged("setup".into(), true);
     program.start_on(machine, command, seed, node, now).map_err(|error| format!("did not start: {error}"))?;
     if let Some(program) = program.simulated() {
-        program.join_network(&Routes::default(), 0, 0);
+        program.ask((), |program| program.join_network(&Routes::default(), 0, 0));
         program.limit_output(cluster.limits.output_bytes());
     }
     loop {

@@ -4,16 +4,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use squall_conductor::{Command, ContainerFiles, DATA_DIRECTORY, SealedMachine};
+use squall_conductor::{Command, ContainerFiles, DATA_DIRECTORY};
 
-use crate::running::assertion_file::{AssertionFile, FILE_NAME};
+use crate::running::assertion_file::FILE_NAME;
+use crate::snapshots::tape::Slot;
+use crate::snapshots::taped::{TapedAssertions, TapedMachine};
 
 /// The directory of a sealed machine in which programs report their assertions.
 const ASSERTIONS: &str = "/squall/assertions";
 
 #[derive(Debug)]
 pub(crate) struct Site {
-    pub(crate) machine: Option<SealedMachine>,
+    pub(crate) machine: Option<TapedMachine>,
     /// The files of that machine, if it is a container.
     pub(crate) container: Option<Arc<ContainerFiles>>,
     /// The directories for data and for assertions, as programs see them.
@@ -22,7 +24,7 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    pub(crate) fn sealed(machine: SealedMachine) -> Self {
+    pub(crate) fn sealed(machine: TapedMachine) -> Self {
         Self {
             machine: Some(machine),
             container: None,
@@ -35,19 +37,20 @@ impl Site {
         Self { machine: None, container: None, data, assertions }
     }
 
-    /// Returns the path by which this process reaches a file of the site.
-    fn reach(&self, path: &Path) -> PathBuf {
-        self.machine.as_ref().map_or_else(|| path.to_owned(), |machine| machine.path(path))
-    }
-
     /// Lets the program of a command import the Python module `squall_client`.
     pub(crate) fn with_python_module(&self, command: Command) -> Result<Command, String> {
         let folder = self.assertions.with_file_name("python");
-        let reached = self.reach(&folder);
-        if !reached.exists() {
-            fs::create_dir(&reached)
+        let write = |reached: &Path| {
+            if reached.exists() {
+                return Ok(());
+            }
+            fs::create_dir(reached)
                 .and_then(|()| fs::write(reached.join("squall_client.py"), include_str!("squall_client.py")))
-                .map_err(|error| format!("has no module squall_client: {error}"))?;
+                .map_err(|error| format!("has no module squall_client: {error}"))
+        };
+        match &self.machine {
+            Some(machine) => machine.attempt((), |machine| write(&machine.path(&folder)))?,
+            None => write(&folder)?,
         }
         Ok(command.append_path("PYTHONPATH", &folder))
     }
@@ -58,10 +61,10 @@ impl Site {
         &self,
         name: &str,
         command: Command,
-    ) -> Result<(Command, AssertionFile), String> {
+    ) -> Result<(Command, TapedAssertions), String> {
         let folder = self.assertions.join(name);
-        let reached = self.reach(&folder);
+        let assertions = Slot::of_assertions(self.machine.as_ref(), &folder)?;
         let command = command.env("ANTITHESIS_SDK_LOCAL_OUTPUT", folder.join(FILE_NAME));
-        Ok((command.env("ANTITHESIS_OUTPUT_DIR", folder), AssertionFile::new(&reached)?))
+        Ok((command.env("ANTITHESIS_OUTPUT_DIR", folder), assertions))
     }
 }

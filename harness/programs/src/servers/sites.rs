@@ -3,7 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
-use squall_conductor::{HostFiles, SealedMachine};
+use squall_conductor::{HostFiles, LaunchError, SealedMachine};
 
 use crate::cluster::members::Member;
 use crate::network::Side;
@@ -36,7 +36,7 @@ impl ServerRun {
             if ports.has_own_addresses()
                 && let Err(error) = machine.name_hosts(&self.hosts(member)).and_then(|()| card())
             {
-                programs.gaps.note(format!("{name} does not know its network: {error}"));
+                return Err(LaunchError::Untraceable(format!("{name} does not know its network: {error}")));
             }
             Ok(machine)
         };

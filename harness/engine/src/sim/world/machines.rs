@@ -14,6 +14,7 @@ use crate::nemesis::{
     DiskEffect, DiskLoss, Fault, FaultId, Moment, RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN,
     ServerFault, Surface,
 };
+use crate::sim::recorded_world::{Pause, Timing};
 
 use super::World;
 use super::frame::Frame;
@@ -57,6 +58,12 @@ pub trait ServerMachines: Debug + Send + Sync {
 
     /// Returns the events on a machine since the last call.
     fn take_news(&self, server: usize) -> MachineNews;
+    /// Lets another timing decide from now on. That also ends a shared boot.
+    fn set_timing(&self, _timing: Timing) {}
+    /// Takes or resumes a snapshot, if one is due. Returns false if the run is to end, because it begins again.
+    fn pause(&self, _pause: Pause) -> bool {
+        true
+    }
 }
 
 /// The events on a machine during one step of its node.

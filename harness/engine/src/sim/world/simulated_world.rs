@@ -21,6 +21,7 @@ use crate::sim::lost_message::LostMessage;
 use crate::sim::message_counts::MessageCounts;
 use crate::sim::planned_schedule::PlannedSchedule;
 use crate::sim::recorded_world::RecordedWorld;
+use crate::sim::recorded_world::{Pause, Timing};
 
 use super::{STATE_INTERVAL, World};
 
@@ -145,6 +146,16 @@ impl<N: Server> SimulatedWorld for World<N> {
 }
 
 impl<N: Server> RecordedWorld for World<N> {
+    fn set_timing(&mut self, timing: Timing) {
+        (self.config.decide.key, self.config.sync_ms) = (timing.key, timing.sync_ms);
+        (self.network.latency.min_ms, self.network.latency.max_ms) = timing.latency_ms;
+        self.machines.iter().for_each(|all| all.machines.set_timing(timing));
+    }
+
+    fn pause(&self, pause: Pause) -> bool {
+        self.machines.as_ref().is_none_or(|all| all.machines.pause(pause))
+    }
+
     fn lose_message(&mut self, from: Endpoint, to: Endpoint, message: &LostMessage) {
         self.network.lose(from, to, message);
     }

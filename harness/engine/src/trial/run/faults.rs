@@ -62,7 +62,7 @@ impl Run {
     }
 
     /// Calls `act` with the surface on which the nemesis acts: the simulated world, or turmoil for a user's own system.
-    fn with_surface<R>(&mut self, act: impl FnOnce(&mut Interpreter, &mut dyn Surface) -> R) -> R {
+    pub(super) fn with_surface<R>(&mut self, act: impl FnOnce(&mut Interpreter, &mut dyn Surface) -> R) -> R {
         if let Some(world) = &self.world {
             return act(&mut self.nemesis, &mut *world.borrow_mut());
         }

@@ -3,6 +3,7 @@
 //! The outcome depends only on the system, the workload and the plan. A run uses one thread and shares nothing with
 //! other runs.
 
+mod branches;
 mod doubts;
 mod faults;
 mod hosts;
@@ -94,8 +95,11 @@ fn run_any(
             client,
             clients: count as u64,
             home: if rules.spares_last_server { nodes.len() - 1 } else { client % nodes.len() },
+            greets: plan.config.rules.boot_key().is_some() && !rules.has_no_ping && client < nodes.len(),
             servers: nodes.clone(),
             timeout: Duration::from_millis(timeout_ms) + TIMEOUT_MARGIN,
+            boot_timeout: Duration::from_millis(timeout_ms.max(plan.config.boot_timeout_ms()))
+                + TIMEOUT_MARGIN,
             scheduled_ms: plan.scheduled_ms(),
         };
         Box::pin(task.run())
@@ -150,6 +154,8 @@ struct Run {
     /// The time since which at least one client has waited.
     waiting_since: Micros,
     chaos_operations: usize,
+    /// True if the servers are programs, which may have snapshots.
+    has_programs: bool,
 }
 
 impl Run {
@@ -213,6 +219,7 @@ impl Run {
             service_due_since: Micros(0),
             waiting_since: Micros(0),
             chaos_operations: 0,
+            has_programs: plan.config.mode.nodes().has_programs,
             system,
             plan,
         }
@@ -255,6 +262,7 @@ impl Run {
             "start",
             "the system did not answer",
         )?;
+        self.end_shared_boot()?;
         if self.plan.begins_with_schedule() {
             // A prescribed order begins with equal replicas, so that it means the same in every run.
             self.settle(Micros::from_millis(self.plan.config.rules.start_ms()))?;
@@ -316,6 +324,7 @@ impl Run {
             if ms == scheduled.end && self.options.until_end_of_schedule {
                 return Err(Vec::new());
             }
+            self.begin_other_future();
             self.tick_nemesis(began)?;
             self.step()?;
             if scheduled.contains(&ms) {
@@ -398,6 +407,7 @@ impl Run {
         }
         self.simulation.step().map_err(|panics| self.findings_of(panics, now))?;
         squall_still::beat();
+        self.offer_snapshot()?;
         if squall_still::escape().is_some() {
             return Err(Vec::new());
         }

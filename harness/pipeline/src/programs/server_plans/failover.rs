@@ -5,7 +5,7 @@
 use std::sync::OnceLock;
 
 use squall_engine::nemesis::Selection;
-use squall_engine::trial::{Actor, OpenSizes, RunOptions, RunResult, RunSettings, SeedSettings, Simulator};
+use squall_engine::trial::{Actor, OpenSizes, RunResult, RunSettings, RunSpec, SeedSettings};
 
 use super::{ServerPlans, add_fault, cut_leader, scripts};
 
@@ -47,11 +47,12 @@ impl ServerPlans {
     }
 
     fn result_of_cut(&self, nth: usize, settings: &SeedSettings) -> Option<u64> {
-        *self.failover.0[nth]
-            .get_or_init(|| time_without_writes_ms(&self.run_cut(&settings.config, CUTS_MS[nth])))
+        *self.failover.0[nth].get_or_init(|| {
+            self.measure(self.plan_of_cut(&settings.config, CUTS_MS[nth]), time_without_writes_ms)
+        })
     }
 
-    fn run_cut(&self, config: &RunSettings, cut_ms: u64) -> RunResult {
+    fn plan_of_cut(&self, config: &RunSettings, cut_ms: u64) -> RunSpec {
         let config = RunSettings {
             clients: config.nodes,
             duration_ms: CALM_MS + cut_ms,
@@ -70,7 +71,7 @@ impl ServerPlans {
         let mut plan = self.usual_plan(&settings, 0);
         scripts::spread(&mut plan, STEPS as usize);
         add_fault(&mut plan, (CALM_MS, cut_ms), None, cut_leader());
-        self.usual.run(&plan, &RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() }.into())
+        plan
     }
 }
 

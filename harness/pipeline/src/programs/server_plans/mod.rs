@@ -20,6 +20,7 @@ mod failover;
 mod first_boot;
 mod handover;
 mod heavy;
+mod measuring;
 mod outages;
 mod rare_work;
 mod retry;
@@ -38,6 +39,7 @@ use squall_engine::nemesis::{
     ProcessFault, SYNC_AFTER_STALL, Selection, ServerFault, Target,
 };
 use squall_engine::trial::{InvalidPlan, RunContext, RunResult, RunSpec, SeedSettings};
+use squall_programs::ServerSystem;
 use squall_workloads::Decide;
 use squall_workloads::decide::Draw;
 
@@ -51,6 +53,8 @@ const LOADED_HEAVY_PPM: u32 = 600_000;
 const HEAVY_PPM: u32 = 80_000;
 /// The share of long seeds among those that are not heavy.
 const LONG_PPM: u32 = 200_000;
+/// The share of the other seeds that are long, too, if no other kind outlasts a failover.
+const FURTHER_LONG_PPM: u32 = 250_000;
 /// The shares of the kinds that are drawn one after the other among the seeds that are neither heavy nor long.
 const DAMAGE_PPM: u32 = 600_000;
 const RELAY_PPM: u32 = 250_000;
@@ -87,6 +91,9 @@ const LONG_STEPS_MAX: usize = 50;
 /// One in so many planned operations must succeed in a seed that is not heavy.
 const STEPS_PER_SUCCESS: u64 = 20;
 
+/// The number of seeds in a row that share a boot. They also share what the servers have drawn by then, such as their first leader.
+const SEEDS_PER_BOOT: u64 = 32;
+
 /// Servers under a workload.
 pub(super) struct ServerPlans {
     pub(super) usual: Arc<dyn Runner>,
@@ -106,6 +113,11 @@ pub(super) struct ServerPlans {
     pub(super) has_transactions: bool,
     /// The indexes of the servers that a fault may strike in their first boot.
     pub(super) boot_targets: Range<u32>,
+    /// The servers, if they can have snapshots, and true if seeds share their boots.
+    pub(super) with_snapshots: Option<ServerSystem>,
+    pub(super) shares_boots: bool,
+    /// Everything besides plans and files that decides a run; `None` if measurements are not kept.
+    pub(super) identity: Option<String>,
     pub(super) failover: Failover,
     pub(super) survey: OnceLock<survey::Survey>,
 }
@@ -132,6 +144,48 @@ impl ServerPlans {
             if self.lacking.iter().any(|function| scripted.step["f"] == *function) {
                 scripted.step["f"] = json!("write");
             }
+        }
+        plan
+    }
+
+    /// Lets a plan share its boot with the seeds around its own, and keep its clients, if the servers allow that.
+    fn with_fewer_starts(&self, mut plan: RunSpec) -> RunSpec {
+        let rules = &mut plan.config.rules;
+        rules.shared_boot = (self.shares_boots && !rules.from_boot).then_some(plan.seed / SEEDS_PER_BOOT);
+        rules.class_archive = self.with_snapshots.as_ref().is_some_and(ServerSystem::is_in_java);
+        rules.lasting_clients = self.shares_boots;
+        plan
+    }
+
+    /// Returns the plan of a seed with all that varies within its kind.
+    fn varied_plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
+        let ((mut plan, has_room), decide) = (self.plan_of_kind(settings, seed), Decide::new(seed));
+        plan.config.rules.stalls_anywhere = plan.faults.iter().any(|planned| {
+            matches!(planned.fault, Disturbance::Common(Fault::Process(ProcessFault::Slow { .. })))
+        }) && lot(&decide, "servers.anywhere", ANYWHERE_PPM).is_some();
+        plan.config.rules.durable_boot = settings.open.duration
+            && !plan.faults.is_empty()
+            && !plan.config.rules.from_boot
+            && lot(&decide, "servers.durable-boot", DURABLE_BOOT_PPM).is_some();
+        if self.needs_clocks && settings.nemesis == Selection::All {
+            plan.faults.retain(|planned| planned.fault.family() != Family::Clock);
+            let has_faults = !plan.faults.is_empty();
+            plan.minima.iter_mut().for_each(|minima| minima.effective_faults *= u64::from(has_faults));
+        }
+        if has_room {
+            self.add_operator(&mut plan, settings, &decide);
+        }
+        if has_room && let Some(mut draw) = lot(&decide, "servers.bursts", BURSTS_PPM) {
+            scripts::gather_in_bursts(&mut plan, *draw.pick(&BURST_LENGTHS));
+        }
+        // A crash inside a step takes a single write.
+        let is_aimed = plan.faults.iter().any(|planned| planned.on.is_some());
+        let ppm = if is_aimed { AIMED_WRITE_ONCE_PPM } else { WRITE_ONCE_PPM };
+        if self.write_once.is_some()
+            && plan.config.rules.keys_per_second.is_none()
+            && lot(&decide, "servers.write-once", ppm).is_some()
+        {
+            scripts::write_once(&mut plan);
         }
         plan
     }
@@ -190,7 +244,10 @@ impl ServerPlans {
 
     /// Returns the plan of a seed that is long; `None` for other seeds.
     fn long_plan(&self, settings: &SeedSettings, seed: u64) -> Option<RunSpec> {
-        let mut draw = lot(&Decide::new(seed), "servers.long", LONG_PPM)?;
+        let decide = Decide::new(seed);
+        let is_very_slow = |_: &Draw| self.failover_ms(settings) > Some(settings.config.duration_ms);
+        let further = || lot(&decide, "servers.further-long", FURTHER_LONG_PPM).filter(is_very_slow);
+        let mut draw = lot(&decide, "servers.long", LONG_PPM).or_else(further)?;
         let outages = self.draw_outages(settings, &mut draw)?;
         let mut plan = self.usual_plan(&self.with_few_clients(settings, outages.duration_ms), seed);
         if settings.steps_per_client.is_none() {
@@ -315,38 +372,13 @@ fn cut_leader() -> Disturbance {
 
 impl Runner for ServerPlans {
     fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec {
-        if let Some(plan) = self.backlog_plan(settings, seed) {
-            return plan;
-        }
-        let ((mut plan, has_room), decide) = (self.plan_of_kind(settings, seed), Decide::new(seed));
-        plan.config.rules.stalls_anywhere = plan.faults.iter().any(|planned| {
-            matches!(planned.fault, Disturbance::Common(Fault::Process(ProcessFault::Slow { .. })))
-        }) && lot(&decide, "servers.anywhere", ANYWHERE_PPM).is_some();
-        plan.config.rules.durable_boot = settings.open.duration
-            && !plan.faults.is_empty()
-            && !plan.config.rules.from_boot
-            && lot(&decide, "servers.durable-boot", DURABLE_BOOT_PPM).is_some();
-        if self.needs_clocks && settings.nemesis == Selection::All {
-            plan.faults.retain(|planned| planned.fault.family() != Family::Clock);
-            let has_faults = !plan.faults.is_empty();
-            plan.minima.iter_mut().for_each(|minima| minima.effective_faults *= u64::from(has_faults));
-        }
-        if has_room {
-            self.add_operator(&mut plan, settings, &decide);
-        }
-        if has_room && let Some(mut draw) = lot(&decide, "servers.bursts", BURSTS_PPM) {
-            scripts::gather_in_bursts(&mut plan, *draw.pick(&BURST_LENGTHS));
-        }
-        // A crash inside a step takes a single write.
-        let is_aimed = plan.faults.iter().any(|planned| planned.on.is_some());
-        let ppm = if is_aimed { AIMED_WRITE_ONCE_PPM } else { WRITE_ONCE_PPM };
-        if self.write_once.is_some()
-            && plan.config.rules.keys_per_second.is_none()
-            && lot(&decide, "servers.write-once", ppm).is_some()
-        {
-            scripts::write_once(&mut plan);
-        }
-        plan
+        self.with_fewer_starts(
+            self.backlog_plan(settings, seed).unwrap_or_else(|| self.varied_plan(settings, seed)),
+        )
+    }
+
+    fn give_up_snapshots(&self, reason: &str) {
+        self.with_snapshots.iter().for_each(|servers| servers.give_up_snapshots(reason));
     }
 
     fn check(&self, plan: &RunSpec) -> Result<(), ExperimentError> {

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use squall_engine::facts::{DiskAct, Happening};
 use squall_engine::nemesis::{
     AFTER_RARE_CALL, Cue, CueEvent, DiskLoss, Disturbance, Selection, ServerFault, Target,
 };
-use squall_engine::trial::{RunOptions, RunPhase, RunResult, SeedSettings, Simulator};
+use squall_engine::trial::{RunPhase, RunResult, SeedSettings};
 use squall_workloads::decide::Draw;
 
 use super::rare_work::crash;
@@ -24,15 +25,19 @@ const STEPS: usize = 20;
 const WEIGHT: u64 = 8;
 
 /// The work during which a call was seen.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Occasion {
+    // These are keys in JSON, beside the names of tasks.
+    #[serde(rename = "(boot)")]
     Boot,
+    #[serde(rename = "(restart)")]
     Restart,
+    #[serde(untagged)]
     Task(String),
 }
 
 /// The things that the run has shown.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(in crate::programs) struct Survey {
     /// The time in which the cluster has formed, in milliseconds.
     pub(super) boot_ms: u64,
@@ -40,7 +45,7 @@ pub(in crate::programs) struct Survey {
     calls: BTreeMap<Occasion, BTreeMap<String, Seen>>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 struct Seen {
     count: u32,
     act: DiskAct,
@@ -129,8 +134,7 @@ impl ServerPlans {
                 ..Cue::first(AFTER_RARE_CALL)
             };
             add_fault(&mut plan, (0, 1), Some(never), crash(Target::Actor, DiskLoss::Nothing));
-            let options = RunOptions { simulator: Simulator::EventLoop, ..RunOptions::default() };
-            Survey::of(&self.usual.run(&plan, &options.into()), server, &occasions)
+            self.measure(plan, |outcome| Survey::of(outcome, server, &occasions))
         })
     }
 }

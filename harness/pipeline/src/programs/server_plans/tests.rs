@@ -82,6 +82,9 @@ fn servers(usual: Arc<dyn Runner>, failover: Failover) -> ServerPlans {
         needs_clocks: false,
         has_transactions: false,
         boot_targets: 0..1,
+        with_snapshots: None,
+        shares_boots: false,
+        identity: None,
         survey: survey::Survey::default().into(),
         failover,
     }

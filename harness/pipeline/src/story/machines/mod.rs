@@ -99,6 +99,7 @@ impl<'a> Failure<'a> {
             let mut cause = match proof {
                 Undoing::Loss { spared, .. } => losses::cause(self, spared)?,
                 Undoing::Stall { .. } => stalls::suspect(self).filter(|(tested, _)| tested == proof)?.1,
+                Undoing::Future { .. } => return None,
                 Undoing::Fault { .. } | Undoing::Moment { .. } => {
                     faults::suspects(self).into_iter().find(|suspect| suspect.undoing == *proof)?.cause
                 }

@@ -5,6 +5,7 @@
 
 use squall_checker::Verdict;
 use squall_engine::facts::Spared;
+use squall_engine::trial::limits::DURATION_MS_MAX;
 use squall_engine::trial::{RunResult, RunSpec, Undoing};
 
 use super::losses::{self, LossSuspects};
@@ -23,6 +24,10 @@ const TIMINGS: u64 = 2;
 pub fn undone(plan: &RunSpec, undoing: &Undoing) -> RunSpec {
     let mut plan = RunSpec { minima: None, ..plan.clone() };
     plan.config.undone = Some(undoing.clone());
+    // A shrunk plan ends right behind its last fault.
+    if let Undoing::Moment { later_ms, .. } = undoing {
+        plan.config.duration_ms = plan.config.duration_ms.saturating_add(*later_ms).min(DURATION_MS_MAX);
+    }
     plan
 }
 
@@ -104,6 +109,7 @@ pub(super) fn in_words(proof: &Undoing) -> String {
         }
         Undoing::Loss { spared: Spared::Everything, .. } => "if all files survive the power loss".into(),
         Undoing::Stall { .. } => "without that stall".into(),
+        Undoing::Future { .. } => "without its later faults".into(),
         Undoing::Fault { .. } => "without that fault of the disk".into(),
         Undoing::Moment { later_ms, .. } => format!("if that crash comes {later_ms} ms later"),
     };

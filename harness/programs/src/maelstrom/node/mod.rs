@@ -19,9 +19,9 @@ use squall_workloads::OpError;
 use squall_workloads::maelstrom::{MaelstromOp, MaelstromSpec, Pace, READY};
 
 use crate::maelstrom::messages::request;
-use crate::running::assertion_file::AssertionFile;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::servers::site::Site;
+use crate::snapshots::taped::TapedAssertions;
 
 pub(crate) use names::Names;
 use routing::Transit;
@@ -74,7 +74,7 @@ pub(crate) struct ProgramNode {
     number: u64,
     restarts: u64,
     program: NodeProgram,
-    assertions: Option<AssertionFile>,
+    assertions: Option<TapedAssertions>,
     stage: Stage,
     now: NodeTime,
     /// The beginning of a line that the program has not finished, in its standard output and in its standard error.
@@ -235,7 +235,7 @@ impl ProgramNode {
     }
 
     fn check_assertions(&mut self, io: &mut Io<Self>) {
-        let lines = self.assertions.as_mut().map(AssertionFile::take_lines).unwrap_or_default();
+        let lines = self.assertions.as_mut().map(|file| file.take_lines()).unwrap_or_default();
         for line in lines {
             if let Some(broken) = self.run.programs.note_assertion(&line) {
                 self.fail("assertion", broken, io);

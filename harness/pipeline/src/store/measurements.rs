@@ -1,0 +1,61 @@
+//! The results of the runs that measure servers, kept in the user's cache for later commands.
+//!
+//! A result counts as long as the plan, the cluster, Squall and every file that the run has read are the same. Without it the run is only
+//! made again, so every error here is ignored.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::build::build_id;
+
+/// The most results in the cache. The oldest make room.
+const FILES_MAX: usize = 200;
+
+/// The length of a file and the time of its last change; `None` if it does not exist.
+type Stamp = Option<(u64, SystemTime)>;
+
+#[derive(Serialize, Deserialize)]
+struct Kept<T> {
+    result: T,
+    files: BTreeMap<PathBuf, Stamp>,
+}
+
+/// The place of one result.
+pub(crate) struct Measurement(PathBuf);
+
+impl Measurement {
+    /// Returns the place for the run that these things decide; `None` if the user has no cache.
+    pub(crate) fn of(circumstances: impl Hash) -> Option<Self> {
+        let mut hasher = DefaultHasher::new();
+        (build_id(), circumstances).hash(&mut hasher);
+        let folder = squall_programs::cache_directory()?.join("measurements");
+        Some(Self(folder.join(format!("{:016x}.json", hasher.finish()))))
+    }
+
+    pub(crate) fn read<T: DeserializeOwned>(&self) -> Option<T> {
+        let Kept { result, files } = serde_json::from_slice(&fs::read(&self.0).ok()?).ok()?;
+        files.iter().all(|(path, old)| stamp(path) == *old).then_some(result)
+    }
+
+    pub(crate) fn write(&self, result: &impl Serialize, files_read: &BTreeSet<PathBuf>) -> Option<()> {
+        let folder = self.0.parent()?;
+        fs::create_dir_all(folder).ok()?;
+        let mut older: Vec<_> = fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path()).collect();
+        older.sort_by_cached_key(|path| stamp(path).map(|(_, changed)| changed));
+        older.iter().rev().skip(FILES_MAX - 1).for_each(|path| drop(fs::remove_file(path)));
+        let files = files_read.iter().map(|path| (path.clone(), stamp(path))).collect();
+        // A reader that meets half of the file finds no JSON.
+        fs::write(&self.0, serde_json::to_vec(&Kept { result, files }).ok()?).ok()
+    }
+}
+
+fn stamp(path: &Path) -> Stamp {
+    let file = fs::metadata(path).ok()?;
+    Some((file.len(), file.modified().ok()?))
+}

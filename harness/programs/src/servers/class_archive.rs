@@ -1,0 +1,112 @@
+//! The archive of the classes that a server in Java loads. With it, a restart takes about half the time.
+//!
+//! The first server runs alone for a moment, and its JVM writes the archive when it is asked to end. That has simulated time and fixed
+//! random numbers, so every command gets the same archive. If it fails, as before Java 13, the servers start without one.
+
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use std::{fmt, fs, io};
+
+use squall_conductor::{DATA_DIRECTORY, Routes, SealedMachine};
+use squall_engine::trial::RunContext;
+
+use crate::cluster::cluster_file::ClusterFile;
+use crate::running::node_program::{NodeProgram, NodeTime};
+use crate::running::program_run::ProgramRun;
+use crate::running::standing::Stage;
+use crate::servers::setup::{STEP, Setup, lone_machine};
+
+/// The place of the archive on a machine, which is on no disk.
+const PATH: &str = "/squall/classes.jsa";
+/// These options keep a JVM from asking for the free memory all the time, which never changes here.
+const OPTIONS: [&str; 2] = ["-XX:-UseDynamicNumberOfCompilerThreads", "-XX:-UseContainerSupport"];
+/// The time at which the server is asked to end, and the time by which it must have.
+const ASKED_AT: Duration = Duration::from_secs(2);
+const ENDED_AT: Duration = Duration::from_secs(20);
+const SIGTERM: i32 = 15;
+
+#[derive(Default)]
+pub(crate) struct ClassArchive(OnceLock<Option<Vec<u8>>>);
+
+impl ClassArchive {
+    /// Returns the command of the first server, if it starts a JVM of the host.
+    pub(crate) fn command_of(cluster: &ClusterFile) -> Option<&[String]> {
+        let words = cluster.services(1, false).first()?.words();
+        (cluster.role(1).container.is_none() && Path::new(words.first()?).ends_with("java")).then_some(words)
+    }
+
+    /// Returns a command with the options for the archive; `None` if it has none.
+    pub(crate) fn added_to(
+        &self,
+        words: &[String],
+        cluster: &ClusterFile,
+        setup: &Setup,
+    ) -> Option<Vec<String>> {
+        Self::command_of(cluster).filter(|archived| *archived == words)?;
+        let make = || {
+            ProgramRun::make(false, &RunContext::default(), |programs| {
+                record(programs, words, cluster, setup)
+            })
+        };
+        // The network and the processor of a thread are those of its programs.
+        let on_own_thread =
+            || std::thread::scope(|scope| scope.spawn(make).join().expect("the recording does not panic"));
+        self.0.get_or_init(on_own_thread).as_ref().map(|_| with_option(words, "SharedArchiveFile"))
+    }
+
+    /// Gives the archive to a machine, unless that has it since its boot.
+    pub(crate) fn install(&self, machine: &SealedMachine) -> io::Result<()> {
+        let path = machine.path(PATH.as_ref());
+        self.0
+            .get()
+            .into_iter()
+            .flatten()
+            .filter(|_| !path.exists())
+            .try_for_each(|bytes| fs::write(&path, bytes))
+    }
+}
+
+/// Puts options before those of the user, which override them.
+fn with_option(words: &[String], name: &str) -> Vec<String> {
+    [&words[..1], &[format!("-XX:{name}={PATH}")], &OPTIONS.map(String::from), &words[1..]].concat()
+}
+
+fn record(
+    programs: &Arc<ProgramRun>,
+    words: &[String],
+    cluster: &ClusterFile,
+    setup: &Setup,
+) -> Option<Vec<u8>> {
+    programs.standing().stage = Stage::Setup;
+    let ports = cluster.simulated_ports();
+    let machine = lone_machine(cluster, &ports).ok()?;
+    setup.install(cluster, 1, &machine.real()).ok()?;
+    let command = cluster.server_command(
+        &with_option(words, "ArchiveClassesAtExit"),
+        1,
+        DATA_DIRECTORY.as_ref(),
+        &ports,
+    );
+    let (mut server, mut now, mut is_asked) = (NodeProgram::new(programs), NodeTime::default(), false);
+    server.start_on(Some(&machine), &command, 0, 1, now).ok()?;
+    server.simulated()?.ask((), |program| program.join_network(&Routes::default(), 0, 0));
+    server.simulated()?.limit_output(cluster.limits.output_bytes());
+    while server.end().is_none() && now.steady < ENDED_AT {
+        if now.steady >= ASKED_AT && !std::mem::replace(&mut is_asked, true) {
+            server.simulated()?.ask((), |program| program.signal(SIGTERM));
+        }
+        server.run(now);
+        let last = if is_asked { ENDED_AT } else { ASKED_AT };
+        now.steady = server.continues_at(now).map_or(last, |next| next.min(last)).max(now.steady + STEP);
+    }
+    // A JVM that was killed may have written a part.
+    let has_exited = matches!(server.end(), Some(squall_conductor::End::Exited(_)));
+    fs::read(machine.real().path(PATH.as_ref())).ok().filter(|bytes| has_exited && !bytes.is_empty())
+}
+
+impl fmt::Debug for ClassArchive {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClassArchive").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,37 @@
+"""A client of lists. Unless its mode is `reconnects`, it cannot go on after its server has crashed."""
+
+import json
+import socket
+import sys
+
+from squall_client import Client, Fail
+
+mode, host = sys.argv[1:]
+print("a client starts", file=sys.stderr)
+
+
+class Lists(Client):
+    witness = None
+
+    def ask(self, request):
+        # A sidecar only listens, so this connection lasts until the crash.
+        self.witness = self.witness or socket.create_connection((host, 81))
+        try:
+            self.witness.send(b"x")
+        except OSError:
+            if mode == "exits":
+                sys.exit(1)
+            if mode == "stays-broken":
+                raise Fail from None
+        with socket.create_connection((host, 80)) as connection:
+            connection.sendall(f"{request} HTTP/1.0\r\n\r\n".encode())
+            return connection.makefile().read().split("\n\n")[1]
+
+    def append(self, key, element):
+        self.ask(f"PUT /{key}/{element}")
+
+    def read_list(self, key):
+        return json.loads(self.ask(f"GET /{key}"))
+
+
+Lists().serve()

@@ -1,0 +1,183 @@
+"""A server of lists that leaves many kinds of state in the kernel while it boots, and uses them at its tenth request.
+
+It sends what it has found to its sibling, so that this is a part of the run's digest. The argument adds a further kind.
+"""
+
+import ctypes
+import fcntl
+import json
+import mmap
+import multiprocessing
+import os
+import resource
+import select
+import signal
+import socket
+import sys
+import threading
+import time
+
+libc = ctypes.CDLL(None)
+libc.shmat.restype = ctypes.c_void_p
+KINDS = []
+kind = KINDS.append
+
+
+def child(work):
+    process = os.fork()
+    if process == 0:
+        os._exit(work() or 0)
+    return process
+
+
+@kind
+def files():
+    for name in "bca":
+        os.mkdir(name)
+    os.symlink("b", "link")
+    kept, removed = (os.open(name, os.O_RDWR | os.O_CREAT, 0o640) for name in ("c/kept", "removed"))
+    for file in kept, removed:
+        os.write(file, b"0123456789")
+        os.lseek(file, 3, os.SEEK_SET)
+    os.link("c/kept", "twin")
+    os.unlink("removed")
+    copy, mapped = os.dup(kept), mmap.mmap(kept, 10)
+    yield
+    mapped[3:4] = b"x"
+    os.mkdir("new")
+    described = [tuple(os.lstat(name)) for name in ("twin", "link", "new", __file__)]
+    yield os.listdir(), described, os.read(kept, 2), os.read(copy, 2), os.read(removed, 9), os.get_inheritable(copy)
+
+
+@kind
+def locks():
+    ways = {"whole": fcntl.flock, "bytes": fcntl.lockf}
+    for name, lock in ways.items():
+        lock(os.open(name, os.O_RDWR | os.O_CREAT), fcntl.LOCK_EX)
+
+    def count_refusals():
+        refusals = 0
+        for name, lock in ways.items():
+            try:
+                lock(os.open(name, os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                refusals += 1
+        return refusals
+
+    yield
+    yield os.waitpid(child(count_refusals), 0)
+
+
+@kind
+def family():
+    shared, turn = mmap.mmap(-1, 1 << 20), multiprocessing.get_context("fork").Semaphore(0)
+    segment = libc.shmat(libc.shmget(7, 4096, 0o1600), None, 0)
+    ctypes.memmove(segment, b"old", 3)
+    shared[9000:9003] = b"old"
+
+    def answer():
+        turn.acquire()
+        shared[9003:9063] = f"{os.getpid()} {os.getppid()} {os.getpgrp()} {os.getsid(0)}".encode().ljust(60)
+        ctypes.memmove(segment + 3, b"new", 3)
+
+    def daemon():
+        os.setsid()
+        child(answer)
+        return 5
+
+    zombie, sleeper = child(daemon), child(lambda: os.execvp("sleep", ["sleep", "900"]))
+    yield
+    turn.release()
+    time.sleep(0.01)
+    with open(f"/proc/{sleeper}/cmdline") as line:
+        yield shared[9000:9063], ctypes.string_at(segment), os.waitpid(zombie, 0), line.read()
+
+
+@kind
+def connections():
+    listener, pairs = socket.create_server(("127.0.0.1", 0)), [socket.socketpair(), socket.socketpair()]
+    pairs += [(socket.create_connection(listener.getsockname()), listener.accept()[0]) for _ in range(3)]
+    for one, _ in pairs:
+        one.send(b"old")
+    pairs[1][0].close()
+    pairs[2][0].close()
+    pairs[3][0].shutdown(socket.SHUT_WR)
+    named, datagrams = socket.create_server("a/socket", family=socket.AF_UNIX), socket.socket(type=socket.SOCK_DGRAM)
+    datagrams.bind(("127.0.0.1", 99))
+    yield
+    for one in pairs[0][0], pairs[3][1], pairs[4][0]:
+        one.send(b"new")
+    socket.socket(socket.AF_UNIX).connect("a/socket")
+    datagrams.sendto(b"new", ("127.0.0.1", 99))
+    found = [(other.recv(3), other.recv(3)) for _, other in pairs]
+    yield found, pairs[3][0].recv(3), named.accept()[0].getsockname(), datagrams.recv(3)
+
+
+@kind
+def events():
+    epoll, counters, (reader, writer) = select.epoll(), [os.eventfd(0) for _ in range(4)], os.pipe()
+    for counter in counters:
+        epoll.register(counter, select.EPOLLIN | select.EPOLLET)
+    os.eventfd_write(counters[0], 1)
+    epoll.poll(0)
+    for nth in 3, 1:
+        os.eventfd_write(counters[nth], 20 + nth)
+    os.write(writer, b"old")
+    os.close(writer)
+    timer = libc.timerfd_create(time.CLOCK_MONOTONIC, 0)
+    libc.timerfd_settime(timer, 0, (ctypes.c_long * 4)(0, 10**7, 0, 10**7), None)
+    ring = ctypes.c_ulong()
+    libc.syscall(206, 8, ctypes.byref(ring))  # io_setup
+    yield
+    os.eventfd_write(counters[2], 1)
+    destroyed = libc.syscall(207, ring)
+    yield epoll.poll(0), os.eventfd_read(counters[3]), os.read(reader, 9), os.read(reader, 9), os.read(timer, 8), destroyed
+
+
+@kind
+def signals_and_threads():
+    seen = []
+    for number in signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM:
+        signal.signal(number, lambda number, _: seen.append(number))
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1, signal.SIGUSR2])
+    signal.raise_signal(signal.SIGUSR1)
+    signal.setitimer(signal.ITIMER_REAL, 0.05, 0.05)
+    thread = threading.Thread(target=lambda: seen.append(libc.sigsuspend(bytes(128)) + libc.syscall(186)))  # gettid
+    thread.start()
+    os.umask(0o27)
+    resource.setrlimit(resource.RLIMIT_MSGQUEUE, (5, 7))
+    yield
+    signal.setitimer(signal.ITIMER_REAL, 0)
+    signal.pthread_kill(thread.ident, signal.SIGUSR2)
+    thread.join()
+    yield seen, signal.sigpending(), os.umask(0), resource.getrlimit(resource.RLIMIT_MSGQUEUE)
+
+
+@kind
+def further():
+    if sys.argv[1] == "watches":
+        libc.inotify_init()
+    # No snapshot has the time to live of a socket's packets.
+    own = socket.socket()
+    own.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, 7)
+    yield
+    assert sys.argv[1] != "needs-its-ttl" or own.getsockopt(socket.IPPROTO_IP, socket.IP_TTL) == 7
+    yield
+
+
+states, lists = [make() for make in KINDS], {}
+for state in states:
+    next(state)
+server = socket.create_server(("0.0.0.0", 80))
+for count in range(10**9):
+    with server.accept()[0] as client:
+        method, path = client.recv(4096).decode().split()[:2]
+        if count == 10:
+            found = repr([next(state) for state in states]).encode()
+            socket.socket(type=socket.SOCK_DGRAM).sendto(found, ("n2", 9))
+            print("found", found)
+        key, _, value = path[1:].partition("/")
+        if method == "PUT":
+            lists.setdefault(key, []).append(int(value))
+        body = json.dumps(lists.get(key, []))
+        client.sendall(f"HTTP/1.0 200 x\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
