@@ -140,3 +140,11 @@ fn long_seeds_outlast_a_slow_failover_and_a_soak_without_one_says_so() {
     let (code, text) = servers.squall(&format!("{soak} --seeds 0..8"));
     assert!(code == 1 && text.contains("the leader changed"), "{text}");
 }
+
+#[test]
+fn a_failover_counts_although_the_new_leader_takes_no_write_alone() {
+    let command = format!("{SAMPLES}/slow_failover.py {{name}} declines");
+    let Some(servers) = Replicas::of_command(2, &command, "leader = 'I lead'") else { return };
+    let (_, text) = servers.squall("soak --nemesis partition --clients 2 --shrink 0s --seeds 0..8");
+    assert!(text.contains("the leader changed"), "{text}");
+}

@@ -1,4 +1,7 @@
-"""n2 passes requests on to n1. After 12 s without an answer it takes over, with no data: slow_failover.py NAME"""
+"""n2 passes requests on to n1. After 12 s without an answer it takes over, with no data: slow_failover.py NAME [declines]
+
+With `declines`, it then answers no request.
+"""
 
 import contextlib
 import json
@@ -24,7 +27,8 @@ def watch():
             ask_leader("/alive")
             heard = time.monotonic()
     print("I lead")
-    leads.set()
+    if sys.argv[1:] != ["n2", "declines"]:
+        leads.set()
 
 
 def execute(path):

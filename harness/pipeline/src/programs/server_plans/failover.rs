@@ -9,8 +9,10 @@ use squall_engine::trial::{Actor, OpenSizes, RunResult, RunSettings, RunSpec, Se
 
 use super::{ServerPlans, add_fault, cut_leader, scripts};
 
-/// The time before the cut, in which the traffic shows the leader, in milliseconds.
+/// The time before the cut, in which the traffic shows the leader, in milliseconds. A long cut waits for one of so many parts of its
+/// length, because slow servers may take seconds before a follower can take over.
 const CALM_MS: u64 = 400;
+const CUT_PER_CALM: u64 = 10;
 /// The lengths of the cuts. A longer one is tried only if the one before has shown no failover.
 const CUTS_MS: [u64; 3] = [2_500, 15_000, 90_000];
 /// The number of operations of a client in each run, and the time after which it gives one up.
@@ -47,15 +49,15 @@ impl ServerPlans {
     }
 
     fn result_of_cut(&self, nth: usize, settings: &SeedSettings) -> Option<u64> {
-        *self.failover.0[nth].get_or_init(|| {
-            self.measure(self.plan_of_cut(&settings.config, CUTS_MS[nth]), time_without_writes_ms)
-        })
+        *self.failover.0[nth]
+            .get_or_init(|| self.measure(self.plan_of_cut(&settings.config, CUTS_MS[nth]), failover_in))
     }
 
     fn plan_of_cut(&self, config: &RunSettings, cut_ms: u64) -> RunSpec {
+        let calm_ms = CALM_MS.max(cut_ms / CUT_PER_CALM);
         let config = RunSettings {
             clients: config.nodes,
-            duration_ms: CALM_MS + cut_ms,
+            duration_ms: calm_ms + cut_ms,
             timeout_ms: TIMEOUT_MS.max(cut_ms / 15).min(config.timeout_ms),
             // Nothing after the cut counts, so the run need not wait for the servers.
             recovery_ms: CALM_MS,
@@ -70,13 +72,14 @@ impl ServerPlans {
         };
         let mut plan = self.usual_plan(&settings, 0);
         scripts::spread(&mut plan, STEPS as usize);
-        add_fault(&mut plan, (CALM_MS, cut_ms), None, cut_leader());
+        add_fault(&mut plan, (calm_ms, cut_ms), None, cut_leader());
         plan
     }
 }
 
-/// Returns the time from the cut of a run until servers on its other side take writes; `None` if they do not while it lasts.
-fn time_without_writes_ms(outcome: &RunResult) -> Option<u64> {
+/// Returns the time from the cut of a run until servers on its other side take writes, in milliseconds. A new leader may take none
+/// without the old one, and its election then counts. `None` if neither happens while the cut lasts.
+fn failover_in(outcome: &RunResult) -> Option<u64> {
     let cut = outcome.faults.iter().find(|fault| fault.withheld.is_none())?;
     // A server without a leader may go on to serve reads, and a leader without its followers may take writes.
     let is_write = |f: &str| !f.starts_with("read") && f != "poll";
@@ -85,6 +88,10 @@ fn time_without_writes_ms(outcome: &RunResult) -> Option<u64> {
         line.kind == "ok" && is_write(&line.f) && is_elsewhere && matches!(line.process, Actor::Process(_))
     });
     let during = cut.start_us + IN_FLIGHT_US..cut.end_us?;
-    let first_us = writes.map(|line| line.time / 1_000).find(|at_us| during.contains(at_us))?;
+    let elections = outcome.node_events.iter().filter(|event| {
+        event.what.kind() == "leader-elected" && !cut.targets.contains(&outcome.nodes[event.server])
+    });
+    let mut signs_us = writes.map(|line| line.time / 1_000).chain(elections.map(|event| event.time_us));
+    let first_us = signs_us.find(|at_us| during.contains(at_us))?;
     Some((first_us - cut.start_us) / 1_000)
 }
