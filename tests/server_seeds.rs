@@ -49,10 +49,14 @@ fn a_crash_in_the_first_boot_finds_a_setup_that_cannot_be_repeated() {
 #[test]
 fn a_stall_at_any_call_finds_a_race_around_a_rename() {
     let Some(server) = Replicas::of_command(1, &format!("{SAMPLES}/renaming.py"), "") else { return };
-    let (code, text) = server.run("at 0ms: slow n1 by 100000us for 1900ms", "");
-    assert_eq!(code, 0, "{text}");
-    let (code, text) = again_with_rule(&server, "stalls_anywhere");
-    assert!(code == 1 && text.contains("the file is away"), "{text}");
+    // The places of stalls depend on the build of Python, so no single seed finds the race everywhere.
+    let finds_the_race = |seed| {
+        let (_, text) = server.run("at 0ms: slow n1 by 100000us for 1900ms", &format!("--seed {seed}"));
+        assert!(text.starts_with("valid") || text.starts_with("vacuous"), "{text}");
+        let (code, text) = again_with_rule(&server, "stalls_anywhere");
+        code == 1 && text.contains("the file is away")
+    };
+    assert!((0..24).any(finds_the_race));
 }
 
 #[test]

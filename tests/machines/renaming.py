@@ -14,6 +14,8 @@ if os.fork() == 0:
         os.stat("away")
         os.rename("away", "marker")
         time.sleep(0.002)
+# The first renames are rare calls, at which a shared boot lets other processes run.
+time.sleep(0.2)
 while os.path.exists("marker"):
     time.sleep(0.005)
 sys.exit("the file is away")
