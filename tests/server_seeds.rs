@@ -60,6 +60,21 @@ fn a_stall_at_any_call_finds_a_race_around_a_rename() {
 }
 
 #[test]
+fn a_server_is_not_blamed_for_clients_whose_pause_outlasts_the_run() {
+    let Some(server) = Replicas::compacting("correct", "") else { return };
+    server.squall("run --nemesis none --clients 2 --duration 1s");
+    let mut plan: Value = serde_json::from_str(&server.file("plan.json")).expect("a plan");
+    plan["minima"] = Value::Null;
+    // Without the first client, the final reads are missing. Without both, the recovery is.
+    for client in 0..2 {
+        plan["script"][client][3]["pause_ms"] = json!(50_000);
+        fs::write(server.0.path().join("plan.json"), plan.to_string()).expect("a file");
+        let (code, text) = server.squall("run --plan plan.json --shrink 0s");
+        assert_eq!(code, 0, "{text}");
+    }
+}
+
+#[test]
 fn a_client_without_cas_is_told_the_key_that_leaves_it_out() {
     let script = "from squall_client import Client\nclass Forgetful(Client):\n def write(self, key, value): pass\n def read(self, key): pass\nForgetful().serve()";
     for (key, code, words) in

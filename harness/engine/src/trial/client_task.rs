@@ -26,6 +26,8 @@ use super::recorder::EventOrigin;
 
 /// The pause after a failed attempt, to connect or to have an operation succeed.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// The longest time by which a pause of a script outlasts the faults. It is not zero, because the digests of stored runs depend on it.
+const LATENESS_MAX: Duration = Duration::from_secs(2);
 
 /// The progress of all clients, which the step loop watches.
 #[derive(Debug, Default)]
@@ -75,6 +77,8 @@ pub(super) struct ClientTask {
     pub(crate) timeout: Duration,
     /// The same for a request before the chaos phase.
     pub(crate) boot_timeout: Duration,
+    /// The time within which the system must serve again after the faults.
+    pub(crate) recovery: Duration,
     /// The part of the chaos phase that a schedule covers, in milliseconds.
     pub(crate) scheduled_ms: Range<u64>,
 }
@@ -214,7 +218,7 @@ impl ClientTask {
     async fn execute_script(&self, session: &mut Session) {
         for step in 0.. {
             let Some(pause_ms) = self.operations.borrow().pause_ms(self.client, step) else { return };
-            self.shared.clock.sleep(Duration::from_millis(pause_ms.into())).await;
+            self.pause_in_script(Duration::from_millis(pause_ms.into())).await;
             if self.shared.phase.current() != RunPhase::Chaos || self.operations.borrow().is_full() {
                 return;
             }
@@ -230,6 +234,18 @@ impl ClientTask {
             let op = self.operations.borrow().scripted(self.client, step, now_ms);
             self.issue(&op, session, true).await;
         }
+    }
+
+    /// Waits before a step. A long pause ends with the faults, or the system would be blamed for operations that were never issued.
+    async fn pause_in_script(&self, pause: Duration) {
+        let SharedState { clock, phase, .. } = &self.shared;
+        let lateness = LATENESS_MAX.min(self.recovery / 2);
+        if pause > lateness
+            && clock.timeout(pause - lateness, phase.reached(RunPhase::Liveness)).await.is_some()
+        {
+            return;
+        }
+        clock.sleep(pause.min(lateness)).await;
     }
 
     /// Takes operations that must succeed after all faults have ended, and repeats each one until it does.

@@ -100,6 +100,7 @@ fn run_any(
             timeout: Duration::from_millis(timeout_ms) + TIMEOUT_MARGIN,
             boot_timeout: Duration::from_millis(timeout_ms.max(plan.config.boot_timeout_ms()))
                 + TIMEOUT_MARGIN,
+            recovery: Duration::from_millis(plan.config.recovery_ms),
             scheduled_ms: plan.scheduled_ms(),
         };
         Box::pin(task.run())
