@@ -2,7 +2,7 @@
 
 use crate::common::needs::has_program;
 use crate::common::page;
-use crate::common::replicas::{Replicas, assert_in_order};
+use crate::common::replicas::{Replicas, SAMPLES, assert_in_order};
 
 #[test]
 fn a_checkpoint_during_a_stall_is_named() {
@@ -187,4 +187,23 @@ fn gdb_shows_the_stack_of_a_server() {
         &String::from_utf8_lossy(&output.stdout),
         &["#0 ", "accept4", "_PyEval_EvalFrameDefault"],
     );
+}
+
+#[test]
+#[ignore = "slow: .ci/long servers"]
+fn a_soak_leaves_the_proof_of_a_very_costly_run_to_other_commands() {
+    for (thousands, words) in [(1, "passes if log survives"), (1_001, "The cause is open")] {
+        let Some(server) = Replicas::of_command(1, "sh start.sh", "") else { return };
+        let calls = format!(
+            "import os, time\nfor _ in range({thousands} * 4): [os.urandom(1) for _ in range(250)]; time.sleep(0.001)"
+        );
+        let script = format!("[ -e log ] || python3 -Sc '{calls}'; exec {SAMPLES}/compacting.py no-sync");
+        std::fs::write(server.0.path().join("start.sh"), script).unwrap();
+        std::fs::write(server.0.path().join("faults"), "at 900ms: crash n1 losing unsynced for 50ms")
+            .unwrap();
+        let (_, text) = server.squall("soak --seed 0 --plan faults --clients 4 --duration 2s --shrink 0s");
+        assert_in_order(&text, &[words]);
+        let stored = server.file("failures/servers-0x0/run.json");
+        assert_eq!(stored.contains("a soak proves no cause"), thousands > 1, "{stored}");
+    }
 }

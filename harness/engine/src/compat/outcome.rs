@@ -190,6 +190,7 @@ impl From<RunResult> for Outcome {
         let checks = result.all_checks();
         let RunResult {
             uses_snapshots: _,
+            stops: _,
             futures: _,
             findings,
             checks: _,
@@ -291,6 +292,7 @@ impl From<Outcome> for RunResult {
             activity: None,
             proof: None,
             uses_snapshots: false,
+            stops: 0,
             futures: Vec::new(),
         }
     }

@@ -61,6 +61,9 @@ pub struct RunResult {
     /// True if the run has resumed a snapshot, or has tried to take one. A run from the boot must then confirm it.
     #[serde(skip)]
     pub uses_snapshots: bool,
+    /// The number of system calls at which programs have stopped, counted from their boot.
+    #[serde(skip)]
+    pub stops: u64,
     /// False if the run may differ when it is repeated: its programs had real time, or one was interrupted while it computed.
     pub is_repeatable: bool,
     /// The digest of the system calls of all programs; 0 if the run had none. It is no part of `digest`, because a runtime may
@@ -180,6 +183,7 @@ impl RunResult {
             trace: Vec::new(),
             processor_time: Duration::ZERO,
             uses_snapshots: false,
+            stops: 0,
             is_repeatable: true,
             calls_digest: 0,
             turmoil_datagrams: 0,

@@ -59,6 +59,10 @@ pub const MODES: &[(Mode, &str, &str)] = &[
     ),
 ];
 
+/// The most stops of programs in a seed whose cause a soak proves. Such a run takes about half a minute, and a proof up to sixteen runs.
+/// A bound of time would let the cause of a seed depend on the machine.
+const PROVED_SEED_STOPS_MAX: u64 = 1_000_000;
+
 /// The system, the workload and the settings of a run: everything that decides it, except its seed.
 #[derive(Clone, Debug)]
 pub struct Experiment {
@@ -190,26 +194,43 @@ impl Experiment {
     /// Runs a plan again if it has failed or `is_repeated`: see [`confirm`]. The second run is in the system's reference simulator.
     /// A failure of programs then gets the proof of its cause.
     pub fn confirm(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
+        self.with_proof(plan, self.run_again(plan, first, is_repeated))
+    }
+
+    /// Does the same as [`confirm`](Self::confirm) for one of many seeds, which must not wait long for a proof.
+    pub(crate) fn confirm_seed(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
+        let (mut outcome, difference) = self.run_again(plan, first, is_repeated);
+        if outcome.verdict() == Verdict::Invalid && outcome.stops > PROVED_SEED_STOPS_MAX {
+            outcome.findings.add_remarks([format!(
+                "a soak proves no cause in a run of more than {PROVED_SEED_STOPS_MAX} system calls; `squall shrink` and `squall run` do"
+            )]);
+            return (outcome, difference);
+        }
+        self.with_proof(plan, (outcome, difference))
+    }
+
+    fn with_proof(&self, plan: &RunSpec, (mut outcome, difference): ConfirmedRun) -> ConfirmedRun {
+        if difference.is_none() && !outcome.uses_snapshots {
+            self.prove(plan, &mut outcome);
+        }
+        (outcome, difference)
+    }
+
+    fn run_again(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
         if first.uses_snapshots && (is_repeated || first.verdict() >= Verdict::Unknown) {
             return self.confirm_from_boot(plan, first);
         }
         let reference =
             self.system.traits().reference_simulator.filter(|_| first.verdict() == Verdict::Invalid);
         let options = RunOptions { simulator: reference.unwrap_or(self.options.simulator), ..self.options };
-        let (mut outcome, difference) =
-            confirm(&|context| self.execute_in(plan, context), options, first, is_repeated);
-        if difference.is_none() {
-            self.prove(plan, &mut outcome);
-        }
-        (outcome, difference)
+        confirm(&|context| self.execute_in(plan, context), options, first, is_repeated)
     }
 
     /// Confirms a run that has used snapshots. If the run from the boot differs, only that one counts.
     fn confirm_from_boot(&self, plan: &RunSpec, mut resumed: RunResult) -> ConfirmedRun {
         let has_failed = resumed.verdict() == Verdict::Invalid;
-        let mut booted = if has_failed { self.execute_traced(plan) } else { self.execute(plan) };
+        let booted = if has_failed { self.execute_traced(plan) } else { self.execute(plan) };
         if (&booted.digest, booted.verdict()) == (&resumed.digest, resumed.verdict()) {
-            self.prove(plan, &mut booted);
             return (booted, None);
         }
         if !booted.is_repeatable || !resumed.is_repeatable {
@@ -220,11 +241,11 @@ impl Experiment {
                 ]);
                 return (resumed, None);
             }
-            return self.confirm(plan, booted, false);
+            return self.run_again(plan, booted, false);
         }
         self.give_up_snapshots(plan);
         // The servers may differ from run to run without any snapshot.
-        let (mut outcome, difference) = self.confirm(plan, booted, true);
+        let (mut outcome, difference) = self.run_again(plan, booted, true);
         outcome.findings.add_remarks([
             "the run from a snapshot differed from this one, which has booted the servers".into(),
         ]);

@@ -146,7 +146,7 @@ fn run_seed(settings: &SoakSettings, seed: u64) -> SeedResult {
     };
     let mut report = SeedResult { line: line_of(&outcome), failure: None };
     let resumed = outcome.uses_snapshots.then(|| (outcome.digest.clone(), outcome.verdict()));
-    let (recorded, difference) = experiment.confirm(&plan, outcome, settings.check_determinism);
+    let (recorded, difference) = experiment.confirm_seed(&plan, outcome, settings.check_determinism);
     if resumed.is_some_and(|resumed| resumed != (recorded.digest.clone(), recorded.verdict())) {
         report.line = line_of(&recorded);
     }

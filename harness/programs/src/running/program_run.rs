@@ -226,6 +226,7 @@ impl ProgramRun {
             self.preemption.get().is_some() || self.cutoff.get() == Some(&Cutoff::Interrupt);
         outcome.is_repeatable = self.real_time.is_none() && !was_interrupted;
         outcome.files_read = std::mem::take(&mut lock(&self.files_read));
+        outcome.stops = self.standing().calls;
         outcome.calls_digest = self.calls_digest.load(Ordering::Relaxed);
         // A further attempt at the run also counts the time of this one's thread.
         let own_us = u64::try_from(outcome.processor_time.as_micros()).expect("a time of this century");
