@@ -103,7 +103,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "node_commands program_run readiness rust_cluster",
             "hardware node_program",
             "network setup",
-            "class_archive",
+            "class_archive erlang",
             "server_run",
             "own_network shared_network sites",
             "machine node",

@@ -199,3 +199,28 @@ fn zookeeper_starts_with_the_same_archive_of_classes_in_every_command() {
     assert!(servers.file("log.txt").contains("FastLeaderElection source: shared objects file"));
     assert_in_order(&servers.squall("replay results/latest").1, &["same run as stored"]);
 }
+
+#[cfg(unix)]
+#[test]
+fn a_script_that_starts_a_recent_erlang_gets_its_flag() {
+    use std::os::unix::fs::PermissionsExt;
+    let cases = [
+        ("erl", 25, "", "+IOs false"),
+        ("erl", 21, "", ""),
+        ("perl", 25, "", ""),
+        ("erl", 25, "environment.ERL_AFLAGS = 'own'", "own"),
+    ];
+    for (program, release, keys, flags) in cases {
+        let Some(server) = Replicas::of_command(1, "start.sh", keys) else { return };
+        let folder = server.0.path();
+        fs::create_dir_all(folder.join(format!("otp/releases/{release}"))).unwrap();
+        fs::create_dir(folder.join("otp/bin")).unwrap();
+        fs::write(folder.join("otp/bin/erl"), "").unwrap();
+        fs::write(folder.join("start.sh"), format!("#!/bin/sh\necho \"{program} <$ERL_AFLAGS>\"; exit 1"))
+            .unwrap();
+        fs::set_permissions(folder.join("start.sh"), fs::Permissions::from_mode(0o755)).unwrap();
+        let mut command = squall(folder, &format!("run {CALM} cluster.toml"));
+        command.env("PATH", folder.join("otp/bin")).output().unwrap();
+        assert_in_order(&server.file("log.txt"), &[&format!("{program} <{flags}>")]);
+    }
+}

@@ -44,7 +44,7 @@ use running::activity::Activity;
 use running::hardware::Hardware;
 use running::program_run::ProgramRun;
 #[doc(hidden)]
-pub use running::search_path::search_path;
+pub use running::search_path::{find_program, search_path};
 use running::standing::Stage;
 use running::standing::lock;
 #[doc(hidden)]
@@ -261,6 +261,12 @@ impl ServerSystem {
     #[doc(hidden)]
     pub fn is_in_java(&self) -> bool {
         ClassArchive::command_of(&self.cluster).is_some()
+    }
+
+    /// Returns true if the command of the servers starts the host's Erlang.
+    #[doc(hidden)]
+    pub fn is_in_erlang(&self) -> bool {
+        servers::erlang::is_used_by(&self.cluster)
     }
 
     /// Lets all further runs boot the servers, for this reason.

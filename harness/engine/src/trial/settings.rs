@@ -109,6 +109,9 @@ pub struct SystemRules {
     /// True if servers in Java start with an archive of their classes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub class_archive: bool,
+    /// True if the schedulers of servers in Erlang leave all polling to the poll thread.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub erlang_poll_thread: bool,
     /// True if the disks of servers are written back when the cluster first serves, as if it had booted long ago.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub durable_boot: bool,

@@ -163,7 +163,7 @@ impl TestedPrograms {
             None => MaelstromTest::new(parse_workload(&workload.to_string())?),
         };
         let (name, arguments) = program.split_first().expect("a program has a name");
-        if file(name).is_none() {
+        if squall_programs::find_program(name).is_none() {
             return Err(ProgramError::Missing(name.clone()));
         }
         let mut command = Command::new(name).env("LANG", "C.UTF-8").env("PYTHONDONTWRITEBYTECODE", "1");
@@ -184,7 +184,7 @@ impl TestedPrograms {
         };
         Ok(Self {
             experiment: maelstrom::experiment(test, system),
-            files: program.iter().filter_map(|word| file(word)).collect(),
+            files: program.iter().filter_map(|word| squall_programs::find_program(word)).collect(),
             options: format!("-- {}", words.join(" ")),
             is_in_real_time,
         })
@@ -202,7 +202,7 @@ impl TestedPrograms {
         prepare_machine(is_in_real_time)?;
         let mut files = vec![path.to_owned()];
         for program in cluster.programs() {
-            files.push(file(&program).ok_or(ProgramError::Missing(program))?);
+            files.push(squall_programs::find_program(&program).ok_or(ProgramError::Missing(program))?);
         }
         files.extend(cluster.files());
         let experiment = servers::experiment_of(cluster, workload, model, is_in_real_time)?;
@@ -274,16 +274,4 @@ fn config(mode: SystemMode, nodes: u32, workload: &impl Workload) -> RunSettings
 pub fn parse_workload(name: &str) -> Result<MaelstromWorkload, UnknownName> {
     let names = MaelstromWorkload::ALL.map(MaelstromWorkload::name);
     MaelstromWorkload::parse(name).ok_or_else(|| UnknownName::new("workload", name, &names))
-}
-
-/// Returns the file behind a word of a command: one that it names, or a program in `PATH`.
-fn file(word: &str) -> Option<PathBuf> {
-    let path = Path::new(word);
-    if path.is_file() {
-        return Some(path.to_owned());
-    }
-    let folders = std::env::var_os("PATH")?;
-    std::env::split_paths(&folders)
-        .map(|folder| folder.join(word))
-        .find(|path| !word.contains('/') && path.is_file())
 }

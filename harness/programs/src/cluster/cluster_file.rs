@@ -54,7 +54,7 @@ pub struct ClusterFile {
     pub(crate) has_boot_faults: bool,
     pub(crate) date: Date,
     pub(crate) limits: Limits,
-    pub(super) environment: BTreeMap<String, String>,
+    pub(crate) environment: BTreeMap<String, String>,
     client: Option<ClientProtocol>,
     /// The folder of the host with the test commands, and their names.
     pub(super) tests: Option<(PathBuf, Vec<String>)>,

@@ -1,6 +1,7 @@
 //! The `PATH` that programs get.
 
 use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 
 /// The length of a program's `PATH` is a multiple of this.
 const LENGTH_BYTES: usize = 2_048;
@@ -18,4 +19,16 @@ pub fn search_path() -> OsString {
     path.push(FILLER);
     path.push("/".repeat(path.len().next_multiple_of(LENGTH_BYTES) - path.len()));
     path
+}
+
+/// Returns the file behind a word of a command: one that it names, or a program in `PATH`.
+pub fn find_program(word: &str) -> Option<PathBuf> {
+    let path = Path::new(word);
+    if path.is_file() {
+        return Some(path.to_owned());
+    }
+    let folders = std::env::var_os("PATH")?;
+    std::env::split_paths(&folders)
+        .map(|folder| folder.join(word))
+        .find(|path| !word.contains('/') && path.is_file())
 }

@@ -27,6 +27,7 @@ use crate::running::hardware::Tuning;
 use crate::running::node_program::{NodeProgram, NodeTime};
 use crate::running::standing::{Stage, lock};
 use crate::running::stream_log::SERVER;
+use crate::servers::erlang;
 use crate::servers::readiness::{Lack, Readiness, Signs};
 use crate::servers::server_run::ServerRun;
 use crate::servers::setup::set_up_on_host;
@@ -215,7 +216,7 @@ impl Machine {
         Ok(service)
     }
 
-    /// Returns the command of a server, with the archive of its classes if the plan asks for one.
+    /// Returns the command of a server, with the options for its runtime that the plan asks for.
     fn service_command(&self, words: &[String]) -> Result<Command, String> {
         let ServerRun { cluster, setup, classes, hardware, .. } = &*self.run;
         if hardware.rules.class_archive
@@ -225,7 +226,12 @@ impl Machine {
             machine.attempt((), |machine| classes.install(machine))?;
             return self.command(Side::Server, &words);
         }
-        self.command(Side::Server, words)
+        let command = self.command(Side::Server, words)?;
+        Ok(if hardware.rules.erlang_poll_thread {
+            erlang::with_flag(command, cluster, self.number)
+        } else {
+            command
+        })
     }
 
     /// Starts the process in which the clients of a Rust system ask this node.

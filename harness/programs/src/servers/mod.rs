@@ -1,6 +1,7 @@
 //! A server as a node of the simulated world: its machine, its processes, and its setup.
 
 pub(crate) mod class_archive;
+pub(crate) mod erlang;
 pub(crate) mod errand;
 pub(crate) mod machine;
 pub(crate) mod packed;

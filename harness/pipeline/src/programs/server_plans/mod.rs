@@ -153,6 +153,7 @@ impl ServerPlans {
         let rules = &mut plan.config.rules;
         rules.shared_boot = (self.shares_boots && !rules.from_boot).then_some(plan.seed / SEEDS_PER_BOOT);
         rules.class_archive = self.with_snapshots.as_ref().is_some_and(ServerSystem::is_in_java);
+        rules.erlang_poll_thread = self.with_snapshots.as_ref().is_some_and(ServerSystem::is_in_erlang);
         rules.lasting_clients = self.shares_boots;
         plan
     }
