@@ -198,7 +198,8 @@ impl Experiment {
     }
 
     /// Does the same as [`confirm`](Self::confirm) for one of many seeds, which must not wait long for a proof.
-    pub(crate) fn confirm_seed(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
+    #[doc(hidden)]
+    pub fn confirm_seed(&self, plan: &RunSpec, first: RunResult, is_repeated: bool) -> ConfirmedRun {
         let (mut outcome, difference) = self.run_again(plan, first, is_repeated);
         if outcome.verdict() == Verdict::Invalid && outcome.stops > PROVED_SEED_STOPS_MAX {
             outcome.findings.add_remarks([format!(
