@@ -1,4 +1,4 @@
-//! The `PATH` that programs get.
+//! The `PATH` that programs get, and the search for a program in it.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
