@@ -252,7 +252,7 @@ impl Run {
     }
 
     fn run_phases(&mut self) -> Result<(), Vec<Finding>> {
-        let RunRules { start_extra_ms, final_reads_extra_ms, has_no_ping, .. } = self.clients.rules;
+        let RunRules { start_extra_ms, has_no_ping, .. } = self.clients.rules;
         self.step_until(
             Micros(self.clients.start_max.0 + Micros::from_millis(start_extra_ms).0),
             |run| {
@@ -299,7 +299,7 @@ impl Run {
         self.clients.operations.borrow_mut().require_final_reads(self.clients.servers);
         self.enter(RunPhase::Quiet);
         self.step_until(
-            Micros::from_millis(self.plan.config.rules.final_reads_ms() + final_reads_extra_ms),
+            self.final_reads_bound(),
             |run| {
                 let has_final_reads = run.clients.operations.borrow().has_final_reads();
                 !has_final_reads && run.clients.shared.progress.borrow().repeated == 0
@@ -385,6 +385,15 @@ impl Run {
         let clients = self.clients.crash_signals.len().max(1);
         let per_client = self.clients.operations.borrow().required() / clients;
         Micros::from_millis(self.plan.config.recovery_ms + RECOVERY_PER_OPERATION_MS * per_client as u64)
+    }
+
+    /// Returns the time for the final reads. They are the first to ask for old keys again, which may be slow to recover. A Rust system
+    /// has a setting for that, and programs get their time for recovery.
+    fn final_reads_bound(&self) -> Micros {
+        let config = &self.plan.config;
+        let recovery_ms = if config.mode.nodes().has_programs { config.recovery_ms } else { 0 };
+        let allowed_ms = config.rules.final_reads_ms().max(recovery_ms);
+        Micros::from_millis(allowed_ms + self.clients.rules.final_reads_extra_ms)
     }
 
     fn now(&self) -> Micros {
