@@ -136,6 +136,22 @@ fn the_fault_that_ends_the_service_and_the_lasting_error_are_named() {
     assert_in_order(&text, &["n1 logs: a traceback of AssertionError, at replicas.py, line ", place]);
 }
 
+/// The workload has left `k0` before the crash, so only the final reads ask for it.
+#[test]
+fn an_old_key_has_the_time_for_recovery_too() {
+    let Some(servers) = Replicas::new(2, "loads-late", "recovery_timeout_s = 30") else { return };
+    let (code, text) = servers.run("at 1800ms: crash-all for 50ms", "");
+    assert_eq!(code, 0, "{text}");
+}
+
+#[test]
+fn the_errors_of_final_reads_are_named_and_large_heartbeats_are_not() {
+    let Some(servers) = Replicas::new(2, "loads-late", "") else { return };
+    let (_, text) = servers.run("at 1800ms: crash-all for 50ms", "");
+    let error = "clients still got \"the server closed the connection\"";
+    assert_in_order(&text, &["the final reads did not end", error, "read k0"]);
+}
+
 #[test]
 fn the_loss_before_an_exit_is_named() {
     let Some(servers) = Replicas::new(2, "exits", "disk = 'strict'") else { return };

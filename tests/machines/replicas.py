@@ -16,6 +16,7 @@ has_restarted = os.path.exists("log")
 log = os.open("log", os.O_RDWR | os.O_CREAT | os.O_APPEND)
 lock = threading.Lock()
 state = {"applied": 0, "lists": {}}
+started = time.monotonic()
 
 
 def apply(line):
@@ -58,6 +59,8 @@ def execute(path):
     if mode == "forgets" and has_restarted and not os.path.exists("table"):
         threading.Thread(target=find_table).start()
         raise KeyError(key)
+    if mode == "loads-late" and has_restarted and key == "k0" and time.monotonic() < started + 25:
+        raise KeyError(key)
     if name != HUB and mode not in ("replicates-late", "encodes", "drops-long", "loops"):
         if mode == "forwards-twice":
             ask(HUB, path)
@@ -84,11 +87,18 @@ def serve(client):
 
 
 def send_snapshots():
-    print("ERROR the snapshot was refused")
+    print("\x1b[1;31mERROR\x1b[0m the snapshot was refused")
     while True:
         with contextlib.suppress(Exception):
             ask(others[0], "/snapshot" + "!" * 200)
         time.sleep(0.05)
+
+
+def send_heartbeats():
+    while True:
+        with contextlib.suppress(Exception):
+            ask(others[0], "/long" + "!" * 200)
+        time.sleep(0.5)
 
 
 def end(*_):
@@ -106,8 +116,10 @@ else:
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
 if mode == "checkpoints":
     threading.Thread(target=make_checkpoints).start()
+if mode == "loads-late":
+    threading.Thread(target=send_heartbeats).start()
 if mode == "exits" and has_restarted and not os.path.exists("table"):
-    sys.exit("no table")
+    sys.exit("\x1b[31mno\x1b[m table")
 if mode in ("forgets", "exits") and not has_restarted:
     os.fsync(os.open(".", os.O_RDONLY))
     os.mkdir("table")

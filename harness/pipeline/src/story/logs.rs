@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use squall_engine::facts::line_shape;
+use squall_engine::facts::{line_shape, without_colours};
 
 use squall_engine::facts::Happening;
 use squall_engine::facts::ServerEvent;
@@ -39,7 +39,7 @@ pub(super) fn line(event: &ServerEvent) -> Option<String> {
     let fields: Value = serde_json::from_str(text).unwrap_or_default();
     let parts: Vec<&str> =
         ["msg", "message", "error"].iter().filter_map(|key| fields[key].as_str()).collect();
-    Some(if parts.is_empty() { text.clone() } else { parts.join(": ") })
+    Some(if parts.is_empty() { without_colours(text).into() } else { parts.join(": ") })
 }
 
 /// Returns the step in which a server logs a line.

@@ -19,6 +19,7 @@ use std::collections::BTreeSet;
 use squall_checker::{Edge, EdgeKind, Violation};
 use squall_model::breach::breach_name;
 
+use squall_engine::facts::without_colours;
 use squall_engine::trial::Story;
 use squall_engine::trial::{Futures, StoryStep};
 
@@ -117,7 +118,7 @@ pub(crate) fn find_story_against(
     let cause = cause.flatten().or_else(|| find_cause(&run, violation, missed));
     let cause_us = cause.as_ref().map_or(u64::MAX, |cause| cause.at_us);
     let steps = find_steps(&run, violation, missed, cause.as_ref());
-    let headline = headline(&run, violation, missed);
+    let headline = without_colours(&headline(&run, violation, missed)).into_owned();
     let Cause { name, party, text, .. } = cause.unwrap_or_default();
     let name =
         if name.is_empty() { name_of_violation(&violation.check, &violation.kind) } else { name.into() };

@@ -4,6 +4,8 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
+use squall_engine::facts::without_colours;
+
 /// The most characters of a line of output that are kept.
 const LINE_CHARS_MAX: usize = 160;
 
@@ -44,7 +46,7 @@ impl Standing {
     }
 
     pub(crate) fn note_line(&mut self, node: u64, line: &str) {
-        self.last_line = Some((node, line.chars().take(LINE_CHARS_MAX).collect()));
+        self.last_line = Some((node, without_colours(line).chars().take(LINE_CHARS_MAX).collect()));
     }
 }
 

@@ -128,7 +128,7 @@ pub(super) fn doubled_message(run: &RecordedRun<'_>, write: &RecordedOperation) 
 }
 
 /// After all faults had ended, a server sent one message again and again that is much larger than most of those before the first
-/// fault. The others may be heartbeats.
+/// fault, and has the size of none of them. The others may be heartbeats, or follow from the retries of clients.
 pub(super) fn repeated_message(run: &RecordedRun<'_>) -> Option<Cause> {
     let healed_us = run.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness)?.1;
     let calm_us = run.outcome.faults.iter().map(|fault| fault.start_us).min()?;
@@ -149,9 +149,10 @@ pub(super) fn repeated_message(run: &RecordedRun<'_>) -> Option<Cause> {
     }
     usual.sort_unstable();
     let size_min = usual.get(usual.len() / 2).map_or(0, |median| 2 * median);
+    let is_unusual = |size: &usize| *size > size_min && usual.binary_search(size).is_err();
     let repeated = counts
         .into_iter()
-        .filter(|((.., size, _), (count, _))| *count >= REPETITIONS_MIN && *size > size_min);
+        .filter(|((.., size, _), (count, _))| *count >= REPETITIONS_MIN && is_unusual(size));
     let ((server, peer, size, text), (count, first_us)) =
         repeated.max_by_key(|((.., size, _), (count, _))| size * count)?;
     let words =
@@ -163,14 +164,14 @@ pub(super) fn repeated_message(run: &RecordedRun<'_>) -> Option<Cause> {
     ))
 }
 
-/// No operation has succeeded since a fault, and after all faults the clients still get errors.
+/// After the last success, and after all faults, the clients still get errors.
 pub(super) fn lasting_errors(run: &RecordedRun<'_>) -> Option<Cause> {
     let healed_us = run.outcome.phases.iter().find(|(phase, _)| *phase == RunPhase::Liveness)?.1;
     let answers = run.operations.iter().filter(|one| one.ending == Ending::Answered);
     let last = answers.max_by_key(|one| one.ended_us)?;
-    let last_us = last.ended_us.filter(|last_us| *last_us < healed_us)?;
+    let last_us = last.ended_us?;
     let mut counts = BTreeMap::<_, usize>::new();
-    for line in run.outcome.lines.iter().filter(|line| line.time / 1_000 >= healed_us) {
+    for line in run.outcome.lines.iter().filter(|line| line.time / 1_000 >= healed_us.max(last_us)) {
         line.error.iter().for_each(|error| *counts.entry(shortened(error)).or_default() += 1);
     }
     let mut errors: Vec<_> = counts.into_iter().collect();
