@@ -66,7 +66,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "server_view",
         ],
     ),
-    ("harness/still", &["confinement not_simulated simulated", "unconfined", "linux other_platforms"]),
+    ("harness/libc-shim", &["confinement not_simulated simulated", "unconfined", "linux other_platforms"]),
     (
         "harness/explore",
         &[
@@ -84,7 +84,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "harness/images",
         &["frames", "bundle tree", "layer manifests", "image", "accounts cache", "engine", "search"],
     ),
-    ("harness/conductor", &["container", "command limits machine_faults writers", "linux other_platforms"]),
+    ("harness/tracer", &["container", "command limits machine_faults writers", "linux other_platforms"]),
     (
         "harness/programs",
         &[

@@ -10,7 +10,7 @@ use squall::checker::Verdict;
 use squall::programs::MaelstromSystem;
 use squall::workloads::MaelstromWorkload;
 use squall::{Outcome, Trial};
-use squall_conductor::Command;
+use squall_tracer::Command;
 
 use crate::common::command::{self, stderr};
 use crate::common::needs::{can_simulate_programs, has_program};
@@ -313,7 +313,7 @@ fn a_stop_costs_at_most_nine_system_calls() {
     const STOPS: usize = 3_000;
     let folder = command::folder();
     let counts = folder.path().join("counts");
-    let conduct = example().with_file_name("conduct");
+    let conduct = example().with_file_name("trace");
     let script = format!("select(undef, undef, undef, 0.001) for 1..{STOPS}");
     let mut strace = Process::new("strace");
     let output = strace.arg("-c").arg("-o").arg(&counts).arg(conduct).args(["perl", "-e", &script]).output();

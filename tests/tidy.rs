@@ -191,10 +191,10 @@ fn only_the_command_prints() {
                 "workloads/examples/",
                 "checker/tests/",
                 "cluster/tests/",
-                "harness/conductor/examples/",
-                "harness/conductor/tests/",
+                "harness/tracer/examples/",
+                "harness/tracer/tests/",
                 "harness/engine/tests/",
-                "harness/still/tests/",
+                "harness/libc-shim/tests/",
             ],
         );
     }
@@ -205,7 +205,7 @@ fn only_the_store_writes_files() {
     // Servers under test have folders for their data, and a cache for their images.
     let data = [
         "examples/systems/",
-        "harness/conductor/",
+        "harness/tracer/",
         "harness/engine/src/trial/own_process.rs",
         "harness/images/",
         "harness/programs/src/servers/class_archive.rs",

@@ -24,7 +24,7 @@ pub(crate) fn has_program(name: &str) -> bool {
 
 /// Returns true if programs can run in simulated time on this machine, and skips the test otherwise.
 pub(crate) fn can_simulate_programs() -> bool {
-    squall_conductor::self_check().inspect_err(|reason| skip(&reason.to_string())).is_ok()
+    squall_tracer::self_check().inspect_err(|reason| skip(&reason.to_string())).is_ok()
 }
 
 /// Returns true if servers can run in simulated time on this machine, and skips the test otherwise.
@@ -35,5 +35,5 @@ pub(crate) fn can_simulate_servers() -> bool {
 
 /// Returns true if this machine allows snapshots of servers, and skips the test otherwise.
 pub(crate) fn can_take_snapshots() -> bool {
-    squall_conductor::check_snapshots().inspect_err(|reason| skip(&reason.to_string())).is_ok()
+    squall_tracer::check_snapshots().inspect_err(|reason| skip(&reason.to_string())).is_ok()
 }

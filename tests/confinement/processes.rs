@@ -107,7 +107,7 @@ fn a_static_thread_works_in_processes_and_a_lost_write_is_found_there() {
     right.repeated_seeds(1).assert_valid();
     let message = failure(wrong);
     assert!(message.starts_with("invalid") && message.contains("had not synced it"), "{message}");
-    assert!(message.contains(" syncs ") && !message.contains("squall_still"), "{message}");
+    assert!(message.contains(" syncs ") && !message.contains("squall_libc_shim"), "{message}");
 }
 
 #[test]

@@ -92,7 +92,7 @@ pub(crate) fn check<S: System>(check: impl FnOnce() -> Result<(), Violation>) ->
     let result = check();
     if !WAS_DEFAULT.take() {
         let own = std::any::type_name::<S>().split(':').next().unwrap_or_default();
-        squall_still::notice_thread_locals([own, &PACKAGE]);
+        squall_libc_shim::notice_thread_locals([own, &PACKAGE]);
     }
     result
 }

@@ -43,7 +43,7 @@ fn usual_suspects(difference: &Difference) -> String {
     }
     let suspects = "an unbiased select! (deterministic with `squall test`), another thread, a static \
                     variable";
-    match squall_still::self_check() {
+    match squall_libc_shim::self_check() {
         Ok(()) => suspects.into(),
         Err(reason) => format!("{suspects}, the order of a HashMap, thread_rng, a wall clock ({reason})"),
     }

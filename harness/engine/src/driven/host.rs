@@ -218,11 +218,11 @@ impl<N: DrivenNode> Host<N> {
         let mut io = Io::new(now, config.id, config.decide, state, std::mem::take(effects));
         NodeLog::select(Some(config.id.0 as usize - 1));
         // A library may read `SystemTime` by itself.
-        let elapsed = squall_still::elapsed();
+        let elapsed = squall_libc_shim::elapsed();
         let true_time = Micros(u64::try_from(elapsed.as_micros()).expect("simulated time fits"));
-        squall_still::set_time(elapsed, Clock::error_of(now, true_time));
+        squall_libc_shim::set_time(elapsed, Clock::error_of(now, true_time));
         act(&mut self.node, &mut io);
-        squall_still::set_time(elapsed, 0);
+        squall_libc_shim::set_time(elapsed, 0);
         let is_leader = self.node.is_leader();
         if is_leader != self.was_leader {
             self.was_leader = is_leader;

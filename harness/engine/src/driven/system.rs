@@ -148,7 +148,7 @@ impl<N: DrivenNode> Driven<N> {
         let nodes = &|| (1..=plan.config.nodes).map(|node| format!("n{node}")).collect();
         SimulatedThread { key: plan.key, config: &plan.config, context, nodes }.run(Box::new(|| {
             let _guard = self.guard.as_ref().map(|guard| guard());
-            squall_still::watch(true);
+            squall_libc_shim::watch(true);
             let clients = plan.script.len() as u64;
             let world = self.world(&plan.without_script(), clients, context.options);
             let cluster = Rc::new(RunningCluster::new(Rc::new(world.into()), context.options.simulator));

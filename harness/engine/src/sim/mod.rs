@@ -41,7 +41,7 @@ pub(crate) use recorded_world::RecordedWorld;
 pub use recorded_world::{Pause, Timing};
 pub(crate) use simulation::{CLIENTS, HostFuture, Simulation};
 #[doc(hidden)]
-pub use squall_still::elapsed;
+pub use squall_libc_shim::elapsed;
 pub(crate) use tokio_world::{TokioWorld, TokioWorldConfig, open_static_descriptors};
 pub(crate) use turmoil_hosts::{TurmoilFaults, TurmoilSurface};
 pub(crate) use world::server::{

@@ -11,7 +11,7 @@ use std::sync::Once;
 
 use squall_checker::Violation;
 use squall_model::node::Micros;
-use squall_still::NodeExit;
+use squall_libc_shim::NodeExit;
 
 use super::node_log::NodeLog;
 use crate::facts::Finding;

@@ -100,12 +100,12 @@ impl Simulation {
         let engine = &mut self.engine;
         let result = catch_unwind(AssertUnwindSafe(|| match engine {
             Engine::Turmoil(sim) => {
-                squall_still::set_time(elapsed, 0);
+                squall_libc_shim::set_time(elapsed, 0);
                 sim.step().map(|_| ()).map_err(|error| format!("a host failed: {error}"))
             }
             Engine::Hosts(world) => world.borrow_mut().step(now),
             Engine::EventLoop { servers, clients } => {
-                squall_still::set_time(elapsed, 0);
+                squall_libc_shim::set_time(elapsed, 0);
                 servers();
                 // Every step polls the clients, so their wake-ups are not needed.
                 let _ = clients.as_mut().poll(&mut Context::from_waker(Waker::noop()));

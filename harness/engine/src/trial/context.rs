@@ -62,7 +62,7 @@ pub struct CallRecord(Arc<Mutex<Vec<RecordedCall>>>);
 impl CallRecord {
     /// Adds calls that a program of the node with this number has just made.
     pub fn add(&self, node: u64, program: &str, lines: &[String]) {
-        let time_us = u64::try_from(squall_still::elapsed().as_micros()).expect("simulated time fits");
+        let time_us = u64::try_from(squall_libc_shim::elapsed().as_micros()).expect("simulated time fits");
         let mut calls = self.0.lock().expect("no panic while it is in use");
         let lines = lines.iter().take(CALLS_MAX - calls.len());
         calls.extend(lines.map(|line| RecordedCall { time_us, node, text: format!("{program} {line}") }));
@@ -94,7 +94,7 @@ impl DebuggerStop {
 
     /// Starts the debugger if this is the node and the time. `stop` gives the node's program away, and returns its processes.
     pub fn offer(&self, node: u64, stop: impl FnOnce() -> Vec<u32>) {
-        let now = squall_still::elapsed();
+        let now = squall_libc_shim::elapsed();
         if node == self.node
             && now >= self.at
             && let Some(debugger) = self.debugger.lock().expect("no panic while it is in use").take()

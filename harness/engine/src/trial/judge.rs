@@ -114,7 +114,7 @@ fn check<W: Workload>(
     let used = || ThreadTime::try_now().map_or(Duration::ZERO, |now| now.as_duration());
     let (end, is_late) = (trial.check_max.map(|time| used().saturating_add(time)), AtomicBool::new(false));
     let should_stop = || {
-        squall_still::beat();
+        squall_libc_shim::beat();
         is_late.fetch_or(end.is_some_and(|end| used() > end), Relaxed);
         is_late.load(Relaxed)
     };

@@ -140,7 +140,7 @@ impl Assignment {
             match self.role {
                 Role::Clients { timeout } => serve_requests::<S, M>(system, node, timeout).await,
                 Role::Node { boot } => {
-                    squall_still::interrupt_allocations(|| RandomState::new().hash_one(()));
+                    squall_libc_shim::interrupt_allocations(|| RandomState::new().hash_one(()));
                     match system.serve(NodeContext { node, index, nodes, boot, key: self.key }).await {
                         // Its tasks go on.
                         Ok(()) => std::future::pending().await,
@@ -158,7 +158,7 @@ impl Assignment {
     /// every later constructor gets an empty directory, and the paths that it keeps then lead to those of the first one.
     fn construct<S>(&self, new_system: impl FnOnce() -> S) -> io::Result<S> {
         let create = || {
-            let run = squall_still::Run::enter(self.key);
+            let run = squall_libc_shim::Run::enter(self.key);
             fastrand::seed(self.key);
             let system = new_system();
             drop(run);

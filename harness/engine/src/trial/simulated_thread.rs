@@ -5,7 +5,7 @@ use std::thread;
 
 use cpu_time::ThreadTime;
 
-use squall_still::{Confinement, Stall};
+use squall_libc_shim::{Confinement, Stall};
 
 use crate::facts::{Finding, Findings, GapCause};
 use crate::sim::{NodeLog, PanicRecorder, in_place, open_static_descriptors};
@@ -35,7 +35,7 @@ impl SimulatedThread<'_> {
     pub(crate) fn run(self, run: Box<dyn FnOnce() -> RunResult + Send + '_>) -> RunResult {
         let Self { key, config, context: RunContext { options, rules, .. }, nodes } = self;
         let run_simulated = || {
-            let _run = squall_still::Run::enter(key);
+            let _run = squall_libc_shim::Run::enter(key);
             fastrand::seed(key);
             switch_on(&config.bugs);
             let log = NodeLog::start();
@@ -64,7 +64,7 @@ impl SimulatedThread<'_> {
         (confinement.stall_max, confinement.records_places) = (rules.stall_max, options.trace);
         confinement.preempts = !config.rules.has_old_meaning;
         (confinement.node, confinement.inherit) = (NodeLog::selected, inherit);
-        squall_still::confine(confinement, STACK_BYTES, run_here)
+        squall_libc_shim::confine(confinement, STACK_BYTES, run_here)
             .unwrap_or_else(|stall| stalled(&stall, nodes(), rules))
     }
 }

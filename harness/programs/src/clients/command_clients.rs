@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use squall_checker::ProcessId;
-use squall_conductor::End;
+use squall_tracer::End;
 use squall_engine::driven::Blame;
 use squall_engine::driven::RequestId;
 use squall_workloads::OpError;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_conductor::{Account, ContainerFiles, Mount};
+use squall_tracer::{Account, ContainerFiles, Mount};
 use squall_images::{HealthCheck, Image, Login};
 
 use crate::clients::client_protocol::Words;

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
-use squall_conductor::{DISK_BYTES, EPOCH_S};
+use squall_tracer::{DISK_BYTES, EPOCH_S};
 use squall_engine::sim::CLOCK_START;
 
 /// The memory of a program with its children, and the bytes of its output, unless the file has other limits.

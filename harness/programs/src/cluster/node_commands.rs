@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use squall_conductor::{Command, Mount};
+use squall_tracer::{Command, Mount};
 
 use crate::clients::client_protocol::Words;
 use crate::cluster::cluster_file::ClusterFile;

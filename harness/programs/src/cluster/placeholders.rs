@@ -1,6 +1,6 @@
 //! The placeholders in the texts of a cluster's file, such as `{name}` and `{each:{peer}|,}`.
 
-use squall_conductor::DATA_DIRECTORY;
+use squall_tracer::DATA_DIRECTORY;
 
 use crate::cluster::ports::{PortKind, Ports};
 

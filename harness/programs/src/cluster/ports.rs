@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 
-use squall_conductor::Routes;
+use squall_tracer::Routes;
 
 /// The first ports for other servers and for clients, in simulated time.
 const PEER_PORTS: u16 = 21_000;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::{Domain, SockRef, Socket, Type};
-use squall_conductor::widen;
+use squall_tracer::widen;
 
 use crate::network::wire::WireStream;
 

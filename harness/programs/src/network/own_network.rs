@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_conductor::Routes;
+use squall_tracer::Routes;
 
 use crate::cluster::ports::{PortKind, Ports, Target};
 use crate::network::connection::Connection;

@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_conductor::{Routes, Traffic, isolate_network, settle_network, widen};
+use squall_tracer::{Routes, Traffic, isolate_network, settle_network, widen};
 
 use crate::cluster::ports::{PortKind, Ports, Target};
 use crate::network::connection::{Connection, relay};
@@ -101,7 +101,7 @@ impl Network for SharedNetwork {
         let connection =
             |accepted: io::Result<(TcpStream, _)>| accepted.and_then(|(socket, _)| Connection::new(socket));
         if let Some(program) = program.simulated() {
-            for traffic in program.ask((), squall_conductor::Program::take_traffic) {
+            for traffic in program.ask((), squall_tracer::Program::take_traffic) {
                 self.outgoing.extend(match traffic {
                     // Without a connection, the program has given up already.
                     Traffic::Connection { node, to } => {

@@ -17,7 +17,7 @@ use smoltcp::phy::{Checksum, Device, DeviceCapabilities, Medium, RxToken, TxToke
 use smoltcp::socket::tcp::{RecvError, Socket, SocketBuffer, State};
 use smoltcp::time::Instant;
 use smoltcp::wire::{HardwareAddress, IpCidr};
-use squall_conductor::LaunchError;
+use squall_tracer::LaunchError;
 
 use crate::network::packets::{Datagram, PACKET_BYTES_MAX, Packet};
 use crate::snapshots::tape::Slot;

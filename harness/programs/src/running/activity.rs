@@ -1,6 +1,6 @@
 //! Counts what a run puts its servers through, so that a soak can say what it has reached.
 
-use squall_conductor::RareCall;
+use squall_tracer::RareCall;
 use squall_engine::facts::{Happening, ServerEvent};
 use squall_engine::nemesis::{CueEvent, Family};
 use squall_engine::trial::{CallKinds, RunResult, ServerActivity};

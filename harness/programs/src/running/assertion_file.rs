@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use squall_conductor::WriterFiles;
+use squall_tracer::WriterFiles;
 
 /// The name of the file in its directory.
 pub(crate) const FILE_NAME: &str = "sdk.jsonl";

@@ -1,6 +1,6 @@
 //! The forms that a fault of a disk takes. Real disks fail in several ways, so the key of the plan chooses one for each fault.
 
-use squall_conductor::{DiskConditions, FailingSyncs, Fullness};
+use squall_tracer::{DiskConditions, FailingSyncs, Fullness};
 use squall_engine::nemesis::{DiskEffect, FaultId};
 use squall_workloads::Decide;
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Once};
 
-use squall_conductor::{DiskRules, FileDamage, Program, StallChoice, Stalls, Tearing};
+use squall_tracer::{DiskRules, FileDamage, Program, StallChoice, Stalls, Tearing};
 use squall_engine::facts::{Happening, WaitReason};
 use squall_engine::nemesis::{Action, DiskEffect, DiskLoss, Family, Fault, FaultId};
 use squall_engine::nemesis::{CueEvent, ServerFault};

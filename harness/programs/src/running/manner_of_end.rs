@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use squall_conductor::End;
+use squall_tracer::End;
 
 /// The time before its end in which the output of a program counts.
 const RECENT: Duration = Duration::from_secs(1);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_conductor::{Command, ContainerFiles, Cutoff, End, Program, are_programs_interrupted};
+use squall_tracer::{Command, ContainerFiles, Cutoff, End, Program, are_programs_interrupted};
 use squall_engine::driven::{DrivenNode, Io};
 use squall_engine::sim::CLOCK_START;
 

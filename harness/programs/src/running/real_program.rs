@@ -10,7 +10,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
-use squall_conductor::{Command, End, LaunchError};
+use squall_tracer::{Command, End, LaunchError};
 
 /// The script of the guard.
 const GUARD: &str = include_str!("guard.sh");

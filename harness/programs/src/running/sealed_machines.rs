@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use squall_conductor::{Command, HostFiles, LaunchError, SealedMachine};
+use squall_tracer::{Command, HostFiles, LaunchError, SealedMachine};
 
 use crate::snapshots::tape::Slot;
 use crate::snapshots::taped::TapedMachine;

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, fs, io};
 
-use squall_conductor::{DATA_DIRECTORY, Routes, SealedMachine};
+use squall_tracer::{DATA_DIRECTORY, Routes, SealedMachine};
 use squall_engine::trial::RunContext;
 
 use crate::cluster::cluster_file::ClusterFile;
@@ -101,7 +101,7 @@ fn record(
         now.steady = server.continues_at(now).map_or(last, |next| next.min(last)).max(now.steady + STEP);
     }
     // A JVM that was killed may have written a part.
-    let has_exited = matches!(server.end(), Some(squall_conductor::End::Exited(_)));
+    let has_exited = matches!(server.end(), Some(squall_tracer::End::Exited(_)));
     fs::read(machine.real().path(PATH.as_ref())).ok().filter(|bytes| has_exited && !bytes.is_empty())
 }
 

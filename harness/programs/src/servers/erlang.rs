@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use squall_conductor::Command;
+use squall_tracer::Command;
 
 use crate::cluster::cluster_file::ClusterFile;
 use crate::running::search_path::find_program;

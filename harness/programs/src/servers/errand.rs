@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use squall_conductor::End;
+use squall_tracer::End;
 
 use crate::clients::client_protocol::Words;
 use crate::cluster::life_cycle::Pace;

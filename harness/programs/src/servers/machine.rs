@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use squall_conductor::Command;
+use squall_tracer::Command;
 use squall_engine::driven::Blame;
 use squall_engine::trial::own_process;
 use squall_workloads::OpError;

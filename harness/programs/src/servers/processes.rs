@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use squall_conductor::End;
+use squall_tracer::End;
 use squall_engine::sim::elapsed;
 
 use crate::cluster::leader::LeaderSign;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use squall_conductor::{Command, DATA_DIRECTORY, HostFiles, Routes, SealedMachine, isolate_network};
+use squall_tracer::{Command, DATA_DIRECTORY, HostFiles, Routes, SealedMachine, isolate_network};
 use squall_engine::sim::CLOCK_START;
 use squall_engine::trial::RunContext;
 
@@ -189,7 +189,7 @@ fn run(
         program.run(now);
         let next = program.continues_at(now).map(|next| next.max(now.steady + STEP));
         let failure = match (program.end(), next) {
-            (Some(squall_conductor::End::Exited(0)), _) => return Ok(()),
+            (Some(squall_tracer::End::Exited(0)), _) => return Ok(()),
             _ if programs.is_cut_off() => format!("was ended: {}", programs.gaps.first().unwrap_or_default()),
             (Some(end), _) => end.to_string(),
             (None, None) => "waits for something that never comes".into(),

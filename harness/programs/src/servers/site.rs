@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use squall_conductor::{Command, ContainerFiles, DATA_DIRECTORY};
+use squall_tracer::{Command, ContainerFiles, DATA_DIRECTORY};
 
 use crate::running::assertion_file::FILE_NAME;
 use crate::snapshots::tape::Slot;

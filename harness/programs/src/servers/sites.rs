@@ -3,7 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
-use squall_conductor::{HostFiles, LaunchError, SealedMachine};
+use squall_tracer::{HostFiles, LaunchError, SealedMachine};
 
 use crate::cluster::members::Member;
 use crate::network::Side;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
 
-use squall_conductor::{Equipment, Program, SealedMachine, Snapshot};
+use squall_tracer::{Equipment, Program, SealedMachine, Snapshot};
 
 use crate::running::assertion_file::{AssertionFile, Reading};
 use crate::snapshots::tape::{Recording, Slots};

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use squall_conductor::{NetworkCard, Routes, SealedMachine};
+use squall_tracer::{NetworkCard, Routes, SealedMachine};
 
 use crate::running::assertion_file::AssertionFile;
 use crate::snapshots::tape::{Slot, charge};
@@ -27,7 +27,7 @@ impl Slot<Routes> {
 }
 
 impl Slot<NetworkCard> {
-    pub(crate) fn of_card(address: Ipv4Addr) -> Result<TapedCard, squall_conductor::LaunchError> {
+    pub(crate) fn of_card(address: Ipv4Addr) -> Result<TapedCard, squall_tracer::LaunchError> {
         Self::create(address, || NetworkCard::new(address))
     }
 

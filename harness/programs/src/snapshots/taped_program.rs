@@ -4,7 +4,7 @@
 use std::hash::Hash;
 use std::sync::Arc;
 
-use squall_conductor::{Command, Cutoff, End, LaunchError, Program};
+use squall_tracer::{Command, Cutoff, End, LaunchError, Program};
 
 use crate::snapshots::tape::{Answer, Slot, charge};
 use crate::snapshots::taped::TapedMachine;

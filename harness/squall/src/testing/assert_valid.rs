@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use squall_checker::Verdict;
-use squall_still::{OWN_PROCESSES, StaticVariables};
+use squall_libc_shim::{OWN_PROCESSES, StaticVariables};
 use squall_workloads::Workload;
 
 use squall_engine::facts::Happening;
@@ -70,7 +70,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
             if self.rules.has_one_thread {
                 let _ = writeln!(std::io::stderr(), "warning: {ONE_THREAD}");
             }
-            if let Err(reason) = squall_still::self_check() {
+            if let Err(reason) = squall_libc_shim::self_check() {
                 let _ = writeln!(std::io::stderr(), "warning: two runs of one seed may differ: {reason}");
             }
             // A second run would wait for the same bound. It may also miss an escape that happens once per process.

@@ -115,8 +115,8 @@ impl TokioWorld {
         let names: Vec<String> = servers.iter().cloned().chain(clients).collect();
         let links = Rc::new(RefCell::new(SimulatedLinks::new(network, decide, servers.len(), &names, trace)));
         let (mut disks, is_confined) =
-            (DiskConfig::default(), squall_still::is_confined() && !has_one_thread);
-        (disks.is_strict, disks.locate) = (has_strict_disks, trace.then_some(squall_still::place as _));
+            (DiskConfig::default(), squall_libc_shim::is_confined() && !has_one_thread);
+        (disks.is_strict, disks.locate) = (has_strict_disks, trace.then_some(squall_libc_shim::place as _));
         let working_directory = std::env::current_dir().ok().filter(|_| is_confined);
         disks.working_directory = working_directory.unwrap_or_default().to_string_lossy().into();
         let hosts = HostsConfig {
@@ -161,7 +161,7 @@ impl TokioWorld {
         self.links.borrow_mut().begin_step(now);
         let step = now.0 / 1_000;
         let (elapsed, end) = (Duration::from_millis(step), Micros(now.0 + 1_000));
-        squall_still::set_time(elapsed, 0);
+        squall_libc_shim::set_time(elapsed, 0);
         self.hosts.begin_step(step);
         for index in 0..self.servers.len() {
             let server = &self.servers[index];
@@ -178,11 +178,11 @@ impl TokioWorld {
                 *self.effects.entry(fault).or_default() += 1;
                 continue;
             }
-            squall_still::set_time(elapsed, server.clock.error_us(now));
+            squall_libc_shim::set_time(elapsed, server.clock.error_us(now));
             let until_ms = server.clock.elapsed(end).0 / 1_000;
             self.run_server(index, until_ms)?;
         }
-        squall_still::set_time(elapsed, 0);
+        squall_libc_shim::set_time(elapsed, 0);
         NodeLog::select(None);
         if step.is_multiple_of(SAMPLE_STEPS) {
             self.sample_state();

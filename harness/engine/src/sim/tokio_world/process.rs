@@ -17,7 +17,7 @@ use crate::sim::panics::PanicRecorder;
 struct ThreadedProcess {
     /// Ends the software when it is dropped, which is before the threads have their last turns.
     _alive: oneshot::Sender<()>,
-    threads: squall_still::Process,
+    threads: squall_libc_shim::Process,
     ending: Rc<Cell<Option<Ending>>>,
 }
 
@@ -63,7 +63,7 @@ pub(super) fn launch(Launch { host, now_ms, mut runtime, software, .. }: Launch)
         drop((tasks, context));
         runtime.shutdown_background();
     };
-    let threads = squall_still::Process::start(host, now_ms, Box::new(main));
+    let threads = squall_libc_shim::Process::start(host, now_ms, Box::new(main));
     Box::new(ThreadedProcess { _alive: alive, threads, ending })
 }
 

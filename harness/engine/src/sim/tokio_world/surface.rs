@@ -7,7 +7,7 @@ use siphasher::sip128::Hasher128;
 use squall_host::hosts::DiskDamage;
 use squall_host::{DiskFaults, Loss};
 use squall_model::node::Micros;
-use squall_still::LockWait;
+use squall_libc_shim::LockWait;
 
 use crate::facts::{Happening, SERVER_EVENTS_MAX, ServerEvent, TRACE_EVENTS_MAX, TraceEvent};
 use crate::nemesis::{
@@ -58,7 +58,7 @@ impl TokioWorld {
     /// Returns an event for each place at which threads have long waited for a lock.
     fn lasting_lock_waits(&self) -> Vec<ServerEvent> {
         let mut places = BTreeMap::new();
-        for LockWait { host, since, place } in squall_still::lock_waits() {
+        for LockWait { host, since, place } in squall_libc_shim::lock_waits() {
             let since_us = u64::try_from(since.as_micros()).expect("a time of a run");
             if host < self.servers.len() && since_us + LASTING_WAIT.0 <= self.now.0 {
                 let (first_us, threads) = places.entry((host, place)).or_insert((since_us, 0));
@@ -158,7 +158,7 @@ impl Surface for TokioWorld {
         if !self.is_up(server) {
             self.servers[server].restart_at = None;
             let clock = &self.servers[server].clock;
-            squall_still::set_time(std::time::Duration::from_micros(self.now.0), clock.error_us(self.now));
+            squall_libc_shim::set_time(std::time::Duration::from_micros(self.now.0), clock.error_us(self.now));
             self.hosts.start(server, clock.elapsed(self.now).0 / 1_000);
             self.coverage.event("booted");
             self.add_node_event(server, Happening::Boot { incarnation: None });

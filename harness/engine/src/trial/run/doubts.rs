@@ -2,7 +2,7 @@
 
 use squall_checker::Violation;
 use squall_model::node::Micros;
-use squall_still::OWN_PROCESSES;
+use squall_libc_shim::OWN_PROCESSES;
 
 use crate::facts::{Finding, GapCause};
 use crate::sim::in_place;
@@ -16,7 +16,7 @@ const FIRST_STEP: Micros = Micros::from_millis(1);
 impl Run {
     /// Returns the first reason for which the run has no verdict, with its remedy. Later ones mostly follow from it.
     pub(super) fn doubt(&self) -> Option<Finding> {
-        if let Some(escape) = squall_still::escape() {
+        if let Some(escape) = squall_libc_shim::escape() {
             let node =
                 escape.node.and_then(|node| self.names.get(node)).map_or("the software", String::as_str);
             let (act, place, remedy) = (escape.act, in_place(&escape.place), escape.remedy);
@@ -45,7 +45,7 @@ impl Run {
                 "{message}. That was before the first operation and the first fault. If `serve` sets a static variable that an \
                  earlier node or run has set, {OWN_PROCESSES}"
             )),
-            (_, "hang") if is_own && squall_still::has_met_static_thread() => Some(format!(
+            (_, "hang") if is_own && squall_libc_shim::has_met_static_thread() => Some(format!(
                 "{message}, but a node may wait for a thread in a static variable. In this program, one has got work after the end \
                  of the node that had started it. Create it in `serve`, or {OWN_PROCESSES}"
             )),

@@ -168,7 +168,7 @@ impl Run {
         trial: TrialRules,
     ) -> Self {
         // On Squall's hosts, nodes have threads of their own.
-        squall_still::watch(options.simulator != Simulator::Tokio || trial.has_one_thread);
+        squall_libc_shim::watch(options.simulator != Simulator::Tokio || trial.has_one_thread);
         let step_waker = Arc::new(StepWaker::new(options.simulator == Simulator::EventLoop));
         let before_round = {
             let system = Rc::clone(&system);
@@ -230,7 +230,7 @@ impl Run {
     fn finish(mut self) -> RunResult {
         self.lose_messages();
         self.findings = self.run_phases().err().unwrap_or_default();
-        squall_still::watch(false);
+        squall_libc_shim::watch(false);
         self.count_fault_effects();
         self.judge()
     }
@@ -416,9 +416,9 @@ impl Run {
             self.step_waker.wake();
         }
         self.simulation.step().map_err(|panics| self.findings_of(panics, now))?;
-        squall_still::beat();
+        squall_libc_shim::beat();
         self.offer_snapshot()?;
-        if squall_still::escape().is_some() {
+        if squall_libc_shim::escape().is_some() {
             return Err(Vec::new());
         }
         if self.breach.is_none()

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use squall_conductor::Mount;
+use squall_tracer::Mount;
 
 use crate::cluster::container::host_mount;
 

@@ -13,7 +13,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use squall_conductor::SealedMachine;
+use squall_tracer::SealedMachine;
 use squall_engine::driven::{Boot, DrivenNode, Io, RequestId};
 use squall_workloads::OpError;
 use squall_workloads::maelstrom::{MaelstromOp, MaelstromSpec, Pace, READY};

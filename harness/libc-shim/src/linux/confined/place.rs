@@ -1,0 +1,102 @@
+//! The place in the user's code from which a call comes. Taking it is cheap; its file and line are looked up only for a message.
+
+use std::backtrace::Backtrace;
+use std::fmt::{self, Display};
+use std::rc::Rc;
+
+use super::threads::with_thread;
+use super::world::inside;
+
+/// Parts of the paths of sources that are not the user's.
+const FOREIGN_PATHS: [&str; 12] = [
+    "/rustc/",
+    "/rustlib/src/",
+    "/registry/src/",
+    "/git/checkouts/",
+    "/vendor/",
+    "/simulation/patched-",
+    "harness/libc-shim/src/",
+    "harness/host/src/",
+    "harness/engine/src/",
+    // The same crates as packages, wherever they were unpacked.
+    concat!("squall-libc-shim-", env!("CARGO_PKG_VERSION"), "/src/"),
+    concat!("squall-host-", env!("CARGO_PKG_VERSION"), "/src/"),
+    concat!("squall-engine-", env!("CARGO_PKG_VERSION"), "/src/"),
+];
+
+/// The beginnings of the names of functions that run the user's code, or that it calls to reach the system.
+const FOREIGN_FUNCTIONS: [&str; 7] = ["std::", "core::", "alloc::", "tokio::", "mio::", "squall_", "turmoil"];
+
+/// The calls that have led to a place, and those that gave the thread its work.
+pub(super) struct Place {
+    own: Backtrace,
+    cause: Option<Rc<Place>>,
+}
+
+impl Place {
+    pub(super) fn here() -> Self {
+        let cause = with_thread(|thread| thread.cause.borrow().clone()).flatten();
+        Self { cause, ..Self::alone() }
+    }
+
+    /// Returns the current place without a cause, so that places form no chain.
+    pub(super) fn alone() -> Self {
+        inside(Backtrace::force_capture).into()
+    }
+
+    /// Returns true if one of the calls has one of these parts in its name.
+    pub(super) fn is_within(&self, parts: &[&str]) -> bool {
+        let calls = inside(|| self.own.to_string());
+        parts.iter().any(|part| calls.contains(part))
+    }
+}
+
+impl From<Backtrace> for Place {
+    fn from(own: Backtrace) -> Self {
+        Self { own, cause: None }
+    }
+}
+
+/// Returns the innermost line of the user's code in a printed backtrace.
+fn line_in(backtrace: &str) -> Option<String> {
+    let places = backtrace.lines().filter_map(|line| line.trim().strip_prefix("at "));
+    let mut own = places.filter(|place| !FOREIGN_PATHS.iter().any(|part| place.contains(part)));
+    let (line, _column) = own.find(|place| place.contains(".rs:"))?.rsplit_once(':')?;
+    Some(line.trim_start_matches("./").into())
+}
+
+/// Returns the innermost function of the crate that the runtime has called. Builds without debug information have only names.
+fn function_in(backtrace: &str) -> Option<String> {
+    let names =
+        backtrace.lines().filter_map(|line| Some(line.split_once(": ")?.1.trim_start_matches(['<', '&'])));
+    let is_rust = |name: &&str| name.split(' ').next().is_some_and(|path| path.contains("::"));
+    let own =
+        names.filter(is_rust).filter(|name| !FOREIGN_FUNCTIONS.iter().any(|start| name.starts_with(start)));
+    let own: Vec<&str> = own.collect();
+    let package = own.last()?.split("::").next();
+    let name = own.iter().find(|name| name.split("::").next() == package)?;
+    Some(name.replace("::{{closure}}", "").split(" as ").next()?.into())
+}
+
+impl Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let places = [Some(self), self.cause.as_deref()].into_iter().flatten();
+        let printed = places.map(|place| inside(|| place.own.to_string()));
+        let line = printed.clone().find_map(|text| line_in(&text));
+        f.write_str(&line.or_else(|| printed.clone().find_map(|text| function_in(&text))).unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_place_is_the_innermost_one_outside_libraries() {
+        let backtrace = "   0: std::fs::write\n      at /rustc/5/library/std/src/fs.rs:1:2\n   1: redb::commit\n      at \
+            /home/.cargo/registry/src/x/redb-5.0.1/src/db.rs:3:4\n   2: store::save::{{closure}}\n      at ./src/lib.rs:17:9\n   \
+            3: store::serve\n      at ./src/lib.rs:40:1\n   4: tokio::run\n   5: start_thread\n";
+        assert_eq!(line_in(backtrace).as_deref(), Some("src/lib.rs:17"));
+        assert_eq!(function_in(backtrace).as_deref(), Some("store::save"));
+    }
+}

@@ -1,0 +1,308 @@
+//! The page of memory from which a program reads its clocks, and the code that does so in place of the kernel's (the vDSO).
+//!
+//! A reading takes a few nanoseconds and no stop. It moves the program's time on by [`READING_NS`], so that a loop that waits
+//! for a time ends. Behind a limit that the conductor sets, it also lets other threads run.
+
+use std::arch::global_asm;
+use std::io;
+use std::ops::Range;
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use libc::{c_int, pid_t, user_regs_struct};
+
+use crate::EPOCH_S;
+use crate::linux::calls::{Call, Frame};
+use crate::linux::tracing::memory::{Address, Memory};
+use crate::linux::tracing::ptrace;
+
+/// The address of the page in every program. The code follows in the next page.
+const ADDRESS: u64 = 0x2000_0000_0000;
+const CODE: u64 = ADDRESS + 4_096;
+const LENGTH: usize = 8_192;
+/// The parts of the two pages that clocks do not need.
+pub(crate) const SPARE_DATA: Range<u64> = ADDRESS + 64..CODE;
+pub(crate) const SPARE_CODE: Range<u64> = CODE + 512..ADDRESS + LENGTH as u64;
+/// The number under which a program has the descriptor of its page.
+pub(crate) const DESCRIPTOR: c_int = 900;
+
+const NS_PER_S: u64 = 1_000_000_000;
+/// The monotonic clock at the start of a run: a machine that has been up for a while.
+pub(crate) const MONOTONIC_START_NS: i64 = 1_000 * NS_PER_S as i64;
+/// The time that a program may be ahead of its conductor before its readings of clocks let other threads run.
+pub(super) const LIMIT_NS: u64 = 1_100_000;
+/// The time that passes with each reading of a clock. The code below has the same number.
+pub(crate) const READING_NS: u64 = 200;
+
+// The words of the page: the time since the start of the run, the wall clock and the monotonic clock at that start, and the
+// limit. The three functions stand 0x100 and 0x80 bytes apart, and use no registers that a caller expects to keep.
+global_asm!(
+    ".globl squall_tracer_clocks",
+    ".globl squall_tracer_clocks_end",
+    "squall_tracer_clocks:", // clock_gettime(edi: clock, rsi: time)
+    "movabs rax, 0x200000000000",
+    "mov ecx, 200",
+    "lock xadd [rax], rcx",
+    "add rcx, 200",
+    "cmp rcx, [rax+24]",
+    "jb 9f",
+    "push rdi",
+    "push rsi",
+    "push rcx",
+    "push rax",
+    "mov eax, 24", // sched_yield
+    "syscall",
+    "pop rax",
+    "pop rcx",
+    "pop rsi",
+    "pop rdi",
+    "9:",
+    "cmp edi, 0", // realtime
+    "je 2f",
+    "cmp edi, 5", // realtime, coarse
+    "je 2f",
+    "cmp edi, 11", // tai
+    "je 2f",
+    "cmp edi, 2", // processor time of the process
+    "je 4f",
+    "cmp edi, 3", // processor time of the thread
+    "je 4f",
+    "test edi, edi", // processor time of another process
+    "js 4f",
+    "add rcx, [rax+16]",
+    "jmp 4f",
+    "2: add rcx, [rax+8]",
+    "4: mov rax, rcx",
+    "xor edx, edx",
+    "mov ecx, 1000000000",
+    "div rcx",
+    "mov [rsi], rax",
+    "mov [rsi+8], rdx",
+    "xor eax, eax",
+    "ret",
+    ".skip 0x100 - (. - squall_tracer_clocks)", // time(rdi: place for the seconds)
+    "movabs rax, 0x200000000000",
+    "mov ecx, 200",
+    "lock xadd [rax], rcx",
+    "add rcx, 200",
+    "add rcx, [rax+8]",
+    "mov rax, rcx",
+    "xor edx, edx",
+    "mov ecx, 1000000000",
+    "div rcx",
+    "test rdi, rdi",
+    "je 7f",
+    "mov [rdi], rax",
+    "7: ret",
+    ".skip 0x180 - (. - squall_tracer_clocks)", // gettimeofday(rdi: time, rsi: time zone)
+    "movabs rax, 0x200000000000",
+    "mov ecx, 200",
+    "lock xadd [rax], rcx",
+    "add rcx, 200",
+    "add rcx, [rax+8]",
+    "mov rax, rcx",
+    "xor edx, edx",
+    "mov ecx, 1000000000",
+    "div rcx",
+    "test rdi, rdi",
+    "je 7f",
+    "mov [rdi], rax",
+    "mov rax, rdx",
+    "xor edx, edx",
+    "mov ecx, 1000",
+    "div rcx",
+    "mov [rdi+8], rax",
+    "7: xor eax, eax",
+    "ret",
+    "squall_tracer_clocks_end:",
+);
+
+unsafe extern "C" {
+    safe static squall_tracer_clocks: u8;
+    safe static squall_tracer_clocks_end: u8;
+}
+
+/// The conductor's side of the page.
+#[derive(Debug)]
+pub(crate) struct TimePage {
+    descriptor: OwnedFd,
+    words: &'static [AtomicU64; 4],
+    pub(super) wall_offset_ns: i64,
+    /// The monotonic clock at the start of the run. It is negative if the machine has booted long after that.
+    pub(super) monotonic_start_ns: i64,
+}
+
+impl TimePage {
+    pub(crate) fn new(monotonic_start_ns: i64) -> io::Result<Self> {
+        // SAFETY: the name ends with a zero.
+        let descriptor = unsafe { libc::memfd_create(c"time".as_ptr(), libc::MFD_CLOEXEC) };
+        if descriptor < 0 {
+            return Err(io::Error::last_os_error());
+        }
+        // SAFETY: the descriptor is new, so nothing else owns it.
+        let descriptor = unsafe { OwnedFd::from_raw_fd(descriptor) };
+        let protection = libc::PROT_READ | libc::PROT_WRITE;
+        let (flags, length) = (libc::MAP_SHARED, libc::off_t::try_from(LENGTH).expect("a small length"));
+        // SAFETY: the mapping is new memory at an address that the kernel chooses.
+        let memory = unsafe {
+            if libc::ftruncate(descriptor.as_raw_fd(), length) != 0 {
+                return Err(io::Error::last_os_error());
+            }
+            libc::mmap(std::ptr::null_mut(), LENGTH, protection, flags, descriptor.as_raw_fd(), 0)
+        };
+        if memory == libc::MAP_FAILED {
+            return Err(io::Error::last_os_error());
+        }
+        // SAFETY: the memory is aligned, has zeros, and stays mapped until this value is dropped. Both sides use atomics.
+        let words = unsafe { &*memory.cast::<[AtomicU64; 4]>() };
+        Ok(Self { descriptor, words, wall_offset_ns: 0, monotonic_start_ns })
+    }
+
+    pub(crate) fn descriptor(&self) -> c_int {
+        self.descriptor.as_raw_fd()
+    }
+
+    /// Returns the program's own time since the start of the run.
+    pub(crate) fn now_ns(&self) -> u64 {
+        self.words[0].load(Ordering::Relaxed)
+    }
+
+    /// Moves the program's time on by one reading, and returns it.
+    pub(crate) fn read_ns(&self) -> u64 {
+        self.words[0].fetch_add(READING_NS, Ordering::Relaxed).wrapping_add(READING_NS)
+    }
+
+    /// Sets the program's time.
+    pub(crate) fn set_ns(&self, now_ns: u64) {
+        // The code adds these modulo 2^64.
+        let monotonic_start_ns = self.monotonic_start_ns.cast_unsigned();
+        let clocks = [now_ns, self.wall_start_ns(), monotonic_start_ns, now_ns.saturating_add(LIMIT_NS)];
+        for (word, clock) in self.words.iter().zip(clocks) {
+            word.store(clock, Ordering::Relaxed);
+        }
+    }
+
+    /// Lowers the limit, so that the thread stops which makes this reading from now, counted from 1. Returns false if the usual
+    /// limit comes first. The next change of the time sets that again.
+    pub(crate) fn stop_at_reading(&self, readings: u64) -> bool {
+        assert!(readings > 0, "readings are counted from 1");
+        let limit_ns = self.now_ns().saturating_add(readings * READING_NS);
+        self.words[3].fetch_min(limit_ns, Ordering::Relaxed) > limit_ns
+    }
+
+    /// Returns true if a thread has stopped in a reading behind the limit.
+    pub(crate) fn is_reading_stop(call: &Call) -> bool {
+        (CODE..ADDRESS + LENGTH as u64).contains(&call.frame().instruction)
+    }
+
+    /// Returns the frame in which a thread continues after the reading in which it has stopped. `None` at any other stop.
+    pub(crate) fn caller(call: &Call, memory: Memory) -> Option<Frame> {
+        if !Self::is_reading_stop(call) {
+            return None;
+        }
+        // The code has pushed four registers.
+        let place = Address(call.frame().stack_pointer).plus(32);
+        let [instruction] = memory.read_words(place).ok()?;
+        Some(Frame { instruction, stack_pointer: place.plus(8).0, ..call.frame() })
+    }
+
+    pub(crate) fn set_wall_offset_ns(&mut self, offset_ns: i64) {
+        self.wall_offset_ns = offset_ns;
+    }
+
+    fn wall_start_ns(&self) -> u64 {
+        (EPOCH_S * NS_PER_S).saturating_add_signed(self.wall_offset_ns)
+    }
+
+    /// Returns what a clock shows at a time since the start of the run.
+    pub(crate) fn show_ns(&self, clock: c_int, now_ns: u64) -> u64 {
+        now_ns.saturating_add_signed(self.start_ns(clock))
+    }
+
+    /// Returns what a clock shows at the start of the run.
+    fn start_ns(&self, clock: c_int) -> i64 {
+        match clock {
+            libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => {
+                self.wall_start_ns().try_into().unwrap_or(i64::MAX)
+            }
+            libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID => 0,
+            _ if clock < 0 => 0,
+            _ => self.monotonic_start_ns,
+        }
+    }
+
+    /// Returns the time since the start of the run at which a clock shows `time_ns`; 0 if that was before.
+    pub(crate) fn since_start_ns(&self, clock: c_int, time_ns: u64) -> u64 {
+        time_ns.saturating_add_signed(-self.start_ns(clock))
+    }
+
+    /// Gives a program that has just been loaded its page, and replaces the functions that read clocks.
+    ///
+    /// # Errors
+    ///
+    /// The step that the operating system refused.
+    pub(crate) fn install(&self, process: pid_t) -> io::Result<()> {
+        // The program is at the end of `execve`. It makes some system calls for the conductor before its own first one.
+        ptrace::resume_to_boundary(process, 0);
+        ptrace::wait(process);
+        let before = ptrace::registers(process);
+        let memory = Memory::of(process);
+        let text = memory.read(Address(before.rip), 2)?;
+        memory.write_code(Address(before.rip), &[0x0f, 0x05])?; // syscall
+        let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
+        let flags = (libc::MAP_SHARED | libc::MAP_FIXED) as u64;
+        let page = [ADDRESS, LENGTH as u64, protection, flags, DESCRIPTOR as u64, 0];
+        if call(process, &before, libc::SYS_mmap, page) != ADDRESS {
+            return Err(io::Error::other("it has no room for its clocks"));
+        }
+        // The processor's counter is a clock, too: reading it raises a signal.
+        let counter = [libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64, 0, 0, 0, 0];
+        call(process, &before, libc::SYS_prctl, counter);
+        memory.write_code(Address(before.rip), &text)?;
+        ptrace::set_registers(process, &user_regs_struct { orig_rax: u64::MAX, ..before });
+        memory.write_code(Address(CODE), clock_functions())
+    }
+}
+
+impl Drop for TimePage {
+    fn drop(&mut self) {
+        // SAFETY: this is the mapping of `new`, and no reference to it is left.
+        unsafe { libc::munmap(std::ptr::from_ref(self.words).cast_mut().cast(), LENGTH) };
+    }
+}
+
+/// Lets a stopped thread execute a system call, and returns the result. The thread must be at a `syscall` instruction.
+fn call(thread: pid_t, before: &user_regs_struct, number: libc::c_long, arguments: [u64; 6]) -> u64 {
+    let [rdi, rsi, rdx, r10, r8, r9] = arguments;
+    let rax = number.cast_unsigned();
+    let registers = user_regs_struct { rax, rdi, rsi, rdx, r10, r8, r9, orig_rax: u64::MAX, ..*before };
+    ptrace::set_registers(thread, &registers);
+    ptrace::step(thread);
+    ptrace::registers(thread).rax
+}
+
+fn clock_functions() -> &'static [u8] {
+    let (first, end) = (&raw const squall_tracer_clocks, &raw const squall_tracer_clocks_end);
+    // SAFETY: the two symbols enclose the code above.
+    let code = unsafe { std::slice::from_raw_parts(first, end.offset_from_unsigned(first)) };
+    assert!(CODE + code.len() as u64 <= SPARE_CODE.start, "the code fits its page");
+    code
+}
+
+/// Returns the code that replaces a function of the vDSO, if it must be replaced.
+pub(crate) fn replacement(function: &str) -> Option<Vec<u8>> {
+    let jump = |offset: u64| {
+        let address = (CODE + offset).to_ne_bytes();
+        [&[0x48, 0xb8], address.as_slice(), &[0xff, 0xe0]].concat() // mov rax, address; jmp rax
+    };
+    match function.trim_start_matches("__vdso_") {
+        "clock_gettime" => Some(jump(0)),
+        "time" => Some(jump(0x100)),
+        "gettimeofday" => Some(jump(0x180)),
+        // The only processor, and its node: for rdi and rsi, "test; jz over; and dword [place], 0". Then "xor eax, eax; ret".
+        "getcpu" => Some(b"\x48\x85\xff\x74\x03\x83\x27\0\x48\x85\xf6\x74\x03\x83\x26\0\x31\xc0\xc3".into()),
+        // "Not implemented": programs then use the system call.
+        "getrandom" => Some(vec![0x48, 0xc7, 0xc0, 0xda, 0xff, 0xff, 0xff, 0xc3]), // mov rax, -38; ret
+        _ => None,
+    }
+}
