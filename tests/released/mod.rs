@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::common::command::{self, stderr, stdout};
 use crate::common::needs::{can_simulate_programs, can_simulate_servers};
-use crate::tidy::root;
+use crate::project::tidy::root;
 
 const RELEASES: [&str; 3] = ["9e9413f", "3ce1c2e", "c2abf95"];
 

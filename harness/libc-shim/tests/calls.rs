@@ -53,7 +53,9 @@ fn run_in_node(library: &Path, name: &str) {
         // SAFETY: there are two words.
         let software = move || reported.set(unsafe { main(2, [name.as_ptr(); 2].as_ptr()) } == 0);
         let mut process = Process::start(0, 0, Box::new(software));
-        for now_ms in (0..CASE_MS_MAX).take_while(|_| !has_ended.get() && squall_libc_shim::escape().is_none()) {
+        for now_ms in
+            (0..CASE_MS_MAX).take_while(|_| !has_ended.get() && squall_libc_shim::escape().is_none())
+        {
             squall_libc_shim::beat();
             squall_libc_shim::set_time(Duration::from_millis(now_ms), 0);
             hosts.begin_step(now_ms);

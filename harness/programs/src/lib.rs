@@ -20,11 +20,11 @@ use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use squall_tracer::{Command, check_own_addresses, self_check};
 use squall_engine::driven::{Boot, Driven, driven};
 use squall_engine::trial::{
     RunContext, RunOptions, RunResult, RunSpec, Simulator, SystemMode, SystemUnderTest,
 };
+use squall_tracer::{Command, check_own_addresses, self_check};
 use squall_workloads::promises::Promise;
 use squall_workloads::test_commands::TestCommands;
 use squall_workloads::{

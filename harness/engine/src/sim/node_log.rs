@@ -83,7 +83,8 @@ impl NodeLog {
     pub(crate) fn add(what: Happening) {
         with_log(|log| {
             let Some(server) = log.server.filter(|_| log.lines.len() < SERVER_EVENTS_MAX) else { return };
-            let time_us = u64::try_from(squall_libc_shim::elapsed().as_micros()).expect("simulated time fits");
+            let time_us =
+                u64::try_from(squall_libc_shim::elapsed().as_micros()).expect("simulated time fits");
             log.lines.push(ServerEvent { time_us, server, trace_position: 0, what });
         });
     }

@@ -10,8 +10,8 @@ use std::rc::Rc;
 use std::sync::Once;
 
 use squall_checker::Violation;
-use squall_model::node::Micros;
 use squall_libc_shim::NodeExit;
+use squall_model::node::Micros;
 
 use super::node_log::NodeLog;
 use crate::facts::Finding;

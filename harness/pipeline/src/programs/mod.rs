@@ -15,17 +15,17 @@ pub use crate::compat::programs::experiment_with;
 #[expect(deprecated, reason = "its released path")]
 #[cfg(feature = "built-in")]
 pub use crate::compat::programs::test_programs;
-use squall_tracer::{
-    Command, LaunchError, check_own_addresses, gain_network_rights, isolate_network, self_check,
-};
 pub use squall_programs::{
     ClusterFile, ClusterFileError, MaelstromSystem, MaelstromTestSystem, ServerSystem,
+};
+use squall_tracer::{
+    Command, LaunchError, check_own_addresses, gain_network_rights, isolate_network, self_check,
 };
 use squall_workloads::{MaelstromTest, MaelstromWorkload, Workload};
 #[doc(hidden)]
 pub use {
-    squall_tracer::{check_snapshots, interrupt_programs},
     squall_programs::{ProcessSystem, WITHOUT_CHECKS, compose_services, standings},
+    squall_tracer::{check_snapshots, interrupt_programs},
 };
 
 use crate::experiment::{Experiment, TestedSystem, UnknownName};

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use squall_checker::ProcessId;
-use squall_tracer::End;
 use squall_engine::driven::Blame;
 use squall_engine::driven::RequestId;
+use squall_tracer::End;
 use squall_workloads::OpError;
 use squall_workloads::test_commands::{CommandEnd, CommandKind, CommandSpec, HEALTH, RunCommand};
 

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_tracer::{Account, ContainerFiles, Mount};
 use squall_images::{HealthCheck, Image, Login};
+use squall_tracer::{Account, ContainerFiles, Mount};
 
 use crate::clients::client_protocol::Words;
 use crate::cluster::life_cycle::{Pace, ReadyCheck};

@@ -5,8 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
-use squall_tracer::{DISK_BYTES, EPOCH_S};
 use squall_engine::sim::CLOCK_START;
+use squall_tracer::{DISK_BYTES, EPOCH_S};
 
 /// The memory of a program with its children, and the bytes of its output, unless the file has other limits.
 const MEMORY_BYTES: u64 = 4 << 30;

@@ -1,7 +1,7 @@
 //! The nodes of a cluster that no file describes: each is the program of a Rust test, started again.
 
-use squall_tracer::Command;
 use squall_engine::trial::own_process::{ASSIGNMENT_VARIABLE, Assignment, Role};
+use squall_tracer::Command;
 
 use crate::cluster::placeholders::literal;
 

@@ -1,9 +1,9 @@
 //! Counts what a run puts its servers through, so that a soak can say what it has reached.
 
-use squall_tracer::RareCall;
 use squall_engine::facts::{Happening, ServerEvent};
 use squall_engine::nemesis::{CueEvent, Family};
 use squall_engine::trial::{CallKinds, RunResult, ServerActivity};
+use squall_tracer::RareCall;
 
 /// The counts of a run that its result does not show by itself.
 #[derive(Debug, Default)]

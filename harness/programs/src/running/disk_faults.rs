@@ -1,7 +1,7 @@
 //! The forms that a fault of a disk takes. Real disks fail in several ways, so the key of the plan chooses one for each fault.
 
-use squall_tracer::{DiskConditions, FailingSyncs, Fullness};
 use squall_engine::nemesis::{DiskEffect, FaultId};
+use squall_tracer::{DiskConditions, FailingSyncs, Fullness};
 use squall_workloads::Decide;
 
 /// The form of the fault `failed-sync`.

@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Once};
 
-use squall_tracer::{DiskRules, FileDamage, Program, StallChoice, Stalls, Tearing};
 use squall_engine::facts::{Happening, WaitReason};
 use squall_engine::nemesis::{Action, DiskEffect, DiskLoss, Family, Fault, FaultId};
 use squall_engine::nemesis::{CueEvent, ServerFault};
 use squall_engine::sim::{MachineNews, Pause, ServerMachines, Timing};
 use squall_engine::trial::{RunOptions, RunSpec, SystemRules};
+use squall_tracer::{DiskRules, FileDamage, Program, StallChoice, Stalls, Tearing};
 use squall_workloads::Decide;
 
 use crate::cluster::cluster_file::ClusterFile;

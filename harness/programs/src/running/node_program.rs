@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use squall_tracer::{Command, ContainerFiles, Cutoff, End, Program, are_programs_interrupted};
 use squall_engine::driven::{DrivenNode, Io};
 use squall_engine::sim::CLOCK_START;
+use squall_tracer::{Command, ContainerFiles, Cutoff, End, Program, are_programs_interrupted};
 
 use crate::running::last_words::LastWords;
 use crate::running::manner_of_end::{MannerOfEnd, SignsOfEnd};

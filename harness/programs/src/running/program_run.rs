@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
+use squall_engine::trial::{CallRecord, DebuggerStop, RunContext, RunResult, Undoing};
 use squall_tracer::{
     ContainerFiles, Cutoff, LaunchError, Preemption, Spared, THREADS_MAX, WaitingLoop, take_processor_time,
 };
-use squall_engine::trial::{CallRecord, DebuggerStop, RunContext, RunResult, Undoing};
 
 use crate::running::assertions::Assertions;
 use crate::snapshots::session::Session;

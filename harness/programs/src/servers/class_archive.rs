@@ -8,8 +8,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, fs, io};
 
-use squall_tracer::{DATA_DIRECTORY, Routes, SealedMachine};
 use squall_engine::trial::RunContext;
+use squall_tracer::{DATA_DIRECTORY, Routes, SealedMachine};
 
 use crate::cluster::cluster_file::ClusterFile;
 use crate::running::node_program::{NodeProgram, NodeTime};

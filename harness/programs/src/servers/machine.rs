@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use squall_tracer::Command;
 use squall_engine::driven::Blame;
 use squall_engine::trial::own_process;
+use squall_tracer::Command;
 use squall_workloads::OpError;
 
 use crate::clients::client_protocol::Words;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use squall_tracer::End;
 use squall_engine::sim::elapsed;
+use squall_tracer::End;
 
 use crate::cluster::leader::LeaderSign;
 use crate::cluster::life_cycle::{CHECK, Pace, Task};

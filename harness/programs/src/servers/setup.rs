@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use squall_tracer::{Command, DATA_DIRECTORY, HostFiles, Routes, SealedMachine, isolate_network};
 use squall_engine::sim::CLOCK_START;
 use squall_engine::trial::RunContext;
+use squall_tracer::{Command, DATA_DIRECTORY, HostFiles, Routes, SealedMachine, isolate_network};
 
 use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::ports::Ports;

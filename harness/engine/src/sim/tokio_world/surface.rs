@@ -6,8 +6,8 @@ use std::hash::Hasher;
 use siphasher::sip128::Hasher128;
 use squall_host::hosts::DiskDamage;
 use squall_host::{DiskFaults, Loss};
-use squall_model::node::Micros;
 use squall_libc_shim::LockWait;
+use squall_model::node::Micros;
 
 use crate::facts::{Happening, SERVER_EVENTS_MAX, ServerEvent, TRACE_EVENTS_MAX, TraceEvent};
 use crate::nemesis::{
@@ -158,7 +158,10 @@ impl Surface for TokioWorld {
         if !self.is_up(server) {
             self.servers[server].restart_at = None;
             let clock = &self.servers[server].clock;
-            squall_libc_shim::set_time(std::time::Duration::from_micros(self.now.0), clock.error_us(self.now));
+            squall_libc_shim::set_time(
+                std::time::Duration::from_micros(self.now.0),
+                clock.error_us(self.now),
+            );
             self.hosts.start(server, clock.elapsed(self.now).0 / 1_000);
             self.coverage.event("booted");
             self.add_node_event(server, Happening::Boot { incarnation: None });

@@ -1,8 +1,8 @@
 //! The reasons for which a run shows nothing about its system: a node has left the simulation, or the test is set up wrongly.
 
 use squall_checker::Violation;
-use squall_model::node::Micros;
 use squall_libc_shim::OWN_PROCESSES;
+use squall_model::node::Micros;
 
 use crate::facts::{Finding, GapCause};
 use crate::sim::in_place;

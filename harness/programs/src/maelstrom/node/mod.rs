@@ -13,8 +13,8 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use squall_tracer::SealedMachine;
 use squall_engine::driven::{Boot, DrivenNode, Io, RequestId};
+use squall_tracer::SealedMachine;
 use squall_workloads::OpError;
 use squall_workloads::maelstrom::{MaelstromOp, MaelstromSpec, Pace, READY};
 

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use serde_json::{Value as Json, json};
-use squall_tracer::Command;
 use squall_engine::driven::RequestId;
+use squall_tracer::Command;
 use squall_workloads::maelstrom::MaelstromOp;
 use squall_workloads::{Decide, MaelstromTest};
 

@@ -1,0 +1,9 @@
+//! Checking recorded histories with `squall check`, `squall verify` and the language bindings.
+
+pub(crate) mod bindings;
+mod bounds;
+mod certificates;
+mod check;
+mod conversion;
+mod inputs;
+mod model_programs;

@@ -1,0 +1,8 @@
+//! Failure explanations and HTML reports.
+
+#[cfg(feature = "browser-tests")]
+mod browser;
+pub(crate) mod commands;
+mod planted_bugs;
+mod report;
+pub(crate) mod report_sample;

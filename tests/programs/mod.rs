@@ -1,0 +1,4 @@
+//! Unmodified programs that speak Maelstrom's protocol.
+
+pub(crate) mod languages;
+mod maelstrom;

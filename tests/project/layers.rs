@@ -1,0 +1,278 @@
+//! Imports go one way: each crate's modules stand in layers, and a module imports only from layers below its own.
+//!
+//! `cargo test --test all layers:: -- --nocapture` prints the layers. Code of tests may import anything, and so may
+//! `compat`, which converts released types. In `harness/programs`, the layers are those of the files in its folders.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use crate::project::tidy::{code, complain, root, sources};
+
+/// The layers of each crate from the bottom to the top. Modules of one layer do not import each other.
+const LAYERS: &[(&str, &[&str])] = &[
+    (
+        "checker",
+        &[
+            "hash json_text parallel quote sort value",
+            "history value_numbers",
+            "certificate ending kv",
+            "verdict",
+            "cycle spec",
+            "numbered operation_list",
+            "check format phrases recheck search verify",
+            "isolation longest_order render rounds shrink",
+            "explain judged_history",
+            "linearizable",
+            "sequential",
+            "model",
+            "transactions",
+            "models",
+            "registry",
+            "judge",
+            "model_program",
+            "binding",
+        ],
+    ),
+    (
+        "cluster",
+        &[
+            "bugs bytes kinds sorted_map",
+            "view",
+            "configuration event",
+            "invariants key_value",
+            "session",
+            "message",
+            "client paxos replies",
+            "primary_backup replica single",
+            "sharded",
+            "situation",
+        ],
+    ),
+    (
+        "workloads",
+        &[
+            "choice client decide lost_writes planted_transactions",
+            "network_shape simulated_history workload",
+            "script simulated_transactions",
+            "bank config counter custom key_value log maelstrom mutex none promises queue registers set test_commands transactions",
+        ],
+    ),
+    (
+        "harness/model",
+        &[
+            "breach digest encoding machine names node vec_map",
+            "explored ids protocols running",
+            "role sharding",
+            "server_view",
+        ],
+    ),
+    ("harness/libc-shim", &["confinement not_simulated simulated", "unconfined", "linux other_platforms"]),
+    (
+        "harness/explore",
+        &[
+            "allowed frontier interner model seen",
+            "step_table",
+            "explorer",
+            "dead_messages differences trail",
+            "search shrink walk",
+            "hosted",
+            "built_in own",
+        ],
+    ),
+    ("harness/host", &["disk links wakeups", "kernel process", "fs hosts net"]),
+    (
+        "harness/images",
+        &["frames", "bundle tree", "layer manifests", "image", "accounts cache", "engine", "search"],
+    ),
+    ("harness/tracer", &["container", "command limits machine_faults writers", "linux other_platforms"]),
+    (
+        "harness/programs",
+        &[
+            "activity assertion_file assertions disk_faults disk_keys gaps http_headers last_words machine_keys manner_of_end messages packets payloads ports real_program search_path services sights standing stream_log tape test_folder",
+            "calls http_conditions pieces taped",
+            "line_client redis_client sealed_machines served_workloads shelf taped_program",
+            "http_client served_promises session",
+            "client_protocol placeholders site wire",
+            "connection leader maintenance operator rust_nodes",
+            "life_cycle",
+            "container",
+            "role",
+            "members role_tables",
+            "compose description",
+            "cluster_file real_time",
+            "node_commands program_run readiness rust_cluster",
+            "hardware node_program",
+            "network setup",
+            "class_archive erlang",
+            "server_run",
+            "own_network shared_network sites",
+            "machine node",
+            "client_connections",
+            "clients errand maelstrom_tests peers",
+            "packed processes rust_clients",
+            "survivors",
+            "command_clients server_node",
+            "command_run rust_system",
+        ],
+    ),
+    ("harness/engine", &["nemesis", "facts", "sim", "system", "trial", "built_in driven"]),
+    (
+        "harness/pipeline",
+        &[
+            "clocks determinism figures invocation seed_text thin_seeds workers",
+            "store story",
+            "experiment",
+            "model_program",
+            "explore programs",
+            "replay shrink",
+            "soak",
+            "guided mutants",
+            "report",
+            "pipeline",
+        ],
+    ),
+    ("harness/squall", &["testing", "prelude"]),
+];
+
+/// The names that every layer may import: the code for releases, and a type of a crate's root to which a module adds methods.
+const UNLAYERED: [&str; 4] = ["compat", "released", "released_run_functions", "ServerSystem"];
+
+/// The names that follow `crate::` in a source text: one for `crate::kv::KvOp`, several for `crate::{kv, value}`.
+fn imports(text: &str) -> Vec<String> {
+    let name = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
+    let lines = code(text).lines().filter(|line| !line.trim_start().starts_with("//"));
+    let text: String = lines.flat_map(|line| [line, " "]).collect();
+    let mut found = Vec::new();
+    for (at, _) in text.match_indices("crate::").filter(|(at, _)| !text[..*at].ends_with('"')) {
+        let rest = &text[at + "crate::".len()..];
+        let Some(group) = rest.strip_prefix('{') else {
+            found.push(name(rest));
+            continue;
+        };
+        let (mut depth, mut is_first) = (1, true);
+        for (at, character) in group.char_indices() {
+            if is_first && depth == 1 && !character.is_whitespace() {
+                found.push(name(&group[at..]));
+                is_first = false;
+            }
+            match character {
+                '{' => depth += 1,
+                '}' => depth -= 1,
+                ',' if depth == 1 => is_first = true,
+                _ => {}
+            }
+            if depth == 0 {
+                break;
+            }
+        }
+    }
+    found.retain(|name| !name.is_empty());
+    found
+}
+
+/// The modules behind the names that a crate's root exports: `Value` stands for `value`.
+fn exports(crate_name: &str) -> BTreeMap<String, String> {
+    let library = fs::read_to_string(root().join(crate_name).join("src/lib.rs")).expect("a library");
+    let uses = library.split("pub use ").skip(1).filter_map(|rest| rest.split_once(';'));
+    let mut exported = BTreeMap::new();
+    for (path, _) in uses.filter(|(path, _)| !path.starts_with("squall_")) {
+        let (module, names) = path.split_once("::").unwrap_or((path, ""));
+        for name in names.split(|c: char| !c.is_alphanumeric() && c != '_') {
+            exported.insert(name.to_owned(), module.to_owned());
+        }
+    }
+    exported
+}
+
+/// The modules of other crates that a crate's root exports as its own.
+fn other_crates(crate_name: &str) -> Vec<String> {
+    let library = fs::read_to_string(root().join(crate_name).join("src/lib.rs")).expect("a library");
+    let uses = library.split("pub use squall_").skip(1).filter_map(|rest| rest.split_once(';'));
+    let names = uses.flat_map(|(path, _)| path.split(|c: char| !c.is_alphanumeric() && c != '_'));
+    let by_released = ["nemesis", "sim", "trial"].into_iter().filter(|_| crate_name == "harness/squall");
+    names.chain(by_released).map(str::to_owned).collect()
+}
+
+/// The imports of a crate that do not go down, as `file imports module`.
+fn upward(crate_name: &str, layers: &[&str], sources: &[(String, String)]) -> Vec<String> {
+    let mut heights = BTreeMap::new();
+    for (height, layer) in layers.iter().enumerate() {
+        heights.extend(layer.split(' ').map(|module| (module, height)));
+    }
+    let (exports, others) = (exports(crate_name), other_crates(crate_name));
+    let folder = format!("{crate_name}/src/");
+    let mut found = Vec::new();
+    for (name, text) in sources {
+        let Some(path) = name.strip_prefix(&folder) else { continue };
+        let module = path.split('/').next().expect("a path").trim_end_matches(".rs");
+        if ["lib", "main", "compat", "released"].contains(&module) || path.contains("tests") {
+            continue;
+        }
+        let Some(own) = heights.get(module) else {
+            found.push(format!("{name} stands in no layer"));
+            continue;
+        };
+        for import in imports(text)
+            .into_iter()
+            .filter(|import| !UNLAYERED.contains(&&**import) && !others.contains(import))
+        {
+            let target = if heights.contains_key(&*import) {
+                &import
+            } else {
+                exports.get(&import).unwrap_or(&import)
+            };
+            if target != module && heights.get(&**target).is_none_or(|height| height >= own) {
+                found.push(format!("{name} imports {target}"));
+            }
+        }
+    }
+    found
+}
+
+/// Returns a source file as it would be if `harness/programs` had no folders by subject.
+fn without_folders_of_programs((name, mut text): (String, String)) -> (String, String) {
+    let Some((folder, file)) =
+        name.strip_prefix("harness/programs/src/").and_then(|path| path.split_once('/'))
+    else {
+        return (name, text);
+    };
+    // These two folders have code of their own, and the others only list their files.
+    let own = if ["clients", "network"].contains(&folder) { folder } else { "lib" };
+    let path = if file == "mod.rs" { own } else { file };
+    for subject in ["clients", "cluster", "maelstrom", "network", "running", "servers", "snapshots"] {
+        for letter in 'a'..='z' {
+            text = text.replace(&format!("crate::{subject}::{letter}"), &format!("crate::{letter}"));
+        }
+    }
+    (format!("harness/programs/src/{path}"), text)
+}
+
+#[test]
+fn modules_import_only_from_layers_below() {
+    let sources: Vec<_> = sources().into_iter().map(without_folders_of_programs).collect();
+    let mut wrong = Vec::new();
+    for (crate_name, layers) in LAYERS {
+        let upward = upward(crate_name, layers, &sources);
+        println!("{crate_name}: {} layers, {} upward imports", layers.len(), upward.len());
+        for (height, layer) in layers.iter().enumerate().rev() {
+            println!("  {:>2}  {layer}", height + 1);
+        }
+        wrong.extend(upward);
+    }
+    complain("imports go down the layers of tests/project/layers.rs, so that there are no circles", &wrong);
+}
+
+#[test]
+fn an_upward_import_is_found_however_it_is_written() {
+    for line in ["use crate::high::Thing;", "use crate::{low, high::Thing};", "fn f() { crate::high::g() }"] {
+        let sources = [("checker/src/low/deep.rs".to_owned(), format!("//! A file.\n{line}\n"))];
+        assert_eq!(
+            upward("checker", &["low", "high"], &sources),
+            ["checker/src/low/deep.rs imports high"],
+            "{line}"
+        );
+    }
+    let own =
+        [("checker/src/high.rs".to_owned(), "use crate::low::{self, Thing};\n// crate::other\n".to_owned())];
+    assert_eq!(upward("checker", &["low", "high"], &own), [""; 0]);
+}

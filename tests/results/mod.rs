@@ -1,0 +1,13 @@
+//! Soaks and stored results, including corrupt files and I/O errors.
+
+mod ci_output;
+mod extreme_numbers;
+#[cfg(feature = "io-faults")]
+mod io_faults;
+#[cfg(feature = "object-store")]
+mod remote_store;
+mod soak;
+#[cfg(unix)]
+mod stored_runs;
+#[cfg(unix)]
+mod untrusted;

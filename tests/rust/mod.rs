@@ -1,0 +1,10 @@
+//! Rust systems under test: tokio code and sans-IO nodes.
+
+#[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
+mod confinement;
+mod custom_operations;
+mod divergence;
+mod effects;
+mod panics;
+mod sans_io;
+mod systems;

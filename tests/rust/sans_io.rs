@@ -1,0 +1,329 @@
+//! Trials of driven nodes: a failure is shrunk, its test repeats it, and the test executes the commands of squall.
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use squall::checker::kv::{KvOp, KvRet, KvSpec};
+use squall::checker::{Value, Verdict};
+use squall::driven::{Boot, Driven, DrivenNode, Io, RequestId};
+use squall::nemesis::{DiskLoss, Moment, PlannedFault, ProcessFault, REPORTED, Target, Trigger};
+use squall::trial::{RunOptions, SystemUnderTest};
+use squall::workloads::{KeyValue, OpError, append};
+use squall::{Trial, driven, trial};
+
+use crate::common::command::{self, run_test, stderr, stdout};
+
+/// A store whose data is on node 1. With the bug `no-sync`, it forgets to sync its disk.
+struct ForgetfulStore {
+    node: u64,
+    data: BTreeMap<Arc<str>, Value>,
+}
+
+impl ForgetfulStore {
+    fn new(boot: Boot<KvOp>) -> Self {
+        let mut store = Self { node: boot.node, data: BTreeMap::new() };
+        boot.records().for_each(|operation| drop(store.execute(&operation)));
+        store
+    }
+
+    fn execute(&mut self, operation: &KvOp) -> KvRet {
+        operation.execute(self.data.entry(operation.key().clone()).or_insert(Value::Nil))
+    }
+}
+
+impl DrivenNode for ForgetfulStore {
+    type Spec = KvSpec;
+    type Message = ();
+    type Record = KvOp;
+
+    fn tick(&mut self, _: &mut Io<Self>) {}
+
+    fn receive(&mut self, _: u64, (): (), _: &mut Io<Self>) {}
+
+    fn request(&mut self, id: RequestId, operation: KvOp, io: &mut Io<Self>) {
+        if self.node != 1 {
+            return io.redirect(id, Some(1));
+        }
+        let result = self.execute(&operation);
+        tracing::info!("executes");
+        io.show("keys", self.data.len());
+        io.write(operation);
+        if !squall::has_bug("no-sync") {
+            io.sync();
+        }
+        io.reply(id, Ok(result));
+    }
+
+    fn is_leader(&self) -> bool {
+        self.node == 1
+    }
+}
+
+fn careful() -> Trial<Driven<ForgetfulStore>, KeyValue> {
+    trial(driven(3, ForgetfulStore::new), append(2))
+        .duration_ms(2_000)
+        .seeds(0..40)
+        .mutants(&["no-sync", "harmless"])
+}
+
+fn forgetful() -> Trial<Driven<ForgetfulStore>, KeyValue> {
+    careful().bug("no-sync")
+}
+
+/// A node that looks at its clocks. Its wall clock may jump, and `SystemTime` with it, but not its steady clock.
+#[derive(Default)]
+struct Watch {
+    last: Option<(Duration, Duration)>,
+    /// The difference of `SystemTime` from the node's wall clock at the first tick, in milliseconds.
+    difference_ms: Option<u128>,
+}
+
+/// True if the wall clock of a [`Watch`] has jumped.
+static HAS_JUMPED: AtomicBool = AtomicBool::new(false);
+
+impl DrivenNode for Watch {
+    type Spec = KvSpec;
+    type Message = ();
+    type Record = ();
+
+    fn tick(&mut self, io: &mut Io<Self>) {
+        let now = (io.now(), io.steady());
+        #[expect(clippy::disallowed_methods, reason = "software under test reads wall clocks")]
+        let system_time = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
+        let difference_ms = system_time.abs_diff(now.0).as_millis();
+        if self.difference_ms.get_or_insert(difference_ms).abs_diff(difference_ms) > 1 {
+            io.fail("system-time", "has a SystemTime that does not follow its clock");
+        }
+        if let Some((wall, steady)) = self.last.replace(now) {
+            HAS_JUMPED.fetch_or(now.0.abs_diff(wall) > Duration::from_millis(100), Ordering::Relaxed);
+            if now.1.abs_diff(steady) > Duration::from_millis(11) {
+                io.fail("steady", format!("has a jump from {steady:?} to {:?}", now.1));
+            }
+        }
+    }
+
+    fn receive(&mut self, _: u64, (): (), _: &mut Io<Self>) {}
+
+    fn request(&mut self, id: RequestId, _: KvOp, io: &mut Io<Self>) {
+        io.reply(id, Err(OpError::Refused("this node has no data".into())));
+    }
+
+    fn is_leader(&self) -> bool {
+        false
+    }
+}
+
+#[test]
+fn only_the_wall_clock_jumps() {
+    let watch = driven(3, |_| Watch::default());
+    let outcome = trial(watch, append(2)).duration_ms(5_000).nemesis("clock-jump").run();
+    assert_eq!(outcome.violations, []);
+    assert!(HAS_JUMPED.load(Ordering::Relaxed));
+}
+
+#[test]
+fn a_failure_is_shrunk_and_its_test_repeats_it() {
+    let folder = command::folder();
+    let trial = forgetful().results(folder.path()).shrink_s(60);
+    if std::env::var_os("SQUALL_REPLAY").is_some() {
+        return trial.assert_valid();
+    }
+    let panic = catch_unwind(AssertUnwindSafe(|| trial.assert_valid())).expect_err("the trial fails");
+    let message = *panic.downcast::<String>().expect("a formatted message");
+    let shrunk = message.lines().find_map(|line| line.split_once("shrunk to ")?.1.strip_suffix(')'));
+    let shrunk = shrunk.unwrap_or_else(|| panic!("no shrunk plan: {message}"));
+    assert!(shrunk.ends_with("1 fault"), "{message}");
+    let operations =
+        shrunk.split(", ").nth(2).and_then(|size| size.split(['(', ' ']).nth(3)?.parse::<u32>().ok());
+    assert!(operations.is_some_and(|operations| operations <= 3), "{message}");
+    let replay =
+        message.lines().find(|line| line.contains("/shrunk ")).expect("the command of the shrunk run");
+    let path = replay.split_once("SQUALL_REPLAY=").and_then(|(_, rest)| rest.split(' ').next());
+    let output = run_test(
+        "rust::sans_io::a_failure_is_shrunk_and_its_test_repeats_it",
+        "SQUALL_REPLAY",
+        path.expect("a path"),
+    );
+    assert!(stdout(&output).contains("same run as stored: digest"), "{}", stdout(&output));
+}
+
+#[test]
+fn a_test_executes_the_commands_of_squall() {
+    if std::env::var_os("SQUALL_COMMAND").is_some() {
+        return forgetful().assert_valid();
+    }
+    let folder = command::folder();
+    let results = folder.path().display();
+    let soak = format!("soak --seeds 0..30 --shrink 1s --results {results}");
+    let output = run_test("rust::sans_io::a_test_executes_the_commands_of_squall", "SQUALL_COMMAND", &soak);
+    let printed = stderr(&output);
+    assert!(!output.status.success() && printed.contains("invalid"), "{printed}");
+    assert!(printed.contains("SQUALL_COMMAND='replay "), "the offered commands run the test: {printed}");
+    let soaks =
+        std::fs::read_dir(folder.path()).expect("results").filter_map(|entry| Some(entry.ok()?.path()));
+    assert!(soaks.into_iter().any(|soak| soak.join("index.html").exists()), "{printed}");
+}
+
+#[test]
+fn bugs_that_a_user_has_planted_are_hunted() {
+    if std::env::var_os("SQUALL_COMMAND").is_some() {
+        return careful().assert_valid();
+    }
+    let output = run_test(
+        "rust::sans_io::bugs_that_a_user_has_planted_are_hunted",
+        "SQUALL_COMMAND",
+        "mutants --finds 1 --seeds 0..30",
+    );
+    let printed = stderr(&output).split_whitespace().collect::<Vec<_>>().join(" ");
+    for part in ["no-sync driven yes", "harmless driven NO", " 0 invalid", "1 of 2 bugs found"] {
+        assert!(printed.contains(part), "{part}: {printed}");
+    }
+}
+
+#[test]
+fn the_log_is_printed_with_the_steps_of_clients() {
+    if std::env::var_os("SQUALL_LOG").is_some() {
+        return careful().nemesis("none").seed(0).assert_valid();
+    }
+    let printed = stderr(&run_test(
+        "rust::sans_io::the_log_is_printed_with_the_steps_of_clients",
+        "SQUALL_LOG",
+        "info",
+    ));
+    for part in
+        [" ms  client 0 begins ", " ms  n1 logs: INFO all::driven: executes", " ms  n1 shows: keys = 1"]
+    {
+        assert!(printed.contains(part), "{part}: {printed}");
+    }
+    let refused = stdout(&run_test(
+        "rust::sans_io::the_log_is_printed_with_the_steps_of_clients",
+        "SQUALL_LOG",
+        "store=debug",
+    ));
+    assert!(refused.contains("SQUALL_LOG is not a level: \"store=debug\""), "{refused}");
+}
+
+/// The library of a user may refuse a cluster of one node, which shrinking tries.
+#[test]
+fn shrinking_does_not_slip_to_another_panic() {
+    let start = |boot: Boot<KvOp>| {
+        assert!(boot.nodes.len() > 1, "too few nodes");
+        assert!(boot.restarts == 0, "cannot restart");
+        ForgetfulStore::new(boot)
+    };
+    let folder = command::folder();
+    let trial = trial(driven(3, start), append(1)).nemesis("crash").duration_ms(2_000).results(folder.path());
+    let panic = catch_unwind(AssertUnwindSafe(|| trial.assert_valid())).expect_err("the trial fails");
+    let message = *panic.downcast::<String>().expect("a formatted message");
+    assert!(message.contains("shrunk to 3 nodes") && message.contains("cannot restart"), "{message}");
+}
+
+/// A mistake of a [`FlushingStore`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum FlushMistake {
+    /// The node takes the end of one flush for the end of all that have begun.
+    MixesFlushes,
+    /// The node deletes its log before the snapshot is durable that replaces it.
+    DeletesLogFirst,
+    /// Each replica has its own random number among its contents.
+    DrawsContents,
+}
+
+/// A store on node 1 that goes on while its disk is flushed, and sometimes writes its log anew.
+struct FlushingStore {
+    store: ForgetfulStore,
+    log: Vec<KvOp>,
+    /// The replies that wait for a flush, each with its number.
+    waiting: Vec<(u64, RequestId, KvRet)>,
+    lot: Option<u64>,
+    mistake: Option<FlushMistake>,
+}
+
+impl DrivenNode for FlushingStore {
+    type Spec = KvSpec;
+    type Message = ();
+    type Record = KvOp;
+
+    fn tick(&mut self, io: &mut Io<Self>) {
+        if self.mistake == Some(FlushMistake::DrawsContents) {
+            self.lot.get_or_insert(io.random());
+        }
+    }
+
+    fn receive(&mut self, _: u64, (): (), _: &mut Io<Self>) {}
+
+    fn request(&mut self, id: RequestId, operation: KvOp, io: &mut Io<Self>) {
+        if !self.is_leader() {
+            return io.redirect(id, Some(1));
+        }
+        if self.log.len() % 50 == 49 {
+            io.event("compacts", "");
+            if self.mistake == Some(FlushMistake::DeletesLogFirst) {
+                io.rewrite(Vec::new());
+                self.log.iter().for_each(|operation| io.write(operation.clone()));
+            } else {
+                io.rewrite(self.log.clone());
+            }
+        }
+        let result = self.store.execute(&operation);
+        self.log.push(operation.clone());
+        io.write(operation);
+        self.waiting.push((io.flush(), id, result));
+    }
+
+    fn flushed(&mut self, flush: u64, io: &mut Io<Self>) {
+        let is_mixed = self.mistake == Some(FlushMistake::MixesFlushes);
+        for (_, id, result) in self.waiting.extract_if(.., |(number, ..)| *number <= flush || is_mixed) {
+            io.reply(id, Ok(result));
+        }
+    }
+
+    fn is_leader(&self) -> bool {
+        self.store.is_leader()
+    }
+
+    fn contents(&self) -> Option<String> {
+        Some(format!("{:?}", self.lot))
+    }
+}
+
+fn flushing(mistake: Option<FlushMistake>) -> Driven<FlushingStore> {
+    driven(3, move |boot: Boot<KvOp>| {
+        let log = boot.clone().records().collect();
+        FlushingStore { store: ForgetfulStore::new(boot), log, waiting: Vec::new(), lot: None, mistake }
+    })
+}
+
+#[test]
+fn a_flush_ends_late() {
+    let trial =
+        |mistake| trial(flushing(mistake), append(2)).nemesis("lose-unsynced,crash").duration_ms(3_000);
+    let fails =
+        |seed: &u64| trial(Some(FlushMistake::MixesFlushes)).seed(*seed).run().verdict == Verdict::Invalid;
+    let seed = (0..40).find(fails).expect("the mistake is found");
+    assert_eq!(trial(None).seed(seed).run().violations, []);
+}
+
+#[test]
+fn a_crash_strikes_at_an_event_that_a_node_reports() {
+    let verdict = |mistake| {
+        let mut plan = trial(flushing(mistake), append(2)).nemesis("none").duration_ms(3_000).plan(0);
+        let on = Some(Trigger { moment: Moment::BeforeSync, ..Trigger::first(REPORTED) });
+        let fault = ProcessFault::Crash { target: Target::Actor, loss: DiskLoss::Unsynced }.into();
+        plan.faults.push(PlannedFault { id: 1, at_ms: 0, for_ms: 100, on, fault });
+        flushing(mistake).run(&append(2), &plan, RunOptions::default()).verdict
+    };
+    assert_eq!(verdict(Some(FlushMistake::DeletesLogFirst)), Verdict::Invalid);
+    assert_eq!(verdict(None), Verdict::Valid);
+}
+
+#[test]
+fn the_contents_of_replicas_are_compared() {
+    let outcome =
+        trial(flushing(Some(FlushMistake::DrawsContents)), append(2)).nemesis("none").duration_ms(500).run();
+    let [violation] = &outcome.violations[..] else { panic!("{:?}", outcome.violations) };
+    assert!(violation.message.contains("same state: n1 has `Some("), "{}", violation.message);
+}

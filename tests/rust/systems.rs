@@ -1,0 +1,365 @@
+//! Trials of a user's own system: failures are stored and can be repeated, correct systems pass, and runs of one plan are
+//! equal although the software asks for the time and for random numbers.
+#![expect(clippy::disallowed_methods, reason = "the software under test reads wall clocks")]
+#![expect(clippy::disallowed_types, reason = "the software under test iterates over a hash map")]
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, HashMap};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use squall::checker::kv::{KvOp, KvRet, KvSpec};
+use squall::checker::{ProcessId, Value};
+use squall::host::fs;
+use squall::rand::Rng;
+use squall::trial::{Simulator, SystemUnderTest};
+use squall::workloads::{Client, KeyValue, OpError, append};
+use squall::{NodeContext, NodeName, System, Trial, trial};
+
+use crate::common::{command, page};
+
+/// The lists of all keys.
+type Data = Rc<RefCell<BTreeMap<String, Vec<i64>>>>;
+
+/// A store in shared memory, which may have a peculiarity.
+#[derive(Clone, Debug, Default)]
+struct Store {
+    data: Data,
+    /// Returns the time that an operation takes, in milliseconds; 3 if it is not set.
+    duration_ms: Option<fn() -> u64>,
+    /// True if the store forgets some appends that it has acknowledged.
+    forgets: bool,
+    /// True if the store returns an empty list for an absent key.
+    returns_empty: bool,
+    /// True if the node opens a socket of tokio.
+    opens_socket: bool,
+    opens_socket_of_turmoil: bool,
+    /// True if the node logs its start.
+    logs: bool,
+    /// Returns the leader's name for clients of other nodes. If it is set, there are three nodes, and n2 is the leader.
+    hint: Option<fn() -> Option<String>>,
+    /// The node to which the client is connected.
+    node: String,
+}
+
+impl System for Store {
+    type Client = Store;
+
+    fn nodes(&self) -> Vec<NodeName> {
+        NodeName::numbered(if self.hint.is_some() { 3 } else { 1 })
+    }
+
+    async fn serve(self: Rc<Self>, context: NodeContext) -> Result<(), Box<dyn std::error::Error>> {
+        if self.opens_socket {
+            tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+        }
+        if self.opens_socket_of_turmoil {
+            turmoil::net::TcpListener::bind("0.0.0.0:7000").await?;
+        }
+        if self.logs {
+            let span = tracing::info_span!("start", boot = context.boot, term = tracing::field::Empty);
+            span.record("term", 2).in_scope(|| tracing::info!(port = 7, "listens"));
+            tracing::debug!("not recorded");
+            context.show("lot", context.rng().random_range(0..1_000));
+        }
+        std::future::pending().await
+    }
+
+    async fn connect(self: Rc<Self>, node: NodeName, _: ProcessId) -> Result<Store, OpError> {
+        Ok(Store { node: node.to_string(), ..(*self).clone() })
+    }
+}
+
+impl Client<KvSpec> for Store {
+    async fn invoke(&mut self, op: KvOp) -> Result<KvRet, OpError> {
+        if let Some(hint) = self.hint.filter(|_| self.node != "n2") {
+            return Err(OpError::NotLeader(hint()));
+        }
+        let duration_ms = self.duration_ms.map_or(3, |duration_ms| duration_ms());
+        tokio::time::sleep(Duration::from_millis(duration_ms)).await;
+        let mut data = self.data.borrow_mut();
+        match op {
+            KvOp::Get { key } => Ok(KvRet::Value(match data.get(&*key) {
+                None if !self.returns_empty => Value::Nil,
+                list => Value::list(list.cloned().unwrap_or_default()),
+            })),
+            KvOp::Append { key, value: Value::Int(element) } => {
+                if !self.forgets || element % 5 != 0 {
+                    data.entry(key.to_string()).or_default().push(element);
+                }
+                Ok(KvRet::Done)
+            }
+            _ => Err(OpError::Definite("not supported".into())),
+        }
+    }
+}
+
+/// Returns a trial of four short runs without faults.
+fn short_trial<F: Fn() -> Store + Send + Sync + 'static>(store: F) -> Trial<F, KeyValue> {
+    trial(store, append(1)).nemesis("none").duration_ms(1_500).seeds(0..4).shrink_s(0)
+}
+
+/// Returns the message with which a trial fails.
+fn failure(trial: impl FnOnce()) -> String {
+    let panic = catch_unwind(AssertUnwindSafe(trial)).expect_err("the trial fails");
+    *panic.downcast::<String>().expect("a formatted message")
+}
+
+/// Returns the rest of the line that begins with a word.
+fn line<'a>(message: &'a str, word: &str) -> &'a str {
+    let rest = message.lines().find_map(|line| line.trim_start().strip_prefix(word));
+    rest.unwrap_or_else(|| panic!("no line {word}: {message}")).trim_start()
+}
+
+/// Returns another duration at every call in the process, so that no two runs are equal.
+fn never_the_same() -> u64 {
+    static CALLS: AtomicU64 = AtomicU64::new(0);
+    CALLS.fetch_add(1, Ordering::Relaxed).pow(2) % 11 + 1
+}
+
+#[test]
+fn a_failure_that_cannot_be_repeated_is_stored() {
+    let folder = command::folder();
+    let store = || Store { forgets: true, duration_ms: Some(never_the_same), ..Store::default() };
+    let message = failure(|| short_trial(store).results(folder.path()).assert_valid());
+    assert!(message.contains("exactly-once") && message.contains("usual suspects"), "{message}");
+    assert!(message.contains("the first event that differs is at"), "{message}");
+    let report = Path::new(line(&message, "report:"));
+    assert!(report.exists(), "{message}");
+    let read = |name| std::fs::read_to_string(report.with_file_name(name)).expect("a stored file");
+    assert!(read("run.json").contains("not deterministic: one plan gave digest"), "{}", read("run.json"));
+    assert!(read("plan.json").contains("script") && read("history.jsonl").contains("append"));
+}
+
+#[test]
+fn the_offered_command_repeats_a_failure() {
+    let folder = command::folder();
+    let trial = short_trial(|| Store { forgets: true, ..Store::default() }).results(folder.path());
+    if std::env::var_os("SQUALL_REPLAY").is_some() {
+        return trial.assert_valid(); // This is the offered command.
+    }
+    let message = failure(|| trial.assert_valid());
+    let offered = line(&message, "replay:");
+    let (run, test) = offered.split_once(" cargo test ").expect(offered);
+    let run = run.strip_prefix("SQUALL_REPLAY=").expect(offered);
+    let name = test.strip_suffix(" -- --exact").expect(offered);
+    let text = command::stdout(&command::run_test(name, "SQUALL_REPLAY", run));
+    assert!(text.contains("1 failed") && text.contains("same run as stored: digest"), "{text}");
+    // The command does not know the system, so it offers the test as well.
+    let refused = command::done(folder.path(), &format!("replay {run}"));
+    assert!(command::stderr(&refused).contains(offered), "{}", command::stderr(&refused));
+}
+
+/// Draws a duration in every way in which software becomes unrepeatable.
+fn from_time_and_randomness() -> u64 {
+    let order = (0..9).map(|key| (key, ())).collect::<HashMap<u64, ()>>();
+    let first = order.into_keys().next().expect("nine keys");
+    let nanos = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").subsec_nanos();
+    let began = Instant::now();
+    let elapsed = u64::try_from(began.elapsed().as_nanos()).expect("a short time");
+    1 + (first + u64::from(nanos) / 50 + elapsed + rand::random_range(0..9) + fastrand::u64(0..9)) % 20
+}
+
+#[test]
+fn software_that_asks_for_time_and_randomness_runs_the_same_again() {
+    let store = || Store { duration_ms: Some(from_time_and_randomness), ..Store::default() };
+    for simulator in [Simulator::Turmoil, Simulator::Tokio] {
+        let digest = |seed| short_trial(store).simulator(simulator).seed(seed).run().digest;
+        let first = digest(1);
+        for other in [2, 3] {
+            assert_ne!(digest(other), first);
+            assert_eq!(digest(1), first);
+        }
+    }
+}
+
+#[test]
+fn a_valid_system_that_differs_from_run_to_run_is_reported() {
+    let folder = command::folder();
+    let store = || Store { duration_ms: Some(never_the_same), ..Store::default() };
+    let message = failure(|| short_trial(store).results(folder.path()).assert_valid());
+    assert!(message.starts_with("not deterministic"), "{message}");
+    assert!(Path::new(line(&message, "report:")).exists(), "{message}");
+}
+
+#[test]
+fn an_empty_list_may_stand_for_an_absent_key() {
+    short_trial(|| Store { returns_empty: true, ..Store::default() }).assert_valid();
+}
+
+#[test]
+fn a_correct_system_of_one_server_survives_all_faults() {
+    // This store has no sockets and files, on which most faults of Squall's hosts act. The tests of effects have them.
+    short_trial(Store::default)
+        .simulator(Simulator::Turmoil)
+        .nemesis("all")
+        .duration_ms(3_000)
+        .seeds(0..40)
+        .assert_valid();
+}
+
+#[test]
+fn a_socket_of_tokio_under_turmoil_is_named_as_the_mistake() {
+    let folder = command::folder();
+    let trial =
+        short_trial(|| Store { opens_socket: true, ..Store::default() }).simulator(Simulator::Turmoil);
+    let message = failure(|| trial.results(folder.path()).assert_valid());
+    assert!(message.starts_with("unknown") && message.contains("turmoil"), "{message}");
+}
+
+#[test]
+fn a_socket_of_turmoil_selects_its_simulator() {
+    let trial = short_trial(|| Store { opens_socket_of_turmoil: true, ..Store::default() });
+    assert_eq!(trial.run().violations, []);
+    let message = &trial.simulator(Simulator::Tokio).run().remarks[0];
+    assert!(
+        message.starts_with("error in the setup: n1 panicked") && message.contains("Simulator::Turmoil"),
+        "{message}"
+    );
+}
+
+#[test]
+fn a_workload_can_draw_with_rand() {
+    let draw = |key| squall::workloads::Decide::new(key).at("test", &[]).random_range(0.0..1.0_f64).to_bits();
+    assert!(draw(1) == draw(1) && draw(1) != draw(2));
+}
+
+#[test]
+fn clients_find_the_leader() {
+    let failed = |hint: fn() -> Option<String>| {
+        let trial = short_trial(move || Store { hint: Some(hint), ..Store::default() });
+        trial.assert_valid();
+        trial.run().operations.fail
+    };
+    let (without_hint, with_hint) = (failed(|| None), failed(|| Some("n2".into())));
+    assert!(with_hint > 0 && with_hint < without_hint, "{with_hint} and {without_hint}");
+}
+
+#[test]
+fn the_log_and_the_state_of_a_node_are_recorded() {
+    let events = |seed| {
+        let trial = short_trial(|| Store { logs: true, ..Store::default() }).simulator(Simulator::Tokio);
+        let outcome = trial.seed(seed).run();
+        outcome.node_events.into_iter().map(|event| (event.kind, event.detail)).collect::<Vec<_>>()
+    };
+    let first = events(1);
+    let logged = "INFO all::own_systems: start{boot=0 term=2}: listens port=7 (tests/rust/systems.rs:";
+    assert!(first[0].0 == "log" && first[0].1.starts_with(logged), "{first:?}");
+    assert!(first[1].0 == "show" && first[1].1.starts_with("lot = "), "{first:?}");
+    assert_eq!(first.len(), 2, "{first:?}");
+    assert_eq!(events(1), first);
+    assert_ne!(events(2), first);
+    let digest = |logs| short_trial(move || Store { logs, ..Store::default() }).run().digest;
+    assert_eq!(digest(true), digest(false), "a new log statement changes no run");
+}
+
+/// Three nodes that each keep their name in a file. Clients use a [`Store`].
+#[derive(Debug, Default)]
+struct Replicas {
+    store: Store,
+    /// True if a node ends when its file is wrong. Otherwise it goes on.
+    checks_its_file: bool,
+    /// The content of each node's file at its last start.
+    files: RefCell<BTreeMap<NodeName, Vec<u8>>>,
+}
+
+impl System for Replicas {
+    type Client = Store;
+
+    fn nodes(&self) -> Vec<NodeName> {
+        NodeName::numbered(3)
+    }
+
+    async fn serve(self: Rc<Self>, context: NodeContext) -> Result<(), Box<dyn std::error::Error>> {
+        if context.boot == 0 {
+            fs::write("file", "the same").await?;
+            fs::File::open("file").await?.sync_all().await?;
+            fs::File::open(".").await?.sync_all().await?;
+        }
+        let file = fs::read("file").await?;
+        let is_wrong = file != b"the same";
+        tracing::info!(is_wrong, "has read its file");
+        self.files.borrow_mut().insert(context.node, file);
+        if is_wrong && self.checks_its_file {
+            return Err("the file is damaged".into());
+        }
+        std::future::pending().await
+    }
+
+    async fn connect(self: Rc<Self>, _: NodeName, _: ProcessId) -> Result<Store, OpError> {
+        Ok(self.store.clone())
+    }
+
+    fn role(&self, node: &NodeName) -> Option<Cow<'static, str>> {
+        Some(if node.as_str() == "n1" { "leader" } else { "witness" }.into())
+    }
+
+    fn contents(&self, node: &NodeName) -> Option<String> {
+        Some(self.files.borrow().get(node)?.escape_ascii().to_string())
+    }
+}
+
+fn damaged_replicas(checks_its_file: bool) -> Trial<impl SystemUnderTest<KeyValue>, KeyValue> {
+    let replicas = move || Replicas { checks_its_file, ..Replicas::default() };
+    trial(replicas, append(1)).nemesis("bit-flip").duration_ms(1_500).seeds(0..8).shrink_s(0)
+}
+
+#[test]
+fn a_server_with_damaged_data_may_end() {
+    damaged_replicas(true).assert_valid();
+    let events = damaged_replicas(true).run().node_events;
+    assert!(events.iter().any(|event| event.detail.contains("its disk was damaged")), "{events:?}");
+}
+
+#[test]
+fn the_contents_of_replicas_are_compared_and_the_report_has_their_logs_and_roles() {
+    let folder = command::folder();
+    let message = failure(|| damaged_replicas(false).results(folder.path()).assert_valid());
+    assert!(
+        message.contains("leaves the replicas different") && message.contains(" has `the same`"),
+        "{message}"
+    );
+    let page = std::fs::read_to_string(line(&message, "report:")).expect("a stored report");
+    let report = page::embedded(&page).to_string();
+    assert!(
+        report.contains("has read its file is_wrong=true") && report.contains("becomes witness"),
+        "{report}"
+    );
+}
+
+#[test]
+fn only_replicated_systems_of_users_can_survive_damage() {
+    let message = failure(|| drop(short_trial(Store::default).survives("wipe")));
+    assert_eq!(message, "only three servers or more can survive wipe");
+    let message = failure(|| drop(trial(squall::paxos(3), append(1)).survives("wipe")));
+    assert!(message.ends_with("not for mode paxos: remove it"), "{message}");
+}
+
+#[test]
+fn commands_search_shrink_and_explain_on_hosts() {
+    const NAME: &str = "rust::systems::commands_search_shrink_and_explain_on_hosts";
+    if std::env::var_os("SQUALL_COMMAND").is_some() {
+        return damaged_replicas(false).assert_valid();
+    }
+    let folder = command::folder();
+    let results = folder.path().display();
+    let execute = |command: String| {
+        let output = command::run_test(NAME, "SQUALL_COMMAND", &command);
+        command::stderr(&output) + &command::stdout(&output)
+    };
+    let searched = execute(format!("soak --guided --nemesis process --seeds 0..24 --results {results}"));
+    assert!(
+        searched.contains("24 runs reached") && !searched.contains(" 0 plans were kept for mutation"),
+        "{searched}"
+    );
+    assert!(!searched.contains("promise-sent"), "only the built-in cluster has such events: {searched}");
+    execute(format!("run --seed 0 --shrink 0s --results {results}"));
+    let shrunk = execute(format!("shrink {results}/latest"));
+    assert!(shrunk.contains("1 fault"), "{shrunk}");
+    let explained = execute(format!("explain {results}/latest"));
+    assert!(explained.contains("bit-flip") || explained.contains("flips"), "{explained}");
+}

@@ -1,0 +1,180 @@
+//! Unmodified servers that speak TCP: a small one of our own with its mistakes, and etcd and Redis.
+//!
+//! `SQUALL_MORE_SEEDS=100` runs more seeds of each correct server.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use squall::Trial;
+use squall::checker::Verdict;
+use squall::programs::{ClusterFile, ServerSystem};
+use squall::workloads::{KeyValue, register};
+
+use crate::common::command::{self, stderr};
+use crate::common::needs::{can_simulate_servers, has_program};
+use crate::programs::languages::{assert_repeats, seeds};
+
+/// The seeds in which a mistake must be found.
+const SEEDS_MAX: u64 = 50;
+
+/// Returns the trial of a cluster in `examples/servers`. `mistake` is an argument for the servers.
+fn trial(name: &str, mistake: &str) -> Trial<ServerSystem, KeyValue> {
+    trial_of(name, mistake, false)
+}
+
+fn trial_of(name: &str, mistake: &str, is_in_real_time: bool) -> Trial<ServerSystem, KeyValue> {
+    let description = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/servers").join(name);
+    let text = std::fs::read_to_string(description).expect("the description of a cluster");
+    let client = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/servers/client.py");
+    let text = text
+        .replace("../../target/debug/examples", &command::examples().to_string_lossy())
+        .replace("client.py", client)
+        .replace("{n1.client}\"", &format!("{{n1.client}} {mistake}\""));
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = folder.path().join("cluster.toml");
+    std::fs::write(&path, text).expect("a file");
+    let cluster = ClusterFile::read(&path).expect("a cluster");
+    let system = ServerSystem::new(cluster);
+    let system = if is_in_real_time { system.in_real_time() } else { system };
+    squall::trial(system, register(3)).recovery_ms(10_000).shrink_s(0)
+}
+
+/// Checks that a mistake is found, and returns the sentence about it.
+fn finds(trial: &Trial<ServerSystem, KeyValue>) -> String {
+    let outcomes = (0..SEEDS_MAX).map(|seed| (seed, trial.clone().seed(seed).run()));
+    let mut failing = outcomes.filter(|(_, outcome)| outcome.verdict == Verdict::Invalid);
+    let (seed, outcome) = failing.next().unwrap_or_else(|| panic!("nothing was found in {SEEDS_MAX} seeds"));
+    println!("found by seed {seed}: {}", outcome.violations[0].message);
+    outcome.violations[0].message.clone()
+}
+
+#[test]
+fn a_correct_server_survives_all_faults() {
+    if can_simulate_servers() {
+        trial("register.toml", "").seeds(0..seeds(2)).assert_valid();
+    }
+}
+
+#[test]
+fn a_server_gives_the_same_run_twice() {
+    if can_simulate_servers() {
+        assert_repeats("register_server", |seed| {
+            trial("register.toml", "").duration_ms(2_000).seed(seed).run()
+        });
+    }
+}
+
+/// A new process has copies of its parent's descriptors until it executes its program. They must keep no connection open.
+#[test]
+fn a_run_repeats_while_another_thread_starts_processes() {
+    if !can_simulate_servers() {
+        return;
+    }
+    let digest = || trial("register.toml", "").nemesis("crash").duration_ms(2_000).run().digest;
+    let alone = digest();
+    let disturbed = std::thread::spawn(digest);
+    while !disturbed.is_finished() {
+        Command::new("true").status().expect("it runs");
+    }
+    assert_eq!(disturbed.join().expect("no panic"), alone);
+}
+
+#[test]
+fn a_forgotten_sync_is_found() {
+    if can_simulate_servers() {
+        let message = finds(&trial("register.toml", "no-sync").nemesis("crash"));
+        assert!(message.contains("acknowledged"), "{message}");
+    }
+}
+
+#[test]
+fn reads_from_a_cache_are_found() {
+    if can_simulate_servers() {
+        finds(&trial("register.toml", "cached-reads").nemesis("none"));
+    }
+}
+
+#[test]
+fn a_server_that_ends_is_reported_with_its_last_words() {
+    if can_simulate_servers() {
+        let message = finds(&trial("register.toml", "no-such-mistake").nemesis("none"));
+        assert!(message.contains("exited with code 101") && message.contains("unknown mistake"), "{message}");
+    }
+}
+
+#[test]
+fn a_program_can_be_the_client() {
+    if can_simulate_servers() && has_program("python3") {
+        trial("register-client.toml", "")
+            .duration_ms(3_000)
+            .nemesis("crash,isolate")
+            .seeds(0..1)
+            .assert_valid();
+        finds(&trial("register-client.toml", "cached-reads").duration_ms(2_000).nemesis("none"));
+    }
+}
+
+#[test]
+fn servers_can_run_in_real_time() {
+    let outcome =
+        |mistake| trial_of("register.toml", mistake, true).duration_ms(2_000).nemesis("crash,isolate").run();
+    let correct = outcome("");
+    // On a busy machine, too few operations fit into the time.
+    assert!(matches!(correct.verdict, Verdict::Valid | Verdict::Vacuous), "{:?}", correct.violations);
+    assert!(!correct.is_repeatable && correct.lines.iter().any(|line| line.kind == "ok"));
+    assert_eq!(outcome("cached-reads").verdict, Verdict::Invalid);
+}
+
+/// Runs the test commands of a project, which are these shell scripts by their names.
+fn test_commands(scripts: &[(&str, &str)]) -> String {
+    let folder = command::folder();
+    let tests = folder.path().join("tests");
+    std::fs::create_dir(&tests).expect("a folder");
+    for (name, script) in scripts {
+        let path = tests.join(name);
+        std::fs::write(&path, format!("#!/bin/sh\n{script}\n")).expect("a script");
+        std::fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).expect("a permission");
+    }
+    let cluster = format!(
+        "nodes = 1\ntests = 'tests'\nenvironment = {{ SERVER = '{{client}}' }}\n\
+         command = '{}/register_server {{name}} {{client}} {{n1.client}}'",
+        command::examples().display()
+    );
+    std::fs::write(folder.path().join("cluster.toml"), cluster).expect("a file");
+    let run = "run --programs cluster.toml --shrink 0s --nemesis none --duration 1s";
+    stderr(&command::done(folder.path(), run)).lines().take(2).collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn test_commands_judge_the_servers() {
+    if !can_simulate_servers() {
+        return;
+    }
+    let driver = ("parallel_driver_work", "test -f ready && echo done >> work && test -n \"$SERVER\"");
+    let commands = |last| test_commands(&[("first_prepare", "touch ready"), driver, ("finally_look", last)]);
+    let valid = commands("test $(wc -l < work) -ge 20");
+    assert!(valid.starts_with("valid: commands"), "{valid}");
+    let failed = commands("echo something is lost >&2; exit 3");
+    assert!(failed.contains("finally_look exited with code 3; it wrote last: something is lost"), "{failed}");
+    let assertion = r#"{"antithesis_assert":{"hit":true,"must_hit":true,"assert_type":"always","condition":false,"message":"all is well"}}"#;
+    let broken = commands(&format!("echo '{assertion}' >> \"$ANTITHESIS_OUTPUT_DIR/sdk.jsonl\""));
+    assert!(broken.contains("broke its assertion \"all is well\""), "{broken}");
+}
+
+#[test]
+#[ignore = "slow: .ci/long servers"]
+fn etcd_is_linearizable_only_with_quorum_reads() {
+    if can_simulate_servers() && has_program("etcd") {
+        trial("etcd.toml", "").seeds(0..seeds(3)).assert_valid();
+        finds(&trial("etcd-local-reads.toml", ""));
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/long servers"]
+fn replicas_of_redis_answer_with_old_values() {
+    if can_simulate_servers() && has_program("redis-server") {
+        finds(&trial("redis.toml", "").nemesis("none"));
+    }
+}

@@ -1,0 +1,268 @@
+//! Habits of real servers that decide verdicts: each right one is valid, each wrong one is found, and what Squall cannot cover is named
+//! with its remedy.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read};
+use std::process::{Command, Stdio};
+
+use tempfile::TempDir;
+
+use crate::common::command::{self, stderr, stdout};
+use crate::common::needs::{can_simulate_servers, has_program};
+use crate::common::replicas::assert_in_order;
+
+const POWER_LOSS: &str = "at 200ms: crash n1 losing unsynced for 50ms";
+const REQUESTS: &str =
+    "read = { get = '/{key}', missing = 404 }\nwrite = { put = '/{key}/{value}', failed = 503 }";
+
+/// A directory with the server `machines/habits.py` and its cluster file.
+struct Server(TempDir);
+
+impl Server {
+    /// Describes the server with a habit, and with further keys. Returns `None` if the test must be skipped.
+    fn new(habit: &str, keys: &str) -> Option<Self> {
+        let server = Self(command::folder());
+        server.write("habits.py", include_str!("../machines/habits.py"));
+        server.write("main.py", "import habits");
+        let text = format!(
+            "nodes = 1\nport = 80\ncommand = 'python3 -S main.py {habit}'\n{keys}\n[client]\nkind = 'http'\n{REQUESTS}"
+        );
+        server.write("cluster.toml", &text);
+        (can_simulate_servers() && has_program("python3")).then_some(server)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.0.path().join(name), text).expect("a file");
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.0.path().join(name)).unwrap_or_default()
+    }
+
+    fn replace(&self, name: &str, old: &str, new: &str) {
+        assert!(self.read(name).contains(old), "{name} lacks {old}");
+        self.write(name, &self.read(name).replace(old, new));
+    }
+
+    fn command(&self, line: &str) -> Command {
+        command::squall(self.0.path(), &format!("{line} --programs cluster.toml"))
+    }
+
+    /// Returns the exit code of a command, and its output with the log of the last run.
+    fn finish(&self, mut command: Command) -> (i32, String) {
+        let output = command.output().expect("it runs");
+        (
+            output.status.code().expect("a code"),
+            stdout(&output) + &stderr(&output) + &self.read("results/latest/log.txt"),
+        )
+    }
+
+    /// Runs a seed under a plan of faults, which may be empty.
+    fn run(&self, plan: &str, seed: u64) -> (i32, String) {
+        self.write("faults", plan);
+        let faults = if plan.is_empty() { "--nemesis none" } else { "--plan faults" };
+        self.finish(
+            self.command(&format!("run {faults} --seed {seed} --duration 1200ms --clients 5 --shrink 0s")),
+        )
+    }
+}
+
+#[track_caller]
+fn expect(habit: &str, keys: &str, plan: &str, code: i32, words: &[&str]) {
+    let Some(server) = Server::new(habit, keys) else { return };
+    let (found, text) = server.run(plan, 0);
+    assert_eq!(found, code, "{habit}: {}", text.chars().take(3_000).collect::<String>());
+    assert_in_order(&text, words);
+}
+
+#[test]
+fn whatever_was_synced_survives_a_power_loss() {
+    for habit in ["home", "attributes", "mprotect", "pid-file"] {
+        expect(habit, "", POWER_LOSS, 0, &[]);
+    }
+    expect("whole-records", "", "on sync-begun nth 9: crash it tearing unsynced for 50ms", 0, &[]);
+}
+
+#[test]
+fn a_power_loss_takes_data_outside_of_the_data_directory() {
+    expect("home-unsynced", "", POWER_LOSS, 1, &["had not synced it", "/tmp/log"]);
+    expect("shm", "", POWER_LOSS, 1, &["kept it in /dev/shm/log"]);
+    expect("shm", "", "at 200ms: crash n1 for 50ms", 0, &[]);
+}
+
+#[test]
+fn a_sync_that_is_repeated_after_an_error_loses_data() {
+    let Some(server) = Server::new("retries-sync", "") else { return };
+    let mut runs = (0..8).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1);
+    assert!(runs.any(|text| text.contains("was acknowledged after an fsync of log had failed on n1")));
+}
+
+#[test]
+fn a_server_that_ignores_failed_syncs_is_not_said_to_make_none() {
+    let Some(server) = Server::new("ignores-errors", "") else { return };
+    let texts: String = (0..8).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1).collect();
+    assert!(texts.contains("was acknowledged after an fsync of log had failed on n1"), "{texts}");
+    assert!(!texts.contains("had not synced") && !texts.contains("had finished the fsync"), "{texts}");
+}
+
+#[test]
+fn a_sync_that_fails_after_the_answer_is_named() {
+    let Some(server) = Server::new("syncs-late", "") else { return };
+    let mut runs = (0..12).map(|seed| server.run("at 200ms: failed-sync n1 for 100ms", seed).1);
+    assert!(runs.any(|text| text.contains("fsync of log had failed on n1, and a power loss then took")));
+}
+
+#[test]
+fn a_server_that_starts_again_without_a_reboot_trusts_pages_that_were_never_written() {
+    let Some(server) = Server::new("pages", "") else { return };
+    let runs: Vec<_> = (0..6).map(|seed| server.run("at 200ms: failed-sync n1 for 200ms", seed)).collect();
+    let has_restarted =
+        |text: &str| text.contains("n1 is started again after a failed fsync, without a reboot");
+    assert!(runs.iter().any(|(code, text)| *code == 1 && has_restarted(text)), "{runs:?}");
+    assert!(runs.iter().all(|(code, text)| *code != 1 || has_restarted(text)), "{runs:?}");
+}
+
+#[test]
+fn a_pid_file_serves_the_operator_and_is_stale_after_a_crash() {
+    let stop = r#"operator = { stop = "sh -c 'kill $(readlink pid)'" }"#;
+    expect(
+        "pid-file",
+        stop,
+        "at 100ms: stop n1 for 50ms\nat 300ms: crash n1 for 50ms",
+        0,
+        &["stopped in order"],
+    );
+}
+
+#[test]
+fn clocks_agree_unless_the_plan_is_older_than_that_rule() {
+    let keys = "monitors = { nodes = 4, command = 'python3 -S main.py tells-time' }";
+    let Some(server) = Server::new("correct", keys) else { return };
+    let seconds = |text: &str| {
+        let all: Vec<_> =
+            text.lines().filter_map(|line| Some(line.split_once("second ")?.1.to_owned())).collect();
+        assert_eq!(all.len(), 4, "{text}");
+        all.into_iter().collect::<std::collections::BTreeSet<_>>().len()
+    };
+    assert_eq!(seconds(&server.run("", 0).1), 1);
+    let mut old: serde_json::Value = server.read("results/latest/plan.json").parse().expect("a plan");
+    (old["schema"], old["config"]["rules"]) = (1.into(), serde_json::json!({}));
+    server.write("old.json", &old.to_string());
+    assert!(seconds(&server.finish(server.command("replay old.json")).1) > 1);
+    assert!(server.read("results/latest/plan.json").contains(r#""schema": 1"#));
+}
+
+#[test]
+fn messages_name_the_keys_for_the_date_and_the_timeout() {
+    expect("has-certificate", "", "", 3, &["not yet valid at 2023-11-26", "`date`"]);
+    expect("has-certificate", "date = 2031-05-17", "", 0, &[]);
+    expect("has-certificate", "date = 'today'", "", 2, &["line 4", "such as 2030-01-31"]);
+    expect("slow", "", "", 3, &["`operation_timeout_s`"]);
+    let Some(server) = Server::new("slow", "operation_timeout_s = 30\nrecovery_timeout_s = 30") else {
+        return;
+    };
+    let (code, text) = server.run("", 0);
+    assert!([0, 4].contains(&code), "{text}");
+}
+
+#[test]
+fn clients_wait_for_the_first_write() {
+    expect(
+        "read-only",
+        "ready_timeout_s = 1",
+        "",
+        3,
+        &["never became ready", "it has taken no write", "status 503"],
+    );
+}
+
+#[test]
+fn limits_protect_the_host_and_count_shared_memory_once() {
+    expect("fills-disk", "limits = { disk_mib = 20 }", "", 3, &["the files of n1", "`disk_mib`"]);
+    expect("floods", "limits = { output_mib = 1 }", "", 3, &["a program of n1", "`output_mib`"]);
+    for (habit, code) in [("shares-memory", 0), ("hoards", 1)] {
+        let Some(server) = Server::new(habit, "limits = { memory_mib = 200 }") else { return };
+        let (found, text) = server.finish(server.command("run --nemesis none --duration 10s --shrink 0s"));
+        assert!(
+            [code, 3 * code].contains(&found) && text.contains("more than 200 MB") == (code == 1),
+            "{habit}: {text}"
+        );
+    }
+}
+
+#[test]
+fn a_server_that_ends_without_io_uring_has_the_call_named() {
+    expect("needs-io-uring", "", "", 3, &["exited with code 1", "io_uring_setup"]);
+}
+
+#[test]
+fn requests_have_headers_and_only_the_functions_of_the_file() {
+    let Some(server) = Server::new("needs-headers", "") else { return };
+    let requests = "headers = { Authorization = 'secret' }
+        read = { get = '/{key}', missing = { contains = 'no rows' }, error = { contains = 'Error' } }
+        write = { put = '/{key}/{value}', headers = { Key = '{key}' } }";
+    server.replace("cluster.toml", REQUESTS, requests);
+    let (code, text) = server.run("", 0);
+    assert_eq!(code, 0, "{text}");
+    let history = server.read("results/latest/history.jsonl");
+    assert!(
+        history.contains(r#""write""#) && !history.contains(r#""cas""#) && !history.contains(r#""fail""#),
+        "{history}"
+    );
+    server.replace("cluster.toml", "'secret'", r#""a\r\nb""#);
+    assert_in_order(&server.run("", 0).1, &["Authorization has a control character"]);
+}
+
+#[test]
+fn a_long_boot_shows_progress_and_a_signal_stores_its_log() {
+    let Some(server) = Server::new("boots-for-ever", "ready_timeout_s = 1000000") else { return };
+    let mut run = server.command("run --nemesis none").stderr(Stdio::piped()).spawn().expect("it starts");
+    let mut errors = BufReader::new(run.stderr.take().expect("a pipe"));
+    let mut text = String::new();
+    while !text.contains("wrote last: loading") && errors.read_line(&mut text).expect("a text") > 0 {}
+    assert!(Command::new("kill").arg(run.id().to_string()).status().expect("it runs").success());
+    errors.read_to_string(&mut text).expect("a text");
+    assert_eq!(run.wait().expect("it ends").code(), Some(143), "{text}");
+    assert_in_order(
+        &text,
+        &["the cluster is starting, and n1 is at", "unknown", "a signal has ended the run"],
+    );
+    assert!(server.read("results/latest/log.txt").contains("stdout: loading"));
+}
+
+#[test]
+fn a_replay_that_differs_names_what_has_changed() {
+    let Some(server) = Server::new("home-unsynced", "") else { return };
+    assert_eq!(server.run(POWER_LOSS, 0).0, 1);
+    server.replace("habits.py", r#"if habit != "home-unsynced""#, "if True");
+    let replay = server.command("replay results/latest");
+    let (code, text) =
+        server.finish(command::wrapped(&["sh", "-c", r#"ulimit -Sn 1111 && exec "$0" "$@""#], &replay));
+    assert_eq!(code, 6, "{text}");
+    assert_in_order(
+        &text,
+        &["two runs here are equal", "no longer fails", "habits.py has changed", "Max open files", "is 1111"],
+    );
+}
+
+#[test]
+fn a_program_in_real_time_leaves_no_process_behind() {
+    let Some(server) = Server::new("", "") else { return };
+    let script =
+        "(setsid sleep 60 & echo $! >$0/orphan); setsid env -i sleep 60 & echo $! >$0/child; exec sleep 60";
+    let folder = server.0.path().display();
+    server.replace(
+        "cluster.toml",
+        "port = 80\ncommand = 'python3 -S main.py '",
+        &format!("command = \"sh -c '{script}' {folder}\"\nready_timeout_s = 1"),
+    );
+
+    let (code, text) =
+        server.finish(server.command("run --real-time --nemesis none --duration 100ms --shrink 0s"));
+    assert_eq!(code, 3, "{text}");
+    for name in ["orphan", "child"] {
+        let process: u32 = server.read(name).trim().parse().expect("a number");
+        let state = fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
+        assert!(!state.contains("(sleep) S"), "{name}: {state}");
+    }
+}

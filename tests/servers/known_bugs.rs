@@ -1,0 +1,201 @@
+//! The default faults find the bugs of `docs/known-bugs.md`. Each test prints the figures of its row.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+use serde_json::Value;
+
+use crate::common::command::{build_of_squall, folder, stderr};
+use crate::common::needs::{can_simulate_servers, skip};
+use crate::project::tidy::root;
+
+/// The number of seeds of one soak. It stores so many failures of one cause, each with its story.
+const BATCH: u64 = 5;
+
+/// A version of a server, and the file that runs it.
+struct Server {
+    path: OsString,
+    file: PathBuf,
+    /// An optimised build of Squall.
+    squall: PathBuf,
+}
+
+impl Server {
+    /// Finds a version among the folders that `.ci/long known-bugs` has made. Returns `None` if the test must be skipped.
+    fn new(version: &str, file: &str) -> Option<Self> {
+        let Some(folder) = env::var_os("SQUALL_OLD_SERVERS") else {
+            skip("SQUALL_OLD_SERVERS is not set");
+            return None;
+        };
+        let folder = PathBuf::from(folder);
+        let (own, squall) = (folder.join(version).join("bin"), folder.join("squall"));
+        assert!(own.is_dir(), "{} is missing", own.display());
+        let others = env::var_os("PATH").expect("a PATH");
+        let path = env::join_paths([own].into_iter().chain(env::split_paths(&others))).expect("paths");
+        can_simulate_servers().then(|| Self { path, squall, file: root().join("examples").join(file) })
+    }
+
+    /// Runs a command of Squall on this version, and returns its output.
+    fn run(&self, folder: &Path, command: &str) -> String {
+        let line = format!("{command} --programs {}", self.file.display());
+        stderr(
+            &build_of_squall(&self.squall, folder, &line).env("PATH", &self.path).output().expect("it runs"),
+        )
+    }
+
+    /// Returns the first of so many seeds whose story has these words, and the CPU time of the seeds up to it in microseconds.
+    fn hunt(&self, seeds: u64, words: &str) -> Option<(u64, u64)> {
+        let mut cpu_us = 0;
+        for first in (0..seeds / BATCH).map(|batch| batch * BATCH) {
+            let folder = folder();
+            let text = self
+                .run(folder.path(), &format!("soak --jobs 1 --shrink 0s --seeds {first}..{}", first + BATCH));
+            let read = |path: &str| {
+                fs::read_to_string(folder.path().join(path)).unwrap_or_else(|_| panic!("{text}"))
+            };
+            for (seed, line) in (first..).zip(read("results/latest/seeds.jsonl").lines()) {
+                let line: Value = serde_json::from_str(line).expect("JSON");
+                cpu_us += line["cpu_us"].as_u64().expect("a time");
+                let Some(stored) = line["results"].as_str() else { continue };
+                let record: Value = serde_json::from_str(&read(&format!("{stored}/run.json"))).expect("JSON");
+                if format!("{} {}", line["violations"][0]["check"], record["story"]).contains(words) {
+                    return Some((seed, cpu_us));
+                }
+            }
+        }
+        None
+    }
+
+    /// Runs one seed. Returns its line of `seeds.jsonl` and the output.
+    fn soak(&self, folder: &Path, seed: u64, options: &str) -> (Value, String) {
+        let text = self.run(folder, &format!("soak --seed {seed} {options}"));
+        let line = fs::read_to_string(folder.join("results/latest/seeds.jsonl"));
+        (serde_json::from_str(&line.unwrap_or_else(|_| panic!("{text}"))).expect("one line"), text)
+    }
+}
+
+/// Asserts that one of so many seeds has a story with these words, and shrinks it. The fixed version must have no violation in that
+/// seed, which may leave a slow server too few operations, and must be valid under the shrunk plan.
+fn assert_found(file: &str, version: &str, seeds: u64, words: &str, fixed: Option<(&str, &str)>) {
+    let Some(server) = Server::new(version, file) else { return };
+    let (seed, cpu_us) =
+        server.hunt(seeds, words).unwrap_or_else(|| panic!("none of {seeds} seeds shows {words:?}"));
+    let kept = folder();
+    let (line, text) = server.soak(kept.path(), seed, "");
+    println!("{file}, {version}: seed {seed}, after {} CPU seconds\n{text}", cpu_us / 1_000_000);
+    if let Some(server) = fixed.and_then(|(version, file)| Server::new(version, file)) {
+        let plan = format!("{}/shrunk/plan.json", line["results"].as_str().expect("a folder"));
+        let text = server.run(kept.path(), &format!("run --shrink 0s --plan {plan}"));
+        assert!(text.starts_with("valid: "), "{text}");
+        let (line, text) = server.soak(folder().path(), seed, "--shrink 0s");
+        assert!(line["verdict"] == "valid" || line["verdict"] == "vacuous", "{text}");
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_etcd_answers_before_its_sync() {
+    let file = "known-bugs/etcd-1.toml";
+    assert_found(file, "etcd-3.5.1", 20, "before n1 had finished the fsync", Some(("etcd-3.5.16", file)));
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_etcd_stores_its_index_before_the_write() {
+    let file = "servers/etcd.toml";
+    assert_found(file, "etcd-3.5.1", 120, "stalled in etcdserver.", Some(("etcd-3.5.16", file)));
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_etcd_applies_entries_twice_after_a_defragmentation() {
+    assert_found("known-bugs/etcd-maintained.toml", "etcd-3.5.1", 40, "twice", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_etcd_has_no_transaction_after_a_failed_defragmentation() {
+    assert_found("known-bugs/etcd-maintained.toml", "gallery", 60, "nil pointer", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_redis_does_not_sync_the_directory_after_a_rewrite() {
+    assert_found("known-bugs/redis-1.toml", "redis-6.2.5", 60, "directory was not synced", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_nats_answers_without_a_sync() {
+    let fixed = Some(("nats-2.12.1", "known-bugs/nats-synced.toml"));
+    assert_found("servers/nats.toml", "nats-2.12.1", 20, "had not synced it", fixed);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_nats_accepts_two_updates_of_one_revision() {
+    assert_found(
+        "known-bugs/nats-updates.toml",
+        "nats-2.9.10",
+        10,
+        "overlapped, and both were acknowledged",
+        None,
+    );
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_a_failover_of_sentinels_loses_writes() {
+    assert_found("servers/valkey.toml", "gallery", 20, "before any other server had received it", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_pysyncobj_forgets_its_term() {
+    let (file, words) = ("known-bugs/pysyncobj.toml", "assert idx > self.__raftLastApplied");
+    assert_found(file, "pysyncobj-0.3.11", 200, words, Some(("pysyncobj-0.3.17", file)));
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_mariadb_shows_other_transactions_through_its_snapshot() {
+    let fixed = Some(("gallery", "known-bugs/mariadb-conflicts.toml"));
+    assert_found("known-bugs/mariadb-1.toml", "gallery", 5, "begins T", fixed);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_consul_does_not_sync_its_identity() {
+    assert_found("known-bugs/consul.toml", "gallery", 10, "of data/node-id", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_etcd_revokes_renewed_leases_after_a_hanging_sync() {
+    assert_found(
+        "servers/etcd-promises.toml --workload lease",
+        "gallery",
+        200,
+        "while other servers kept answering",
+        None,
+    );
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_postgres_misses_a_conflict_with_a_new_row() {
+    assert_found("known-bugs/postgres-1.toml", "postgres-12.3", 60, "write skew", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_zookeeper_stores_its_epoch_before_its_log() {
+    assert_found("servers/zookeeper.toml", "gallery", 150, "Truncating log", None);
+}
+
+#[test]
+#[ignore = "slow: .ci/long known-bugs"]
+fn known_bug_postgres_retries_a_failed_sync() {
+    assert_found("known-bugs/postgres-maintained.toml", "postgres-10.6", 200, "had failed on n1", None);
+}

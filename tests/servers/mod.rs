@@ -1,0 +1,23 @@
+//! Unmodified servers. The small servers that these tests run are in `tests/machines`.
+
+#[cfg(unix)]
+mod basics;
+#[cfg(unix)]
+mod behaviors;
+mod clients;
+mod disks;
+mod explanations;
+mod faults;
+mod gallery;
+mod guarantees;
+mod known_bugs;
+mod lifecycle;
+#[cfg(unix)]
+mod linux_parity;
+mod machines;
+mod maintenance;
+mod roles;
+mod seeds;
+mod snapshots;
+#[cfg(unix)]
+mod test_commands;
