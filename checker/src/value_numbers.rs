@@ -1,7 +1,7 @@
 //! Gives numbers to values, in the order in which they first occur.
 //!
 //! Most recorded keys and values are counters. They are found by their position in a list, which needs no hash, and in which
-//! successive ones share a line of the processor's cache.
+//! successive ones share a line of the CPU's cache.
 
 use crate::hash::HashMap;
 use crate::value::Value;

@@ -7,7 +7,7 @@ use squall_checker::judge::JudgeOptions;
 
 use crate::common::judged::judged;
 
-/// Returns the verdict with the remarks of the reader, or the message of the error. `flags` has a level and a map, or one of them.
+/// Returns the verdict with the notes of the reader, or the message of the error. `flags` has a level and a map, or one of them.
 fn summary(text: &str, flags: &str) -> String {
     let mut options = JudgeOptions::default();
     for flag in flags.split_whitespace() {

@@ -1,4 +1,4 @@
-//! The tests of the checker, as one program: it is linked once, and its tests share the processor.
+//! The tests of the checker, as one program: it is linked once, and its tests share the CPU.
 //!
 //! `cargo test -p squall-checker --test all oracle::` runs those of one module.
 

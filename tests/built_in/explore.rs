@@ -28,7 +28,7 @@ fn run(origin: &Origin, settings: &ExploreSettings) -> Exploration {
     explore(origin, settings, &mut |_| true)
 }
 
-/// Asserts that both simulators repeat a story from its stored plan, and that the plan passes without the bug.
+/// Asserts that both simulators repeat an explanation from its stored plan, and that the plan passes without the bug.
 fn assert_repeats(origin: &Origin, story: &Story) {
     let confirmed =
         confirm(origin, story).unwrap_or_else(|| panic!("{:?}: {story:#?}", origin.config().bugs));
@@ -223,9 +223,9 @@ fn moving_shards_and_transactions_are_correct_in_random_orders() {
     }
 }
 
-/// Returns the exit code and the text for people. Times and folders are left out.
+/// Returns the exit code and the text for people. Times and directories are left out.
 fn command(arguments: &[&str]) -> (Option<i32>, String) {
-    let results = tempfile::tempdir().expect("a folder");
+    let results = tempfile::tempdir().expect("a directory");
     squall(&results, &[&["explore", "--jobs", "1", "--random", "200"], arguments].concat())
 }
 
@@ -255,7 +255,7 @@ fn the_result_is_explained_in_plain_words() {
 
 #[test]
 fn a_failing_run_is_found_again_in_a_few_steps_which_replay_and_shrink() {
-    let results = tempfile::tempdir().expect("a folder");
+    let results = tempfile::tempdir().expect("a directory");
     let command = |line: &str| squall(&results, &line.split(' ').collect::<Vec<_>>());
     assert_eq!(command("run --mode single --bug no-deduplication --seed 0 --shrink 0s").0, Some(1));
     let lines = ["--at 1h", "--at leader-elected", "--at 9s", "--ops write", "--random 100", "--at 1s"];

@@ -160,7 +160,7 @@ fn check(folder: &Path, name: &str, arguments: &str) -> Ended {
 #[test]
 #[cfg(target_os = "linux")]
 fn no_history_exceeds_the_limits() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let path = folder.path();
     let mut arguments = vec!["-".to_owned(), "/dev/zero".to_owned(), "/dev/urandom".to_owned()];
     for (name, bytes) in packed_bombs().into_iter().chain(hard_bombs()) {
@@ -208,7 +208,7 @@ fn no_history_exceeds_the_limits() {
 #[test]
 #[cfg(unix)]
 fn the_histories_after_a_limit_are_checked() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let path = folder.path();
     fs::write(path.join("a.tsv"), "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t1\n").expect("written");
     fs::write(path.join("c.tsv"), "0\t0\t10\tw\tx\t1\n1\t20\t30\tr\tx\t2\n").expect("written");

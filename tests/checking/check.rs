@@ -1,4 +1,4 @@
-//! `squall check`: folders, compressed files, tables, conversion and exit codes.
+//! `squall check`: directories, compressed files, tables, conversion and exit codes.
 
 use std::io::Write;
 use std::path::Path;
@@ -20,12 +20,12 @@ fn squall(folder: &TempDir, arguments: &[&str]) -> Output {
 }
 
 fn folder() -> TempDir {
-    tempfile::tempdir().expect("a folder")
+    tempfile::tempdir().expect("a directory")
 }
 
 fn put(folder: &TempDir, name: &str, bytes: impl AsRef<[u8]>) {
     let path = folder.path().join(name);
-    std::fs::create_dir_all(path.parent().expect("a folder")).expect("made");
+    std::fs::create_dir_all(path.parent().expect("a directory")).expect("made");
     std::fs::write(path, bytes).expect("written");
 }
 
@@ -242,7 +242,7 @@ fn the_precedence_graph_of_a_violation_is_written_as_dot() {
     let folder = folder();
     put(&folder, "stale.tsv", "0\t0\t10\tw\tx\t1\n0\t20\t30\tw\tx\t2\n1\t40\t50\tr\tx\t1\n");
     put(&folder, "valid.tsv", VALID);
-    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).expect("a text");
+    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).expect("valid UTF-8");
     let said = terminal(&folder, &["check", "stale.tsv", "--dot", "graph.dot"]);
     assert!(said.ends_with("  graph:     graph.dot\nexit 1"), "{said}");
     let graph = read("graph.dot");

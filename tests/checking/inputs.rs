@@ -6,7 +6,7 @@ use crate::common::command::{done, folder, stderr};
 
 fn put(folder: &Path, name: &str, bytes: impl AsRef<[u8]>) {
     let path = folder.join(name);
-    std::fs::create_dir_all(path.parent().expect("a folder")).expect("made");
+    std::fs::create_dir_all(path.parent().expect("a directory")).expect("made");
     std::fs::write(path, bytes).expect("written");
 }
 

@@ -22,7 +22,7 @@ fn squall(folder: &TempDir, arguments: &[&str]) -> Output {
 }
 
 fn folder() -> TempDir {
-    tempfile::tempdir().expect("a folder")
+    tempfile::tempdir().expect("a directory")
 }
 
 fn code(output: &Output) -> i32 {
@@ -44,7 +44,7 @@ fn json(output: &Output) -> Value {
     serde_json::from_str(&text).expect("JSON")
 }
 
-/// Runs squall with these arguments, and returns the output and the folder of the run.
+/// Runs squall with these arguments, and returns the output and the directory of the run.
 fn stored(folder: &TempDir, more: &[&str]) -> (Output, PathBuf) {
     let output = squall(folder, &[&["run", "--json"], &TINY[..], more].concat());
     let results = json(&output)["results"].as_str().expect("stored").to_owned();
@@ -131,8 +131,8 @@ fn a_failure_is_shrunk_and_a_fixed_bug_is_reported() {
     for file in ["run.json", "plan.json", "history.jsonl", "report.html", "trace.jsonl.zst", "replay.rs"] {
         assert!(shrunk.join(file).is_file(), "{file}");
     }
-    let test = std::fs::read_to_string(shrunk.join("replay.rs")).expect("a text");
-    let plan = std::fs::read_to_string(shrunk.join("plan.json")).expect("a text");
+    let test = std::fs::read_to_string(shrunk.join("replay.rs")).expect("valid UTF-8");
+    let plan = std::fs::read_to_string(shrunk.join("plan.json")).expect("valid UTF-8");
     assert!(test.contains("squall::replay::assert_valid(PLAN)") && test.contains(&plan), "{test}");
     let panic = std::panic::catch_unwind(|| squall::replay::assert_valid(&plan)).expect_err("it still fails");
     let text = panic.downcast_ref::<String>().expect("a text");
@@ -225,7 +225,7 @@ fn a_saved_plan_fails_again() {
     let results = first["results"].as_str().expect("stored");
     let output = squall(&folder, &["replay", results, "--save", "kept"]);
     assert_eq!(code(&output), 1, "{}", stderr(&output));
-    let kept: Vec<_> = std::fs::read_dir(folder.path().join("kept")).expect("a folder").collect();
+    let kept: Vec<_> = std::fs::read_dir(folder.path().join("kept")).expect("a directory").collect();
     assert_eq!(kept.len(), 1);
     let plan = kept[0].as_ref().expect("an entry").path();
     let again = squall(&folder, &["replay", plan.to_str().expect("text"), "--json"]);

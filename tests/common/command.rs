@@ -1,4 +1,4 @@
-//! Runs the command in a temporary folder, without the environment variables that squall reads.
+//! Runs the command in a temporary directory, without the environment variables that squall reads.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -21,7 +21,7 @@ pub(crate) fn build_of_squall(program: &Path, folder: &Path, arguments: &str) ->
     command
 }
 
-/// Returns `command` as the last arguments of the program `wrapper`, with the same folder and variables.
+/// Returns `command` as the last arguments of the program `wrapper`, with the same directory and variables.
 pub(crate) fn wrapped(wrapper: &[&str], command: &Command) -> Command {
     let mut outer = Command::new(wrapper[0]);
     outer.args(&wrapper[1..]).arg(command.get_program()).args(command.get_args()).stdin(Stdio::null());
@@ -52,13 +52,13 @@ pub(crate) fn stderr(output: &Output) -> String {
 }
 
 pub(crate) fn folder() -> TempDir {
-    tempfile::tempdir().expect("a folder")
+    tempfile::tempdir().expect("a directory")
 }
 
-/// Returns the folder with the examples that cargo builds with the tests.
+/// Returns the directory with the examples that cargo builds with the tests.
 pub(crate) fn examples() -> PathBuf {
     let program = std::env::current_exe().expect("a test program");
-    program.ancestors().nth(2).expect("a folder of the build").join("examples")
+    program.ancestors().nth(2).expect("a directory of the build").join("examples")
 }
 
 /// Runs one test of this program with an environment variable.

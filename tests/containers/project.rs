@@ -1,4 +1,4 @@
-//! A folder with the JSON of a Compose file, an archive with its image, and a cache of its own.
+//! A directory with the JSON of a Compose file, an archive with its image, and a cache of its own.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -130,7 +130,7 @@ impl Project {
         command
     }
 
-    /// Runs Squall, asserts its exit code, and returns what it has printed. Only the folder `bin` can have an engine.
+    /// Runs Squall, asserts its exit code, and returns what it has printed. Only the directory `bin` can have an engine.
     #[track_caller]
     pub(super) fn squall(&self, code: i32, arguments: &str) -> String {
         printed(code, self.command(arguments).env("PATH", self.path("bin")).env_remove("SQUALL_IMAGES"))

@@ -1,4 +1,4 @@
-//! The stories of planted bugs. Each bug has a stored plan that fails.
+//! The explanations of planted bugs. Each bug has a stored plan that fails.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use squall::store::plan_text;
 use squall::story::tell;
 use squall::trial::{Simulator, Story, Variations};
 
-/// Bugs of every kind whose stories are compared word for word.
+/// Bugs of every kind whose explanations are compared word for word.
 const TOLD: [(&str, &str); 12] = [
     ("local-reads", "paxos"),
     ("noop-below-commit", "paxos"),
@@ -25,7 +25,7 @@ const TOLD: [(&str, &str); 12] = [
     ("served-before-install", "sharded"),
 ];
 
-/// Runs a plan and returns the story of its failure.
+/// Runs a plan and returns the explanation of its failure.
 fn story(plan: &ClusterPlan) -> Story {
     let experiment = Experiment::from_plan(plan).expect("a plan that can run");
     let outcome = experiment.with_simulator(Simulator::EventLoop).run_traced(plan);
@@ -43,7 +43,7 @@ fn stories_read_well() {
     insta::assert_snapshot!(text.join("\n"));
 }
 
-/// Planted failures whose stories do not name a party that is at fault alone, each with the reason.
+/// Planted failures whose explanations do not name a party that is at fault alone, each with the reason.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("accepted-before-sync", "paxos", ALIKE),
     ("configuration-outside-log", "sharded", ALIKE),
@@ -58,7 +58,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
 ];
 const ALIKE: &str =
     "several nodes make the same mistake, so the plan fails without the bug on any one of them";
-const NAMES_ANOTHER: &str = "the story names a server that acted on what another one had done wrongly";
+const NAMES_ANOTHER: &str = "the explanation names a server that acted on what another one had done wrongly";
 
 /// The claims of every plan at this distance are replayed; those of all plans with `SQUALL_STORIES=all`.
 const SAMPLE_STEP: usize = 9;
@@ -78,7 +78,7 @@ fn sample() -> Vec<ClusterPlan> {
     planted_failures().into_iter().step_by(if is_whole { 1 } else { SAMPLE_STEP }).collect()
 }
 
-/// With the bug switched off on the server or client that the story names, the same plan passes.
+/// With the bug switched off on the server or client that the explanation names, the same plan passes.
 #[test]
 fn the_party_of_a_story_is_at_fault() {
     let (plans, mut holds, mut wrong) = (planted_failures(), 0, Vec::new());
@@ -95,7 +95,7 @@ fn the_party_of_a_story_is_at_fault() {
             wrong.push(format!("{bug} in mode {mode}: {reason:?}"));
         }
     }
-    println!("the story names the party at fault in {holds} of {} failures", plans.len());
+    println!("the explanation names the party at fault in {holds} of {} failures", plans.len());
     assert!(wrong.is_empty(), "not as listed: {wrong:#?}");
     // The first plan of a bug is the one that `squall list bugs NAME` shows.
     let first: Vec<_> =
@@ -119,7 +119,7 @@ fn what_a_failure_needs_can_be_replayed() {
         let cause = Cause::from_outcome(&outcome).expect("it fails");
         let simulator = Simulator::EventLoop;
         let shrunk = Shrunk { plan, outcome, cause, runs: 0, is_minimal: true, simulator, is_own: false };
-        let (story, changed) = shrunk.explain(&experiment, &|| false).expect("a story");
+        let (story, changed) = shrunk.explain(&experiment, &|| false).expect("an explanation");
         let Variations { messages, windows, nearest, .. } = story.variations.unwrap_or_default();
         let needs = story.needs.into_iter().chain(messages).map(|need| need.plan);
         let passing: BTreeSet<String> = needs.chain(nearest.map(|run| run.plan)).collect();

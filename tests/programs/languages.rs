@@ -90,10 +90,10 @@ fn common_mistakes_are_found() {
     }
 }
 
-/// The folder with the programs in other languages.
+/// The directory with the programs in other languages.
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/programs");
 
-/// Returns the command that starts a program in that folder, unless its runtime is missing.
+/// Returns the command that starts a program in that directory, unless its runtime is missing.
 fn script(runtime: &str, arguments: &[&str]) -> Option<Command> {
     if !has_program(runtime) {
         return None;
@@ -264,7 +264,7 @@ fn a_stored_run_needs_its_program_again() {
     let failed = squall(run, &program);
     assert_eq!(failed.status.code(), Some(1), "{}", stderr(&failed));
     let line: serde_json::Value = serde_json::from_slice(&failed.stdout).expect("a line of JSON");
-    let replay = format!("replay {}", line["results"].as_str().expect("a folder"));
+    let replay = format!("replay {}", line["results"].as_str().expect("a directory"));
     let again = squall(&replay, &program);
     assert!(stderr(&again).contains("same run as stored"), "{}", stderr(&again));
     // A file among the arguments counts as a part of the program, as a script does.
@@ -306,7 +306,7 @@ fn soaks_of_a_program_name_it_and_can_be_merged() {
     assert!(stderr(&other_mode).contains("mode of your system"), "{}", stderr(&other_mode));
 }
 
-/// Every stop of a program costs the conductor system calls of its own, which are most of the time of a run.
+/// Every stop of a program costs the tracer system calls of its own, which are most of the time of a run.
 #[cfg(feature = "io-faults")]
 #[test]
 fn a_stop_costs_at_most_nine_system_calls() {

@@ -15,7 +15,7 @@ fn every_command_of_the_guide_gives_the_verdict_shown() {
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let guide = fs::read_to_string(root.join("examples/README.md")).expect("the guide");
-    let results = tempfile::tempdir().expect("a folder");
+    let results = tempfile::tempdir().expect("a directory");
     let (mut lines, mut executed) = (guide.lines(), 0);
     if !["go", "node", "python3", "ruby"].into_iter().all(has_program) {
         return;
@@ -58,7 +58,7 @@ fn guide_for_rust() -> String {
 #[test]
 #[ignore = "slow: .ci/long guides"]
 fn the_guide_for_rust_leads_to_a_bug_and_its_fix() {
-    follow(&guide_for_rust(), tempfile::tempdir().expect("a folder").path());
+    follow(&guide_for_rust(), tempfile::tempdir().expect("a directory").path());
 }
 
 /// This takes the last commit, without later changes.
@@ -66,18 +66,19 @@ fn the_guide_for_rust_leads_to_a_bug_and_its_fix() {
 #[ignore = "slow: .ci/long packages"]
 fn the_guide_for_rust_works_with_a_git_dependency_and_all_of_tokio() {
     let guide = guide_for_rust().replace(BY_PATH, r#"--git "file://$SQUALL""#).replace(FEW_FEATURES, "full");
-    follow(&guide, tempfile::tempdir().expect("a folder").path());
+    follow(&guide, tempfile::tempdir().expect("a directory").path());
 }
 
 #[test]
 #[ignore = "slow: .ci/long packages"]
 fn the_guide_for_rust_works_with_the_packaged_crates_in_a_workspace() {
-    let (home, crates) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
+    let (home, crates) =
+        (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
     in_shell(crates.path(), r#"for archive in "$SQUALL_ARCHIVES"/*.crate; do tar -xf "$archive"; done"#);
     // No registry has the crates, so the workspace says where they are.
     let mut manifest = String::from("[workspace]\nresolver = '3'\n[patch.crates-io]\n");
     let version = concat!("-", env!("CARGO_PKG_VERSION"));
-    for entry in fs::read_dir(crates.path()).expect("a folder").flatten() {
+    for entry in fs::read_dir(crates.path()).expect("a directory").flatten() {
         let name = entry.file_name().to_string_lossy().replace(version, "");
         manifest += &format!("{name}.path = '{}'\n", entry.path().display());
     }
@@ -88,7 +89,7 @@ fn the_guide_for_rust_works_with_the_packaged_crates_in_a_workspace() {
     follow(guide.split_once("## 6.").expect("a sixth step").0, home.path());
 }
 
-/// Follows the guide for Rust in an empty folder. Each line that it shows must be a whole line of the output.
+/// Follows the guide for Rust in an empty directory. Each line that it shows must be a whole line of the output.
 fn follow(guide: &str, home: &Path) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let (mut folder, mut output, mut missing) = (home.to_owned(), String::new(), Vec::new());
@@ -142,7 +143,7 @@ fn in_shell(folder: &Path, command: &str) -> String {
         .env("SQUALL", env!("CARGO_MANIFEST_DIR"))
         .env_remove("SQUALL_RESULTS");
     shell.env("CARGO_TARGET_DIR", Path::new(env!("CARGO_TARGET_TMPDIR")).join("guide"));
-    let command = Path::new(env!("CARGO_BIN_EXE_squall")).parent().expect("a folder");
+    let command = Path::new(env!("CARGO_BIN_EXE_squall")).parent().expect("a directory");
     shell.env("PATH", format!("{}:{}", command.display(), std::env::var("PATH").expect("a path")));
     let output = shell.output().expect("it runs");
     String::from_utf8_lossy(&output.stdout).into_owned() + &stderr(&output)

@@ -108,7 +108,7 @@ fn help_section(heading: &str) -> BTreeSet<String> {
 fn every_link_leads_to_a_file_and_a_heading() {
     let mut broken = Vec::new();
     for document in documents() {
-        let text = fs::read_to_string(&document).expect("a text");
+        let text = fs::read_to_string(&document).expect("valid UTF-8");
         for link in links(&text) {
             let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
             let target = if path.is_empty() { document.clone() } else { document.with_file_name(path) };
@@ -212,7 +212,7 @@ fn the_tables_of_names_agree_with_the_lists() {
 fn the_examples_of_plans_are_read_and_show_every_fault() {
     let mut shown = BTreeSet::new();
     for document in documents() {
-        for block in blocks(&fs::read_to_string(&document).expect("a text"), "plan") {
+        for block in blocks(&fs::read_to_string(&document).expect("valid UTF-8"), "plan") {
             let plan = nemesis::read(block).unwrap_or_else(|error| panic!("{}: {error}", document.display()));
             let fits =
                 |mode: &str| plan.check(&RunConfig { mode: mode.into(), ..RunConfig::default() }.topology());
@@ -264,7 +264,7 @@ fn every_command_in_a_document_has_known_options() {
     let (mut commands, mut unknown) = (0, Vec::new());
     let mut helps = BTreeMap::new();
     for document in documents() {
-        let text = fs::read_to_string(&document).expect("a text");
+        let text = fs::read_to_string(&document).expect("valid UTF-8");
         let in_blocks = text.split("```").skip(1).step_by(2).flat_map(str::lines);
         for line in in_blocks.chain(prose(&text).flat_map(quoted)) {
             let mut words =

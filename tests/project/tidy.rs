@@ -17,14 +17,14 @@ pub(crate) fn sources() -> Vec<(String, String)> {
         .map(|name| root().join(name))
         .collect();
     while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(&folder).expect("a folder of the workspace") {
+        for entry in fs::read_dir(&folder).expect("a directory of the workspace") {
             let path = entry.expect("an entry").path();
             if path.is_dir() && !path.ends_with("target") && !path.ends_with("tests/released/programs") {
                 folders.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
                 let name =
                     path.strip_prefix(root()).expect("below the root").to_string_lossy().replace('\\', "/");
-                found.push((name, fs::read_to_string(&path).expect("a text")));
+                found.push((name, fs::read_to_string(&path).expect("valid UTF-8")));
             }
         }
     }
@@ -202,7 +202,7 @@ fn only_the_command_prints() {
 
 #[test]
 fn only_the_store_writes_files() {
-    // Servers under test have folders for their data, and a cache for their images.
+    // Servers under test have directories for their data, and a cache for their images.
     let data = [
         "examples/systems/",
         "harness/tracer/",
@@ -260,7 +260,7 @@ fn documents_name_files_that_exist() {
             paths.filter(|path| !root().join(path).exists()).map(|path| format!("{document}: {path}")),
         );
     }
-    complain("a document names only files and folders that exist", &missing);
+    complain("a document names only files and directories that exist", &missing);
 }
 
 #[test]
@@ -328,7 +328,7 @@ fn checker_and_cluster_do_not_depend_on_the_other_crates() {
             &forbidden,
         );
     }
-    let cluster = fs::read_to_string(root().join("cluster/src/lib.rs")).expect("a text");
+    let cluster = fs::read_to_string(root().join("cluster/src/lib.rs")).expect("valid UTF-8");
     assert!(
         cluster.contains("#![no_std]"),
         "the cluster is no_std, so it cannot read clocks or random numbers"

@@ -1,6 +1,6 @@
 //! The two promises: programs that were written against a release keep working, and the data that it stored opens.
 //!
-//! `README.md` in this folder describes the files.
+//! `README.md` in this directory describes the files.
 
 use std::fs;
 use std::os::unix::process::CommandExt;
@@ -29,23 +29,23 @@ fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {text}"))
 }
 
-/// Returns all files below a folder, sorted.
+/// Returns all files below a directory, sorted.
 fn files(folder: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
+    let paths = fs::read_dir(folder).expect("a directory").map(|entry| entry.expect("an entry").path());
     let mut files: Vec<_> =
         paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect();
     files.sort();
     files
 }
 
-/// Returns a new folder with the inputs, and with the results of a release if one is named.
+/// Returns a new directory with the inputs, and with the results of a release if one is named.
 fn workspace(release: Option<&str>) -> TempDir {
     let folder = command::folder();
     let sources = [released("inputs")].into_iter().chain(release.map(|name| released(name).join("results")));
     assert!(
         Command::new("cp").arg("-r").args(sources).arg(folder.path()).status().expect("it runs").success()
     );
-    fs::create_dir_all(folder.path().join("results")).expect("a folder");
+    fs::create_dir_all(folder.path().join("results")).expect("a directory");
     folder
 }
 
@@ -137,9 +137,9 @@ fn stored_runs_replay_to_their_verdicts() {
         records.retain(|path| path.ends_with("run.json"));
         assert_eq!(records.len(), count, "{release}");
         for path in records {
-            let (stored, run) = (json(&text(&path)), path.parent().expect("a folder").display());
+            let (stored, run) = (json(&text(&path)), path.parent().expect("a directory").display());
             let replay = stored["run"]["replay"].as_str().expect("a command");
-            // The stored command names the programs after the folder.
+            // The stored command names the programs after the directory.
             let programs = replay.splitn(4, ' ').nth(3).map_or(String::new(), |words| format!(" {words}"));
             if !can_run(&programs) {
                 continue;
@@ -168,13 +168,13 @@ fn stored_failures_of_programs_open_without_the_programs() {
         for path in
             files(&folder.path().join("results")).into_iter().filter(|path| path.ends_with("run.json"))
         {
-            let (stored, run) = (json(&text(&path)), path.parent().expect("a folder").display());
+            let (stored, run) = (json(&text(&path)), path.parent().expect("a directory").display());
             if stored["run"]["verdict"] != "invalid"
                 || !["servers", "maelstrom"].map(Value::from).contains(&stored["run"]["mode"])
             {
                 continue;
             }
-            let message = stored["story"]["headline"].as_str().expect("a story");
+            let message = stored["story"]["headline"].as_str().expect("an explanation");
             for (command, expected) in [
                 ("explain", message),
                 ("export --to jsonl", r#""type":"send""#),
@@ -218,7 +218,7 @@ fn stored_soaks_merge_to_their_sum() {
     for release in RELEASES {
         let folder = workspace(Some(release));
         let soak = |name: &str| {
-            let mut soaks = fs::read_dir(folder.path().join("results").join(name)).expect("a folder");
+            let mut soaks = fs::read_dir(folder.path().join("results").join(name)).expect("a directory");
             soaks.next().expect("a soak").expect("an entry").path()
         };
         let shards = ["first", "second"].map(soak);

@@ -1,4 +1,4 @@
-//! Lets each system call of a command fail in turn, if it concerns the folder of the test.
+//! Lets each system call of a command fail in turn, if it concerns the directory of the test.
 //!
 //! The command must then end with a clear error, and all files must be complete: the old ones or the new ones. `strace`
 //! counts the calls of a healthy command and injects the errors.
@@ -21,7 +21,7 @@ const CALLS: &str = "?open,openat,read,write,fsync,?rename,?renameat,renameat2,?
 const SOAK: &str = "soak --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --nemesis duplication \
     --seeds 0..1 --jobs 1 --shrink 0s --vacuous-max 100 --results DIR/results";
 
-/// The commands, where DIR stands for the folder of the test.
+/// The commands, where DIR stands for the directory of the test.
 const COMMANDS: [&str; 5] = [
     "run --nodes 3 --clients 4 --duration 500ms --nemesis none --results DIR/results",
     SOAK,
@@ -40,7 +40,7 @@ fn files(root: &Path) -> Files {
     let mut found = Files::new();
     let mut folders = vec![root.to_owned()];
     while let Some(folder) = folders.pop() {
-        for path in fs::read_dir(&folder).expect("a folder").map(|entry| entry.expect("an entry").path()) {
+        for path in fs::read_dir(&folder).expect("a directory").map(|entry| entry.expect("an entry").path()) {
             let name = path.strip_prefix(root).expect("below").display().to_string();
             if path.is_symlink() || path.file_name().expect("a name").to_string_lossy().starts_with('.') {
                 continue;
@@ -56,7 +56,7 @@ fn files(root: &Path) -> Files {
 
 fn write(root: &Path, files: &Files) {
     for (name, bytes) in files {
-        fs::create_dir_all(root.join(name).parent().expect("a folder")).expect("made");
+        fs::create_dir_all(root.join(name).parent().expect("a directory")).expect("made");
         fs::write(root.join(name), bytes).expect("written");
     }
 }
@@ -87,7 +87,7 @@ fn traced(folder: &TempDir, command: &str, options: &[&str]) -> Output {
     wrapped(&strace, &command).output().expect("strace is installed")
 }
 
-/// Returns the names and numbers of the calls of a healthy command that concern the folder, its exit code, and the number of
+/// Returns the names and numbers of the calls of a healthy command that concern the directory, its exit code, and the number of
 /// files after it.
 fn calls(stored: &Files, command: &str) -> (BTreeSet<Call>, (Option<i32>, usize)) {
     let folder = folder();

@@ -1,4 +1,4 @@
-//! Soaks that are uploaded to an object store: a local folder, or an S3 bucket in memory.
+//! Soaks that are uploaded to an object store: a local directory, or an S3 bucket in memory.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use crate::common::command::{done, folder, squall, stderr};
 
 const SMALL: &str = "soak --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --shrink 0s --vacuous-max 100 --jobs 1";
 
-/// Returns the lines of a soak by seed, without times and folders.
+/// Returns the lines of a soak by seed, without times and directories.
 fn lines(soak: &Path) -> BTreeMap<u64, Value> {
     let text = std::fs::read_to_string(soak.join("seeds.jsonl")).expect("lines");
     let line = |line: &str| {
@@ -26,7 +26,7 @@ fn lines(soak: &Path) -> BTreeMap<u64, Value> {
     text.lines().map(line).collect()
 }
 
-/// Returns the address of a folder that serves as a bucket.
+/// Returns the address of a directory that serves as a bucket.
 fn bucket(store: &TempDir) -> String {
     format!("file://{}", store.path().join("bucket").display())
 }
@@ -40,7 +40,7 @@ fn a_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
     let (store, first, second, alone) = (folder(), folder(), folder(), folder());
     make_bucket(&store);
     let arguments = format!("{SMALL} --seeds 0..2000 --upload {}", bucket(&store));
-    // The soak is killed after the first part is copied, and its folder is deleted.
+    // The soak is killed after the first part is copied, and its directory is deleted.
     let mut command = squall(first.path(), &arguments);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
     let has_part = || walk(store.path()).iter().any(|path| path.ends_with("lines/000001.jsonl"));
@@ -126,7 +126,7 @@ fn a_guided_soak_whose_machine_is_lost_is_resumed_from_its_copy() {
     let summary = || {
         let text = std::fs::read_to_string(copy.join("summary.json")).expect("a summary");
         let mut summary: Value = serde_json::from_str(&text).expect("JSON");
-        // The failures contain the folder.
+        // The failures contain the directory.
         summary["failures"] = summary["failures"].as_array().expect("failures").len().into();
         summary
     };
@@ -169,16 +169,17 @@ fn a_wrong_address_is_refused() {
     assert!(stderr(&output).contains("holds no soak"), "{}", stderr(&output));
 }
 
-/// Returns the folders of the soaks in a folder.
+/// Returns the directories of the soaks in a directory.
 fn soaks(results: &Path) -> Vec<String> {
-    let entries = std::fs::read_dir(results).expect("a folder").map(|entry| entry.expect("an entry").path());
+    let entries =
+        std::fs::read_dir(results).expect("a directory").map(|entry| entry.expect("an entry").path());
     let is_soak = |path: &std::path::PathBuf| {
         path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("soak-"))
     };
     entries.filter(is_soak).map(|path| path.display().to_string()).collect()
 }
 
-/// Returns all files below a folder.
+/// Returns all files below a directory.
 fn walk(folder: &Path) -> Vec<String> {
     let Ok(entries) = std::fs::read_dir(folder) else { return Vec::new() };
     let mut files = Vec::new();

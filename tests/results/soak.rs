@@ -16,7 +16,7 @@ const KILLS: u64 = 100;
 const SMALL: &str =
     "soak --nodes 3 --clients 3 --duration 300ms --bug no-deduplication --shrink 0s --vacuous-max 100";
 
-/// Returns the folders of the soaks in `results`.
+/// Returns the directories of the soaks in `results`.
 fn soaks(folder: &Path) -> Vec<PathBuf> {
     let Ok(entries) = std::fs::read_dir(folder.join("results")) else { return Vec::new() };
     let paths = entries.map(|entry| entry.expect("an entry").path());
@@ -26,7 +26,7 @@ fn soaks(folder: &Path) -> Vec<PathBuf> {
     soaks
 }
 
-/// Returns the lines of a soak by seed, without times and folders. Fails if a seed has two lines.
+/// Returns the lines of a soak by seed, without times and directories. Fails if a seed has two lines.
 fn lines(soak: &Path) -> BTreeMap<u64, Value> {
     let text = std::fs::read_to_string(soak.join("seeds.jsonl")).expect("lines");
     let mut lines = BTreeMap::new();
@@ -41,7 +41,7 @@ fn lines(soak: &Path) -> BTreeMap<u64, Value> {
     lines
 }
 
-/// Returns the parts of a summary that do not depend on times, folders and the choice of stored failures.
+/// Returns the parts of a summary that do not depend on times, directories and the choice of stored failures.
 fn counts(soak: &Path) -> Value {
     let text = std::fs::read_to_string(soak.join("summary.json")).expect("a summary");
     let summary: Value = serde_json::from_str(&text).expect("JSON");
@@ -141,7 +141,7 @@ fn assert_survives_kills(kills_max: u64, seeds: u64) {
     }
 }
 
-/// Returns the runs and the summary of a guided soak, without times and folders. Fails if the stored failures are not its
+/// Returns the runs and the summary of a guided soak, without times and directories. Fails if the stored failures are not its
 /// first ones.
 fn search(soak: &Path) -> (Vec<Value>, Value) {
     let text = std::fs::read_to_string(soak.join("seeds.jsonl")).expect("lines");

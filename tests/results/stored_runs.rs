@@ -15,7 +15,7 @@ use crate::common::replicas::assert_in_order;
 const CAUSE: &str = "was acknowledged before n1 had finished the fsync ";
 
 /// Runs a copy of the sample store that answers before its fsync, and keeps its data in a file with this name.
-/// Returns the folder with the results and the output; `None` if the test must be skipped.
+/// Returns the directory with the results and the output; `None` if the test must be skipped.
 fn failure_of_a_server(data_file: &str, options: &str) -> Option<(TempDir, String)> {
     if !can_simulate_programs() || !has_program("python3") {
         return None;
@@ -65,10 +65,10 @@ fn a_failure_of_servers_is_shown_after_the_server_and_its_cluster_file_are_delet
     for name in ["store.py", "cluster.toml", "faults", "results/latest/report.html"] {
         fs::remove_file(folder.join(name)).expect("a file");
     }
-    // Without the stored story, the cause is found again from the stored facts.
+    // Without the stored explanation, the cause is found again from the stored facts.
     let record = folder.join("results/latest/run.json");
     let mut fields: Value = serde_json::from_str(&read(&record)).expect("JSON");
-    fields.as_object_mut().expect("an object").remove("story").expect("a story");
+    fields.as_object_mut().expect("an object").remove("story").expect("an explanation");
     fs::write(&record, fields.to_string()).expect("a file");
 
     assert_in_order(&expect(folder, "explain results/latest/plan.json", 0).0, &[CAUSE, "syncs data for"]);

@@ -1,4 +1,4 @@
-//! Results that come from elsewhere, and outputs in the place of other files: nothing outside the named folders is read or
+//! Results that come from elsewhere, and outputs in the place of other files: nothing outside the named directories is read or
 //! written, and nothing is lost.
 
 use std::fs;
@@ -13,7 +13,7 @@ use crate::common::command::{done, folder, squall, stderr, wrapped};
 const SECRET: &str = "the key of the vault";
 const RUN: &str = "run --nodes 3 --duration 500ms --clients 4 --nemesis none";
 
-/// Stores a soak with failures in `soak`, and returns the folder of the first failure.
+/// Stores a soak with failures in `soak`, and returns the directory of the first failure.
 fn soak(folder: &TempDir) -> PathBuf {
     let output = done(
         folder.path(),
@@ -46,10 +46,10 @@ fn assert_refused(folder: &TempDir, arguments: &str, message: &str) {
     assert!(text.contains(message) && !text.contains("panicked"), "{arguments}: {text}");
 }
 
-/// Returns the paths and contents of all files below a folder, hidden ones included. Links are not followed.
+/// Returns the paths and contents of all files below a directory, hidden ones included. Links are not followed.
 fn files(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("a folder") {
+    for entry in fs::read_dir(folder).expect("a directory") {
         let entry = entry.expect("an entry");
         let kind = entry.file_type().expect("a kind");
         if kind.is_dir() {
@@ -129,7 +129,7 @@ fn a_stored_run_is_read_and_written_only_in_its_folder() {
         fs::rename(&path, &kept).expect("moved");
         symlink(&outside, &path).expect("a link");
         commands.iter().for_each(|command| assert_refused(&folder, command, "is a link, a pipe or a device"));
-        assert_eq!(fs::read_to_string(&outside).expect("a text"), SECRET);
+        assert_eq!(fs::read_to_string(&outside).expect("valid UTF-8"), SECRET);
         fs::rename(&kept, &path).expect("moved");
     }
 

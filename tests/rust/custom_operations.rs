@@ -1,5 +1,5 @@
 //! Operations of one's own: a workload from a specification and a function, the workload `queue`, and model checking of a
-//! driven node.
+//! sans-IO node.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};

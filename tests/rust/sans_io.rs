@@ -1,4 +1,4 @@
-//! Trials of driven nodes: a failure is shrunk, its test repeats it, and the test executes the commands of squall.
+//! Trials of sans-IO nodes: a failure is shrunk, its test repeats it, and the test executes the commands of squall.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -31,7 +31,7 @@ fn trial_of(name: &str, mistake: &str, is_in_real_time: bool) -> Trial<ServerSys
         .replace("../../target/debug/examples", &command::examples().to_string_lossy())
         .replace("client.py", client)
         .replace("{n1.client}\"", &format!("{{n1.client}} {mistake}\""));
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let path = folder.path().join("cluster.toml");
     std::fs::write(&path, text).expect("a file");
     let cluster = ClusterFile::read(&path).expect("a cluster");
@@ -130,7 +130,7 @@ fn servers_can_run_in_real_time() {
 fn test_commands(scripts: &[(&str, &str)]) -> String {
     let folder = command::folder();
     let tests = folder.path().join("tests");
-    std::fs::create_dir(&tests).expect("a folder");
+    std::fs::create_dir(&tests).expect("a directory");
     for (name, script) in scripts {
         let path = tests.join(name);
         std::fs::write(&path, format!("#!/bin/sh\n{script}\n")).expect("a script");

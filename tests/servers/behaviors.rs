@@ -221,7 +221,7 @@ fn a_long_boot_shows_progress_and_a_signal_stores_its_log() {
     let mut text = String::new();
     while !text.contains("wrote last: loading") && errors.read_line(&mut text).expect("a text") > 0 {}
     assert!(Command::new("kill").arg(run.id().to_string()).status().expect("it runs").success());
-    errors.read_to_string(&mut text).expect("a text");
+    errors.read_to_string(&mut text).expect("valid UTF-8");
     assert_eq!(run.wait().expect("it ends").code(), Some(143), "{text}");
     assert_in_order(
         &text,

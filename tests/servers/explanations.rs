@@ -1,4 +1,4 @@
-//! The story of a failure of servers names its cause, shrinking has a limit of runs, and a debugger gets a stopped server.
+//! The explanation of a failure of servers names its cause, shrinking has a limit of runs, and a debugger gets a stopped server.
 
 use crate::common::needs::has_program;
 use crate::common::page;
@@ -89,7 +89,7 @@ fn other_reads_tell_a_late_write_from_a_lost_and_a_doubled_one() {
 fn an_answer_before_the_replication_is_named() {
     for mode in ["replicates-late", "encodes"] {
         let Some(servers) = Replicas::new(2, mode, "") else { return };
-        // An encoded message that passes at that time could hold the write, and the story then claims less.
+        // An encoded message that passes at that time could hold the write, and the explanation then claims less.
         let mut texts =
             (0..8).map(|seed| servers.run("at 1900ms: pause n1 for 1ms", &format!("--seed {seed}")).1);
         let text = texts.find(|text| mode != "encodes" || text.contains("acknowledged append")).expect(mode);

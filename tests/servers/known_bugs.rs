@@ -10,7 +10,7 @@ use crate::common::command::{build_of_squall, folder, stderr};
 use crate::common::needs::{can_simulate_servers, skip};
 use crate::project::tidy::root;
 
-/// The number of seeds of one soak. It stores so many failures of one cause, each with its story.
+/// The number of seeds of one soak. It stores so many failures of one cause, each with its explanation.
 const BATCH: u64 = 5;
 
 /// A version of a server, and the file that runs it.
@@ -22,7 +22,7 @@ struct Server {
 }
 
 impl Server {
-    /// Finds a version among the folders that `.ci/long known-bugs` has made. Returns `None` if the test must be skipped.
+    /// Finds a version among the directories that `.ci/long known-bugs` has made. Returns `None` if the test must be skipped.
     fn new(version: &str, file: &str) -> Option<Self> {
         let Some(folder) = env::var_os("SQUALL_OLD_SERVERS") else {
             skip("SQUALL_OLD_SERVERS is not set");
@@ -44,7 +44,7 @@ impl Server {
         )
     }
 
-    /// Returns the first of so many seeds whose story has these words, and the CPU time of the seeds up to it in microseconds.
+    /// Returns the first of so many seeds whose explanation has these words, and the CPU time of the seeds up to it in microseconds.
     fn hunt(&self, seeds: u64, words: &str) -> Option<(u64, u64)> {
         let mut cpu_us = 0;
         for first in (0..seeds / BATCH).map(|batch| batch * BATCH) {
@@ -75,7 +75,7 @@ impl Server {
     }
 }
 
-/// Asserts that one of so many seeds has a story with these words, and shrinks it. The fixed version must have no violation in that
+/// Asserts that one of so many seeds has an explanation with these words, and shrinks it. The fixed version must have no violation in that
 /// seed, which may leave a slow server too few operations, and must be valid under the shrunk plan.
 fn assert_found(file: &str, version: &str, seeds: u64, words: &str, fixed: Option<(&str, &str)>) {
     let Some(server) = Server::new(version, file) else { return };
@@ -85,7 +85,7 @@ fn assert_found(file: &str, version: &str, seeds: u64, words: &str, fixed: Optio
     let (line, text) = server.soak(kept.path(), seed, "");
     println!("{file}, {version}: seed {seed}, after {} CPU seconds\n{text}", cpu_us / 1_000_000);
     if let Some(server) = fixed.and_then(|(version, file)| Server::new(version, file)) {
-        let plan = format!("{}/shrunk/plan.json", line["results"].as_str().expect("a folder"));
+        let plan = format!("{}/shrunk/plan.json", line["results"].as_str().expect("a directory"));
         let text = server.run(kept.path(), &format!("run --shrink 0s --plan {plan}"));
         assert!(text.starts_with("valid: "), "{text}");
         let (line, text) = server.soak(folder().path(), seed, "--shrink 0s");

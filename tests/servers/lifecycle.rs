@@ -1,4 +1,4 @@
-//! Servers with addresses of their own, and their life cycle from the setup to the restart.
+//! Servers with addresses of their own, and their lifecycle from the setup to the restart.
 
 use std::fs;
 

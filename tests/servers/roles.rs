@@ -1,4 +1,4 @@
-//! Clusters of many machines in roles: their names in commands, plans, stories and reports.
+//! Clusters of many machines in roles: their names in commands, plans, explanations and reports.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Judges large histories of transactions, and prints the verdict, the processor time and (on Linux) the peak memory.
+//! Judges large histories of transactions, and prints the verdict, the CPU time and (on Linux) the peak memory.
 //!
 //! ```text
 //! transactions check COUNT [ANOMALY|registers [LEVEL]]   judges simulated transactions
@@ -87,7 +87,7 @@ fn status(name: &str) -> Option<u64> {
     status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse().ok())
 }
 
-/// Returns the processor time of this process, in steps of 10 ms.
+/// Returns the CPU time of this process, in steps of 10 ms.
 fn processor_time() -> Duration {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();

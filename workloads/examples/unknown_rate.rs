@@ -1,4 +1,4 @@
-//! Measures how often the general search gives up on a key with repeated values. Prints verdicts, processor time and
+//! Measures how often the general search gives up on a key with repeated values. Prints verdicts, CPU time and
 //! steps by number of clients, for random linearizable histories and for the same histories with one read changed.
 //!
 //! ```text
@@ -88,7 +88,7 @@ fn techniques(names: &str) -> Techniques {
     chosen
 }
 
-/// Returns the processor time of this thread in nanoseconds.
+/// Returns the CPU time of this thread in nanoseconds.
 fn cpu_nanos() -> u64 {
     // The kernel updates the counter when it schedules.
     std::thread::yield_now();

@@ -9,7 +9,7 @@ use crate::verdict::CheckOutcome;
 /// The largest number of annotations in a report.
 const ANNOTATIONS_MAX: usize = 100_000;
 
-/// A remark of the caller about a stretch of time.
+/// A note of the caller about a stretch of time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

@@ -94,7 +94,7 @@ impl BenchCommand {
     }
 }
 
-/// Returns the processor time of turmoil divided by the one of the event loop.
+/// Returns the CPU time of turmoil divided by the one of the event loop.
 fn ratio(speeds: &[SimulatorSpeed]) -> f64 {
     let seconds = |simulator: Simulator| {
         let found = speeds.iter().find(|speed| speed.simulator == simulator);

@@ -1,4 +1,4 @@
-//! `squall bench --servers`: the seeds and faults that a minute of processor time buys, with and without snapshots.
+//! `squall bench --servers`: the seeds and faults that a minute of CPU time buys, with and without snapshots.
 
 use std::ops::Range;
 

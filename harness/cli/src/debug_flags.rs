@@ -25,7 +25,7 @@ pub(super) struct DebugFlags {
     /// Stop the run, and open the program of this node in gdb, to look at its stacks and variables
     #[arg(long, value_name = "NODE", requires = "at", conflicts_with_all = ["build", "save", "real_time"])]
     debug: Option<String>,
-    /// The simulated time at which --debug stops, as the story and the log show it, such as 1.25s or 1250ms
+    /// The simulated time at which --debug stops, as the explanation and the log show it, such as 1.25s or 1250ms
     #[arg(long, value_name = "TIME", requires = "debug", value_parser = flags::duration)]
     at: Option<Duration>,
     /// The command of another debugger; it gets -p and the number of the process

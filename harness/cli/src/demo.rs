@@ -1,6 +1,6 @@
 //! `squall` without a subcommand: a demonstration of less than a minute.
 //!
-//! It finds a planted bug and tells its story. Without the bug, the same cluster survives a soak under all faults.
+//! It finds a planted bug and tells its explanation. Without the bug, the same cluster survives a soak under all faults.
 
 use std::path::PathBuf;
 

@@ -17,7 +17,7 @@ use super::shown_run::ShownRun;
 /// Explain a failing run: the violation, its cause, and the events that led to it
 #[derive(Args, Debug)]
 #[command(
-    after_help = "If the run was shrunk, the story is that of the shrunk run, which fails in the same way.\n\n\
+    after_help = "If the run was shrunk, the explanation is that of the shrunk run, which fails in the same way.\n\n\
     Example:\n  squall explain results/latest"
 )]
 pub(super) struct ExplainCommand {
@@ -35,7 +35,7 @@ impl ExplainCommand {
         let console = self.output.console();
         let path = shrunk_or_original(&self.path)?;
         let run = ShownRun::new(system, &self.program, &path)?;
-        // The story of a failure that repeats is worth reading even if bytes differ.
+        // The explanation of a failure that repeats is worth reading even if bytes differ.
         let differs = run.print_difference();
         let still_fails =
             |exit: &Exit| *exit == Exit::NotDeterministic && run.outcome.verdict() == Verdict::Invalid;

@@ -231,7 +231,7 @@ impl ExploreCommand {
         Ok(verdict.into())
     }
 
-    /// Repeats the steps that break a rule in a simulated run, and stores it. Returns the folder of the run.
+    /// Repeats the steps that break a rule in a simulated run, and stores it. Returns the directory of the run.
     fn store_found(
         &self,
         console: &Console,
@@ -457,7 +457,7 @@ struct ExploreJson<'a> {
     reached: Vec<&'static str>,
     breach: Option<&'a str>,
     steps: Vec<String>,
-    /// The folder of the simulated run that shows the same.
+    /// The directory of the simulated run that shows the same.
     replay: Option<String>,
 }
 

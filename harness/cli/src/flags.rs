@@ -158,7 +158,7 @@ impl JobsFlag {
     }
 }
 
-/// The flag that sets the folder of the results.
+/// The flag that sets the directory of the results.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Output")]
 pub(crate) struct ResultsFlag {
@@ -174,7 +174,7 @@ pub(crate) struct ResultsFlag {
 }
 
 impl ResultsFlag {
-    /// Opens the store in the folder.
+    /// Opens the store in the directory.
     pub(crate) fn store(&self) -> anyhow::Result<Store> {
         Ok(Store::open(&self.results)?)
     }

@@ -1,4 +1,4 @@
-//! `squall merge`: combines the results of several soaks, or of the shares of one, in a new folder.
+//! `squall merge`: combines the results of several soaks, or of the shares of one, in a new directory.
 
 use std::path::PathBuf;
 

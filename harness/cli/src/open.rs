@@ -38,7 +38,7 @@ pub(super) struct OpenFlag {
 }
 
 impl OpenFlag {
-    /// Shows a page, or the report in a folder, if the flag is set. An error is only printed, so that the verdict stays.
+    /// Shows a page, or the report in a directory, if the flag is set. An error is only printed, so that the verdict stays.
     pub(super) fn show(self, path: impl AsRef<Path>) {
         if self.open
             && let Err(error) = show(path.as_ref())
@@ -48,7 +48,7 @@ impl OpenFlag {
     }
 }
 
-/// Returns the folder of the shrunk run in the folder of a run; the path itself if there is none.
+/// Returns the directory of the shrunk run in the directory of a run; the path itself if there is none.
 pub(super) fn shrunk_or_original(path: &Path) -> anyhow::Result<PathBuf> {
     let shrunk = path.is_dir().then(|| below(path, "shrunk")).transpose()?;
     Ok(shrunk.filter(|shrunk| shrunk.is_dir()).unwrap_or_else(|| path.to_owned()))

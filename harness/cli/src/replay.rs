@@ -118,7 +118,7 @@ impl ReplayCommand {
         Ok(exit)
     }
 
-    /// Returns the line of the run. A plan without stored results gets its own folder.
+    /// Returns the line of the run. A plan without stored results gets its own directory.
     fn line(&self, stored: &LoadedPlan, run: &FinishedRun) -> anyhow::Result<RunLine> {
         if let Some(folder) = &stored.folder {
             let folder = folder.display().to_string();

@@ -18,7 +18,7 @@ pub(super) fn print_kept_run(console: &Console, run: &FinishedRun, kept: &KeptRu
     print_run(console, run, Some(kept.shown_folder()), kept.shrunk());
 }
 
-/// Prints the result of a run, and the shrunk run if there is one. `results` is the folder to look at.
+/// Prints the result of a run, and the shrunk run if there is one. `results` is the directory to look at.
 pub(super) fn print_run(
     console: &Console,
     run: &FinishedRun,

@@ -95,7 +95,7 @@ impl ShownRun {
         print_difference(self.comparison.clone())
     }
 
-    /// Returns the story of the failure. A stored story also says what the failure needs.
+    /// Returns the explanation of the failure. A stored explanation also says what the failure needs.
     pub(super) fn story(&self) -> Option<Story> {
         let recorded = self.record.as_ref().and_then(|record| record.story.clone());
         recorded.or_else(|| find_story(&self.plan.config, &self.outcome))

@@ -1,4 +1,4 @@
-//! The processor time of one system under turmoil, on Squall's hosts, and as driven nodes.
+//! The CPU time of one system under turmoil, on Squall's hosts, and as sans-IO nodes.
 //!
 //! `cargo bench -p squall-engine` runs it. With `squall test --release -p squall-engine --bench own_systems`, tokio is patched, and
 //! idle hosts are skipped.
@@ -112,7 +112,7 @@ macro_rules! tcp_system {
 tcp_system!(on_turmoil, turmoil::net);
 tcp_system!(on_hosts, squall_host::net);
 
-/// The same server as a driven node.
+/// The same server as a sans-IO node.
 #[derive(Default)]
 struct Node {
     is_first: bool,
@@ -184,10 +184,10 @@ fn main() {
     assert!(rounds.iter().flatten().all(|outcome| outcome.violations.is_empty()));
     let per_second = |amount: f64, outcome: &Outcome| amount * 1e6 / outcome.simulated_us as f64;
     let cost_ms = |outcome: &Outcome| per_second(outcome.processor_time.as_secs_f64() * 1e3, outcome);
-    for (index, name) in ["turmoil", "Squall's hosts", "driven nodes"].into_iter().enumerate() {
+    for (index, name) in ["turmoil", "Squall's hosts", "sans-IO nodes"].into_iter().enumerate() {
         let outcomes = || rounds.iter().map(|round| &round[index]);
         println!(
-            "{name:<15} {:.0} operations and {:.2} ms of processor time per simulated second: {:.1} times as fast as turmoil",
+            "{name:<15} {:.0} operations and {:.2} ms of CPU time per simulated second: {:.1} times as fast as turmoil",
             median(outcomes().map(|outcome| per_second(outcome.operations.ok as f64, outcome))),
             median(outcomes().map(cost_ms)),
             median(rounds.iter().map(|round| cost_ms(&round[0]) / cost_ms(&round[index]))),

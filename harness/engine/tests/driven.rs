@@ -1,4 +1,4 @@
-//! Driven nodes under all faults: each family of faults finds the bug that it is for, and the correct node stays clean.
+//! Sans-IO nodes under all faults: each family of faults finds the bug that it is for, and the correct node stays clean.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -28,7 +28,7 @@ impl Seen {
         usize::try_from(scaled >> 64).expect("below the length of the table")
     }
 
-    /// Loads the places of some fingerprints into the cache. The processor then waits for the memory once, and not for each.
+    /// Loads the places of some fingerprints into the cache. The CPU then waits for the memory once, and not for each.
     pub(crate) fn prefetch(&self, prints: impl Iterator<Item = u64>) {
         std::hint::black_box(prints.fold(0, |all, print| all ^ self.places[self.home(print)]));
     }

@@ -21,19 +21,19 @@
 //! | `corruption` | nothing | one bit is wrong |
 //! | `delay`, partitions | silence, in the end `TimedOut`; the other direction may go on | late or lost datagrams |
 //! | `crash` that keeps the disk | the process ends: `ConnectionReset`, then `ConnectionRefused` | lost datagrams |
-//! | `crash` with a loss of power | nothing until the host is back, then `ConnectionReset` | lost datagrams |
+//! | `crash` with a power loss | nothing until the host is back, then `ConnectionReset` | lost datagrams |
 //! | `pause` | connected, but silent: the system still accepts connections and data | datagrams wait |
 //! | `slow` | the software runs in one of so many milliseconds | the same |
 //!
 //! A wrong clock changes `SystemTime`, and at a wrong rate also `tokio::time`. After a pause, all timers that became due fire at
 //! once, and requests that have waited may come before them.
 //!
-//! Files suffer as well. A loss of power takes changes that were not synced, by the rules of ext4: contents need
+//! Files suffer as well. A power loss takes changes that were not synced, by the rules of ext4: contents need
 //! [`fs::File::sync_all`], and a rename needs a later sync. A lost write may be torn. A sync can be slow or fail; after a failure the
 //! data is lost even if the next sync succeeds, so the software should end, and read its files anew. Writes fail on a full disk.
 //! Software that ends after such an error is started again.
 //!
-//! Three faults take data that was synced. After a `lying-sync`, a loss of power undoes changes whose sync had succeeded. After a
+//! Three faults take data that was synced. After a `lying-sync`, a power loss undoes changes whose sync had succeeded. After a
 //! `bit-flip`, one bit of a file is wrong. After a `wipe`, the disk is empty. Software may then end, and stays down. These faults
 //! occur only if a trial names them, or declares with `Trial::survives` that a minority of its servers may suffer them.
 //!

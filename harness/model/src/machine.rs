@@ -1,4 +1,4 @@
-//! The events on a machine, as plain data: the waits of threads, the errors of the disk, and what a power loss takes.
+//! The events on a machine, as plain data: the waits of threads, the disk errors, and what a power loss takes.
 //!
 //! Each type has a `Display` for people. No code reads them.
 

@@ -38,27 +38,27 @@ pub fn saturated(count: u128) -> u64 {
     u64::try_from(count).unwrap_or(u64::MAX)
 }
 
-/// Returns the processor time of this process; zero if the system does not report it.
+/// Returns the CPU time of this process; zero if the system does not report it.
 pub fn process_cpu_time() -> Duration {
     ProcessTime::try_now().map(|now| now.as_duration()).unwrap_or_default()
 }
 
 thread_local! {
-    /// The processor time that other threads and programs have used for this thread.
+    /// The CPU time that other threads and programs have used for this thread.
     static DELEGATED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-/// Charges the current thread with the processor time of a run that had threads or programs of its own.
+/// Charges the current thread with the CPU time of a run that had threads or programs of its own.
 pub(crate) fn charge_thread(time: Duration) {
     DELEGATED.set(DELEGATED.get() + time);
 }
 
-/// Returns the processor time of the current thread and of its runs; zero if the system does not report it.
+/// Returns the CPU time of the current thread and of its runs; zero if the system does not report it.
 pub(crate) fn thread_cpu_time() -> Duration {
     ThreadTime::try_now().map(|now| now.as_duration()).unwrap_or_default() + DELEGATED.get()
 }
 
-/// Returns the microseconds of processor time that the current thread has used since `began`.
+/// Returns the microseconds of CPU time that the current thread has used since `began`.
 #[cfg(feature = "built-in")]
 pub(crate) fn thread_cpu_us_since(began: Duration) -> u64 {
     saturated(thread_cpu_time().saturating_sub(began).as_micros())
@@ -74,7 +74,7 @@ pub struct Timestamp {
 }
 
 impl Timestamp {
-    #[expect(clippy::disallowed_methods, reason = "the name of a folder of results; never given to a run")]
+    #[expect(clippy::disallowed_methods, reason = "the name of a directory of results; never given to a run")]
     pub fn now() -> Self {
         Self::at(SystemTime::now())
     }

@@ -29,7 +29,7 @@ impl Invocation {
         self.0.as_ref().map_or_else(|| squall_command(words), |system| system.command(words))
     }
 
-    /// Returns the shell command that repeats a stored run. `path` is its folder or its plan.
+    /// Returns the shell command that repeats a stored run. `path` is its directory or its plan.
     pub fn replay(&self, path: &str) -> String {
         match &self.0 {
             Some(OwnSystem::Test(test)) => format!("SQUALL_REPLAY={} {test}", shell_quote(path)),

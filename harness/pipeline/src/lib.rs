@@ -1,4 +1,4 @@
-//! The way from a plan to a result: chooses runs, shrinks and stores failures, finds their stories, and writes reports.
+//! The way from a plan to a result: chooses runs, shrinks and stores failures, finds their explanations, and writes reports.
 //!
 //! Trials and all commands go this way. Nothing here prints.
 //!

@@ -29,7 +29,7 @@ const PROGRAMS_SHRINKING_PERCENT: u64 = 60;
 /// The per cent after which no further future of a failure is tried.
 const FUTURES_PERCENT: u64 = 92;
 
-/// The folder and the record of a stored run, or the reason why it could not be stored.
+/// The directory and the record of a stored run, or the reason why it could not be stored.
 type Stored = Result<(PathBuf, RunRecord), StoreError>;
 
 /// A plan that has been run. A failure has every message and event, unless its second run did not fail alike.
@@ -63,13 +63,13 @@ pub struct KeptRun {
     pub shrunk: Result<Option<ShrunkRun>, StoreError>,
 }
 
-/// A shrunk failure that is stored, with its folder and record.
+/// A shrunk failure that is stored, with its directory and record.
 #[derive(Debug)]
 pub struct ShrunkRun {
     pub shrunk: ShrunkPlan,
     pub folder: PathBuf,
     pub record: RunRecord,
-    /// True if the folder has a test that replays the plan.
+    /// True if the directory has a test that replays the plan.
     pub has_test: bool,
 }
 
@@ -106,7 +106,7 @@ impl FinishedRun {
         Ok(KeptRun { record, shrunk })
     }
 
-    /// Stores the run with its story.
+    /// Stores the run with its explanation.
     pub fn store(&self, place: RunPlace<'_>) -> Stored {
         let story = find_story(&self.plan.config, &self.outcome);
         self.store_explained(place, Explanation { story, ..Explanation::default() })
@@ -136,7 +136,7 @@ impl FinishedRun {
         RunLine::from_result(&self.plan.config, self.plan.seed, &self.outcome, self.elapsed_ms, replay)
     }
 
-    /// Returns the verdict and the story in a few lines. The story of the shrunk run is the shorter one.
+    /// Returns the verdict and the explanation in a few lines. The explanation of the shrunk run is the shorter one.
     pub fn summary(&self, shrunk: Option<&ShrunkRun>) -> String {
         let (config, outcome) = (&self.plan.config, &self.outcome);
         let size = shrunk.map(ShrunkRun::size);
@@ -152,15 +152,15 @@ impl KeptRun {
         self.shrunk.as_ref().ok()?.as_ref()
     }
 
-    /// Returns the folder to look at first. The report of a shrunk run links to that of the original one.
+    /// Returns the directory to look at first. The report of a shrunk run links to that of the original one.
     pub fn shown_folder(&self) -> &str {
         let record = self.shrunk().map_or(&self.record, |shrunk| &shrunk.record);
-        record.run.results.as_deref().expect("a stored record names its folder")
+        record.run.results.as_deref().expect("a stored record names its directory")
     }
 }
 
 impl ShrunkRun {
-    /// Shrinks a failing plan, explains it, and stores the result in the folder of the original run. Returns `None` if the plan
+    /// Shrinks a failing plan, explains it, and stores the result in the directory of the original run. Returns `None` if the plan
     /// does not fail, or there is no time, or the caller has interrupted the work.
     pub fn new(
         system: &TestedSystem,

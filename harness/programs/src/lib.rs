@@ -323,7 +323,8 @@ impl ServerSystem {
             .is_in_real_time
             .then(|| tempfile::Builder::new().prefix("squall-servers-").tempdir())
             .transpose();
-        let data = data.unwrap_or_else(|error| panic!("the servers have no folder for their data: {error}"));
+        let data =
+            data.unwrap_or_else(|error| panic!("the servers have no directory for their data: {error}"));
         let nodes = self.cluster.nodes;
         if self.is_in_real_time {
             self.prepare().unwrap_or_else(|error| panic!("{error}"));

@@ -91,7 +91,7 @@
 //! assert!(outcome.history_text().contains("append k"));
 //! ```
 //!
-//! # Driven nodes
+//! # Sans-IO nodes
 //!
 //! Most consensus libraries have no tasks and sockets: they are *driven* by ticks, messages and requests. Such a node
 //! implements one trait, [`DrivenNode`]. It then runs in the simulated world of the built-in cluster, several times faster than a

@@ -12,7 +12,7 @@ use crate::container::Account;
 /// The simulated wall clock at the start of a run, in seconds since 1970.
 pub const EPOCH_S: u64 = 1_700_000_000;
 
-/// A program to start, with its arguments, its environment and its folder.
+/// A program to start, with its arguments, its environment and its directory.
 ///
 /// The program gets no other environment variables than those of its command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,7 +71,7 @@ impl Command {
         self
     }
 
-    /// Sets the folder in which the program starts; the current one by default.
+    /// Sets the directory in which the program starts; the current one by default.
     #[must_use]
     pub fn folder(mut self, folder: impl Into<PathBuf>) -> Self {
         self.folder = folder.into();
@@ -119,7 +119,7 @@ pub enum LaunchError {
         /// The error of the operating system.
         error: io::Error,
     },
-    /// The command has a zero byte in an argument, in a variable or in its folder.
+    /// The command has a zero byte in an argument, in a variable or in its directory.
     #[error("cannot start {program}: its command contains a zero byte")]
     ZeroByte {
         /// The program as the command names it.
@@ -160,7 +160,7 @@ pub enum End {
     Exited(i32),
     /// It was ended by a signal with this number.
     Killed(i32),
-    /// It did not come to a stop, for this reason, and was ended by its conductor.
+    /// It did not come to a stop, for this reason, and was ended by its tracer.
     Stuck(String),
 }
 

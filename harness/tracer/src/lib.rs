@@ -1,6 +1,6 @@
 //! Runs an unmodified Linux program in simulated time: any executable, in any language.
 //!
-//! A [`Program`] gets its time and its random numbers from its conductor, and its threads run one at a time, in an order that
+//! A [`Program`] gets its time and its random numbers from its tracer, and its threads run one at a time, in an order that
 //! depends on nothing else. So it does the same in every run that gives it the same input at the same times.
 //!
 //! ```
@@ -16,8 +16,8 @@
 //!
 //! # How it works
 //!
-//! The conductor is the program's debugger (ptrace). A filter of the kernel (seccomp) stops the program at the system calls that
-//! wait, and at those that read the time or random numbers; all others run at full speed. The conductor executes what the call
+//! The tracer is the program's debugger (ptrace). A filter of the kernel (seccomp) stops the program at the system calls that
+//! wait, and at those that read the time or random numbers; all others run at full speed. The tracer executes what the call
 //! asks for in simulated time. The functions that read clocks without a system call (the vDSO) are replaced when the program
 //! starts.
 //!
@@ -118,7 +118,7 @@ pub fn check_snapshots() -> Result<(), LaunchError> {
     check.join().expect("the check does not panic")
 }
 
-/// Checks that this machine can run programs in simulated time and on sealed machines, by running one.
+/// Checks that this machine can run programs in simulated time and on sandboxes, by running one.
 ///
 /// # Errors
 ///
@@ -126,7 +126,7 @@ pub fn check_snapshots() -> Result<(), LaunchError> {
 pub fn self_check() -> Result<(), LaunchError> {
     let command =
         Command::new("/bin/sh").arg("-c").arg("echo >/tmp/file && test -d /proc/$$").folder(DATA_DIRECTORY);
-    // A thread of its own, because the programs of a thread share its processor.
+    // A thread of its own, because the programs of a thread share its CPU.
     let check = std::thread::spawn(move || {
         let machine = SealedMachine::new("check", &HostFiles::new(&[]))?;
         let mut program = Program::launch_on(&machine, &command, 0, 0)?;

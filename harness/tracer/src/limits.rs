@@ -1,4 +1,4 @@
-//! The limits that protect the host from a program, and the other reasons for which the conductor ends one without a verdict.
+//! The limits that protect the host from a program, and the other reasons for which the tracer ends one without a verdict.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -8,7 +8,7 @@ pub const DISK_BYTES: u64 = 2 << 30;
 /// The most threads of a program, in all its processes.
 pub const THREADS_MAX: usize = 4_096;
 
-/// The reason why the conductor has ended a program that has done nothing wrong.
+/// The reason why the tracer has ended a program that has done nothing wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cutoff {
     /// The files of its machine have reached their limit.
@@ -34,7 +34,7 @@ pub struct WaitingLoop {
     pub from_ns: u64,
 }
 
-/// A computation that the conductor has interrupted at a place which differs from run to run.
+/// A computation that the tracer has interrupted at a place which differs from run to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Preemption {
     /// The number of the thread, as its program sees it.

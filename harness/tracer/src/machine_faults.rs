@@ -1,4 +1,4 @@
-//! The faults of a sealed machine's disk and processor, and the record of what programs have done there.
+//! The faults of a sandbox's disk and CPU, and the record of what programs have done there.
 
 /// The faults of a disk that last for a time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

@@ -1,4 +1,4 @@
-//! The conductor on platforms on which it cannot trace programs: every start fails.
+//! The tracer on platforms on which it cannot trace programs: every start fails.
 
 use std::convert::Infallible;
 use std::io;
@@ -38,7 +38,7 @@ impl SyncedFiles {
 /// The path of a machine's disk.
 pub const DATA_DIRECTORY: &str = "/squall/data";
 
-/// The files of the host that sealed machines show.
+/// The files of the host that sandboxes show.
 #[derive(Clone, Debug)]
 pub struct HostFiles(());
 
@@ -121,7 +121,7 @@ impl NetworkCard {
     }
 }
 
-/// A sealed machine. There is none on this platform.
+/// A sandbox. There is none on this platform.
 #[derive(Clone, Debug)]
 pub struct SealedMachine(Infallible);
 
@@ -360,7 +360,7 @@ impl Program {
         Err(LaunchError::Untraceable("it needs Linux on x86-64".into()))
     }
 
-    /// Starts a program on a sealed machine.
+    /// Starts a program on a sandbox.
     ///
     /// # Errors
     ///
@@ -459,7 +459,7 @@ impl Program {
         match self.0 {}
     }
 
-    /// Returns what the program has used that the conductor cannot simulate.
+    /// Returns what the program has used that the tracer cannot simulate.
     pub fn unsupported(&self) -> Option<&str> {
         match self.0 {}
     }

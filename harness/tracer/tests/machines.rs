@@ -1,4 +1,4 @@
-//! Sealed machines: what gets in and out of them, and what a power loss leaves of their disks.
+//! Sandboxes: what gets in and out of them, and what a power loss leaves of their disks.
 
 mod common;
 

@@ -200,7 +200,7 @@ fn a_program_that_cannot_start_is_an_error() {
     );
     assert_eq!(
         error(Command::new("true").folder("/no/such/folder")),
-        "cannot start true: its folder /no/such/folder: No such file or directory (os error 2)"
+        "cannot start true: its directory /no/such/folder: No such file or directory (os error 2)"
     );
     assert!(matches!(Program::launch(&Command::new("a\0b"), 1, 0), Err(LaunchError::ZeroByte { .. })));
 }
@@ -216,7 +216,7 @@ fn nothing_is_left_when_a_program_is_dropped() {
     program.run(0);
     assert_eq!(program.take_output(), b"started\n");
     let marked = || {
-        let processes = std::fs::read_dir("/proc").expect("a folder").flatten();
+        let processes = std::fs::read_dir("/proc").expect("a directory").flatten();
         let environments = processes.filter_map(|process| std::fs::read(process.path().join("environ")).ok());
         environments.filter(|text| text.windows(18).any(|part| part == b"squall-left-behind")).count()
     };
@@ -230,7 +230,7 @@ fn a_loss_of_power_leaves_what_was_synced_and_may_leave_more() {
     if !can_run() {
         return;
     }
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).expect("space");
     write("appended", "synced");
     write("changed", "synced");

@@ -51,7 +51,7 @@ fn executable() -> PathBuf {
 impl Browser {
     /// Starts a browser and connects to it.
     pub(crate) fn start() -> Self {
-        let profile = tempfile::tempdir().expect("a folder for the profile");
+        let profile = tempfile::tempdir().expect("a directory for the profile");
         let process = Command::new(executable())
             .args(["--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run"])
             .args(["--disable-background-networking", "--disable-component-update", "--disable-sync"])

@@ -1,7 +1,7 @@
 //! The report in a real browser: counts, keyboard, links, and no errors, requests or injected markup.
 //!
 //! These tests need Chromium: `cargo test --features browser-tests --test all browser::`. They save pictures in `tmp/report`
-//! of the target folder.
+//! of the target directory.
 
 mod client;
 mod picture;
@@ -14,10 +14,10 @@ use client::{Browser, Page};
 use squall::report::ReportData;
 use squall::report::render;
 
-/// Returns the folder for pages and pictures.
+/// Returns the directory for pages and pictures.
 fn folder() -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("report");
-    std::fs::create_dir_all(&folder).expect("a folder for pages and pictures");
+    std::fs::create_dir_all(&folder).expect("a directory for pages and pictures");
     folder
 }
 

@@ -1,4 +1,4 @@
-//! Reads bytes as the files of a soak, and merges them into a new folder.
+//! Reads bytes as the files of a soak, and merges them into a new directory.
 //!
 //! The input holds `soak.json`, `seeds.jsonl` and the `run.json` of a failure, separated by zero bytes.
 
@@ -12,10 +12,10 @@ use squall::store::{MergedFolder, SoakSource};
 
 fuzz_target!(|input: &[u8]| {
     let mut files = input.split(|byte| *byte == 0);
-    let parent = tempfile::tempdir().expect("a folder");
+    let parent = tempfile::tempdir().expect("a directory");
     let soak = parent.path().join("soak");
     let failure = soak.join("failures/one");
-    fs::create_dir_all(&failure).expect("a folder");
+    fs::create_dir_all(&failure).expect("a directory");
     for path in [soak.join("soak.json"), soak.join("seeds.jsonl"), failure.join("run.json")] {
         fs::write(path, files.next().unwrap_or_default()).expect("a file");
     }
@@ -23,7 +23,7 @@ fuzz_target!(|input: &[u8]| {
     let sources = [source];
     let Ok(config) = merged_config(&sources) else { return };
     let into = parent.path().join("merged");
-    let mut folder = MergedFolder::begin(&into, &config.text()).expect("a new folder");
+    let mut folder = MergedFolder::begin(&into, &config.text()).expect("a new directory");
     if let Ok(merged) = merge(&sources, &config, &mut folder) {
         merged.tally.summary(&config, merged.tally.elapsed(), &merged.stored, &into);
     }

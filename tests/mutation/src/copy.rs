@@ -1,4 +1,4 @@
-//! Makes a copy of the checker, in the target folder, in which mutants can be switched on.
+//! Makes a copy of the checker, in the target directory, in which mutants can be switched on.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -60,7 +60,7 @@ impl Copy {
     }
 
     fn folder(&mut self, from: &Path, to: &Path, chosen: &impl Fn(&str) -> bool) {
-        fs::create_dir_all(to).expect("a folder for the copy");
+        fs::create_dir_all(to).expect("a directory for the copy");
         let mut entries: Vec<_> =
             fs::read_dir(from).expect("the checker is there").map(|entry| entry.unwrap().path()).collect();
         entries.sort();

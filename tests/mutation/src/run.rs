@@ -21,7 +21,7 @@ const SLOWER_BY_MAX: Duration = Duration::from_secs(10);
 /// The longest time of the tests of a module without a mutant.
 const TIME_MAX: Duration = Duration::from_secs(600);
 /// The test modules that run, with their numbers of random cases. Those that fail for most mutants come first. The
-/// other modules need other folders or much time, or do not check verdicts.
+/// other modules need other directories or much time, or do not check verdicts.
 const MODULES: [(&str, u64); 12] = [
     ("boundaries", 1),
     ("zones", 20_000),
@@ -171,7 +171,7 @@ impl Suite {
     }
 }
 
-/// Calls a function for each item, on all processors, and returns the results in order.
+/// Calls a function for each item, on all CPUs, and returns the results in order.
 fn side_by_side<T: Sync, R: Send>(items: &[T], call: impl Fn(&T) -> R + Sync) -> Vec<R> {
     let (next, results) = (AtomicUsize::new(0), Mutex::new(BTreeMap::new()));
     let workers = thread::available_parallelism().map_or(1, usize::from);

@@ -30,7 +30,7 @@ fn a_file_that_was_opened_outside_the_node_is_an_escape() {
 
 #[test]
 fn real_files_can_be_read_and_only_allowed_ones_change() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let (prepared, log) = (folder.path().join("prepared"), folder.path().join("log"));
     std::fs::write(&prepared, "old").expect("a file");
     let paths = [prepared.clone(), log.clone()];
@@ -148,7 +148,7 @@ fn a_pool_in_a_static_variable_is_named() {
     assert!(doubt(&trial.run()).contains("hands work to a thread of an earlier run"));
 }
 
-/// A driven node that does something in each tick.
+/// A sans-IO node that does something in each tick.
 struct Ticking(fn());
 
 impl DrivenNode for Ticking {

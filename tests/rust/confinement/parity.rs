@@ -122,7 +122,7 @@ fn compare(
     real: impl AsyncFn(&Path, &mut Seen) -> io::Result<()>,
     simulated: impl AsyncFn(&Path, &mut Seen) -> io::Result<()> + Clone + Send + Sync + 'static,
 ) {
-    let (folder, mut expected) = (tempfile::tempdir().expect("a folder"), Seen::default());
+    let (folder, mut expected) = (tempfile::tempdir().expect("a directory"), Seen::default());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(real(folder.path(), &mut expected)).expect("the real system has these calls");
     let trial = servers(1, async move |context: NodeContext| {

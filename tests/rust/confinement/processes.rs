@@ -88,7 +88,7 @@ impl Client<KvSpec> for Session {
 }
 
 fn lists(pool: &'static LazyLock<mpsc::Sender<Job>>) -> Trial<impl SystemUnderTest<KeyValue>, KeyValue> {
-    let system = move || Lists { folder: tempfile::tempdir().expect("a folder"), pool };
+    let system = move || Lists { folder: tempfile::tempdir().expect("a directory"), pool };
     trial(system, workloads::append(2))
         .mutants(&["no-sync"])
         .nemesis("lose-unsynced")

@@ -1,4 +1,4 @@
-//! `std::fs` and `tokio::fs` use the simulated disk: a crash loses what was not synced, and the story names the write.
+//! `std::fs` and `tokio::fs` use the simulated disk: a crash loses what was not synced, and the explanation names the write.
 
 use std::cell::RefCell;
 use std::fs::{self, File};

@@ -61,7 +61,7 @@ async fn read_log(is_trusted: bool) -> (Vec<String>, Found) {
     (records, Found::Intact)
 }
 
-/// Replaces the log, and returns its file. An error of the disk ends the server.
+/// Replaces the log, and returns its file. A disk error ends the server.
 async fn write_log(records: &[impl AsRef<str>]) -> File {
     let mut log = File::create("/data/log.new").await.expect("the disk works");
     append(&mut log, records).await;
@@ -70,7 +70,7 @@ async fn write_log(records: &[impl AsRef<str>]) -> File {
     log
 }
 
-/// Appends records to the log, and syncs it. An error of the disk ends the server.
+/// Appends records to the log, and syncs it. A disk error ends the server.
 async fn append(log: &mut File, records: &[impl AsRef<str>]) {
     let lines: String = records.iter().map(|record| sealed(record.as_ref()) + "\n").collect();
     log.write_all(lines.as_bytes()).await.expect("the disk works");

@@ -110,7 +110,7 @@ pub(crate) struct Events<'a> {
     pub(crate) log_messages: usize,
 }
 
-/// The number of events that a reader collects before it hands them on. They fit into the cache of a processor.
+/// The number of events that a reader collects before it hands them on. They fit into the cache of a CPU.
 const BATCH: usize = 1 << 11;
 
 impl<'a> Events<'a> {

@@ -101,7 +101,7 @@ impl OutcomeLog {
         later.counts.into_iter().for_each(|(wording, count)| self.add(wording, count));
     }
 
-    /// Puts the counts and the doubts into the remarks of a recording.
+    /// Puts the counts and the doubts into the notes of a recording.
     pub(crate) fn finish(mut self, remarks: &mut Remarks) {
         remarks.has_certain_result = self.has_certain_result;
         self.rule_out();

@@ -77,7 +77,7 @@ impl<'a> Record<'a> {
         self.fields.push(Field { scope, name, datum, written: "", is_blank: false });
     }
 
-    /// Adds a field of the record itself. It is built in its place, because copying what was just built stalls the processor.
+    /// Adds a field of the record itself. It is built in its place, because copying what was just built stalls the CPU.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "the arguments stay in registers")]
     pub(crate) fn push_plain(&mut self, name: &'a str, datum: PlainDatum<'a>, written: &'a str) {

@@ -17,7 +17,7 @@ use tokio::sync::{Mutex, Notify};
 
 struct Store {
     lists: HashMap<String, Vec<i64>>,
-    /// `None` after an error of the disk: only a new start can tell what is in the file.
+    /// `None` after a disk error: only a new start can tell what is in the file.
     log: Option<File>,
 }
 

@@ -1,4 +1,4 @@
-//! OmniPaxos as a driven node, on the ordered links that it assumes. With the planted bug, the leader reads its own copy.
+//! OmniPaxos as a sans-IO node, on the ordered links that it assumes. With the planted bug, the leader reads its own copy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

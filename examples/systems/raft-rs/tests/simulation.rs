@@ -1,4 +1,4 @@
-//! raft-rs as a driven node. With the planted bug, a replica sends its messages before its log is durable.
+//! raft-rs as a sans-IO node. With the planted bug, a replica sends its messages before its log is durable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! `squall bench-check`: measures the time and memory that the checker needs.
 //!
-//! Each value is measured in its own process, from its start until all memory is freed: processor time including the
+//! Each value is measured in its own process, from its start until all memory is freed: CPU time including the
 //! operating system's share, and peak memory. The best of several rounds counts, because other work on the machine only
 //! makes a value worse.
 
@@ -100,7 +100,7 @@ impl BenchCheckCommand {
         Ok(measured)
     }
 
-    /// Measures all logs in a folder with one process.
+    /// Measures all logs in a directory with one process.
     fn recorded(&self, folder: &Path) -> anyhow::Result<MeasuredRow> {
         let entries = fs::read_dir(folder).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let entries = entries.with_context(|| format!("cannot list {}", folder.display()))?;

@@ -1,6 +1,6 @@
-//! Finds and reads the histories that the command line names: files, folders, or stdin, compressed or not.
+//! Finds and reads the histories that the command line names: files, directories, or stdin, compressed or not.
 //!
-//! A folder is searched for files that may be histories, in the order of their names. If it is the result folder of a test
+//! A directory is searched for files that may be histories, in the order of their names. If it is the result directory of a test
 //! (of Jepsen, Maelstrom or Squall), only its history is used. Links are followed only if the command line names them.
 
 use std::fs;
@@ -12,14 +12,14 @@ use squall_checker::format::{cobra_to_text, is_cobra_log, to_utf8};
 
 use super::etcd_report;
 
-/// The possible names of the history in the result folder of a test, the best first.
+/// The possible names of the history in the result directory of a test, the best first.
 const HISTORY_NAMES: [&str; 5] =
     ["history.jsonl", "history.edn", "history.json", "history.txt", "jepsen.log"];
-/// The extensions by which a folder is searched for histories; `.gz` or `.zst` may follow.
+/// The extensions by which a directory is searched for histories; `.gz` or `.zst` may follow.
 const EXTENSIONS: [&str; 8] = ["jsonl", "ndjson", "json", "edn", "log", "txt", "tsv", "csv"];
-/// The largest number of histories that are found in one folder.
+/// The largest number of histories that are found in one directory.
 const FILES_MAX: usize = 100_000;
-/// The largest depth of nested folders that are searched.
+/// The largest depth of nested directories that are searched.
 const DEPTH_MAX: usize = 64;
 /// The largest size of a decompressed history. A small compressed file could otherwise fill the memory.
 pub(super) const BYTES_MAX: u64 = 2 << 30;
@@ -59,7 +59,7 @@ pub(crate) enum HistorySource {
     Stdin,
     /// A file with this path.
     File(PathBuf),
-    /// A folder with the logs of Cobra, one for each client.
+    /// A directory with the logs of Cobra, one for each client.
     Cobra(PathBuf),
 }
 
@@ -95,7 +95,7 @@ impl HistorySource {
     }
 }
 
-/// Returns the files in a folder that end in `.log`, in the order of their names.
+/// Returns the files in a directory that end in `.log`, in the order of their names.
 fn logs(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
@@ -105,7 +105,7 @@ fn logs(folder: &Path) -> Vec<PathBuf> {
     logs
 }
 
-/// Returns true if a folder has logs, and all are those of Cobra.
+/// Returns true if a directory has logs, and all are those of Cobra.
 fn has_cobra_logs(folder: &Path) -> bool {
     let is_log = |path: &PathBuf| {
         let mut head = [0; 18];
@@ -115,7 +115,7 @@ fn has_cobra_logs(folder: &Path) -> bool {
     !logs.is_empty() && logs.iter().all(is_log)
 }
 
-/// Returns the transactions of Cobra's logs in a folder as text.
+/// Returns the transactions of Cobra's logs in a directory as text.
 fn read_cobra(folder: &Path) -> anyhow::Result<String> {
     let paths = logs(folder);
     let read = |path: &PathBuf| fs::read(path).with_context(|| format!("cannot read {}", path.display()));
@@ -159,7 +159,7 @@ fn decompress_frames(mut bytes: &[u8], bytes_max: u64, history: &mut Vec<u8>) ->
     Ok(history.len())
 }
 
-/// Finds the histories that a command-line argument names: a file, all in a folder, or stdin.
+/// Finds the histories that a command-line argument names: a file, all in a directory, or stdin.
 pub(crate) fn find_histories(argument: &Path) -> anyhow::Result<Vec<HistorySource>> {
     if argument == Path::new("-") {
         return Ok(vec![HistorySource::Stdin]);

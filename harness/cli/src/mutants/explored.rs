@@ -19,7 +19,7 @@ use super::super::console::{Console, table};
 use super::super::exit::Exit;
 use super::super::progress::ProgressMeter;
 
-/// The processor time of each hunt.
+/// The CPU time of each hunt.
 const BUDGET: Duration = Duration::from_secs(3);
 /// The number of steps of each mode without bugs.
 const CONTROL_STEPS: u64 = 10_000_000;

@@ -191,12 +191,12 @@ fn without_escapes(name: &str) -> String {
 }
 
 impl Project {
-    /// Returns the folder for builds with the patched tokio. It keeps them apart from programs that may be shipped.
+    /// Returns the directory for builds with the patched tokio. It keeps them apart from programs that may be shipped.
     pub(crate) fn build_folder(&self) -> PathBuf {
         self.target_directory.join("simulation")
     }
 
-    /// Writes the patched packages, unless they exist. Returns the folder that holds both.
+    /// Writes the patched packages, unless they exist. Returns the directory that holds both.
     pub(crate) fn patch(&self) -> Result<PathBuf, PatchError> {
         let (host, tokio) = (self.package("squall-host")?, self.package("tokio")?);
         let host_sources = host.sources()?;
@@ -230,7 +230,7 @@ impl Project {
 
 impl Package {
     fn sources(&self) -> Result<SourceFiles, StoreError> {
-        read_sources(self.manifest_path.parent().expect("a manifest is in a folder"))
+        read_sources(self.manifest_path.parent().expect("a manifest is in a directory"))
     }
 
     /// Returns a manifest with the same name, version and dependencies, which belongs to no workspace.

@@ -135,7 +135,7 @@ pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
     finish(&job, folder, upload, &search, &tally)
 }
 
-/// Runs a failing plan again with full recording, stores and prints it, and returns its folder. An earlier process may have
+/// Runs a failing plan again with full recording, stores and prints it, and returns its directory. An earlier process may have
 /// done so already.
 fn store_failure(
     job: &SoakJob<'_>,
@@ -200,7 +200,7 @@ fn runs_in_line(line: &[u8]) -> serde_json::Result<Vec<GuidedRun>> {
     (runs_before..=u64::MAX).zip(runs).map(numbered).collect()
 }
 
-/// Combines the shards of a guided search in a folder, which gets this path. `output` has true if the summary is also wanted as JSON.
+/// Combines the shards of a guided search in a directory, which gets this path. `output` has true if the summary is also wanted as JSON.
 pub(crate) fn merge(
     (console, is_json): (&Console, bool),
     system: &TestedSystem,

@@ -468,7 +468,7 @@ impl SoakJob<'_> {
     }
 }
 
-/// Takes the failure out of a report if it was recorded in full, stores it, and adds its folder and replay command to the line.
+/// Takes the failure out of a report if it was recorded in full, stores it, and adds its directory and replay command to the line.
 fn store_failure(
     system: &TestedSystem,
     report: &mut SeedResult,

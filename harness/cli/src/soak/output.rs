@@ -179,7 +179,7 @@ fn coverage_text(table: &CoverageTable) -> String {
     text
 }
 
-/// Returns some lines for each cause of failure: its name, its story, and the report of its smallest run.
+/// Returns some lines for each cause of failure: its name, its explanation, and the report of its smallest run.
 fn failure_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     for group in summary.groups.iter().take(GROUPS_MAX) {

@@ -161,7 +161,7 @@ fn state_after(event: &Event) -> Option<(String, u64)> {
     }
 }
 
-/// Returns the parts of a message on which the rules of stories depend.
+/// Returns the parts of a message on which the rules of explanations depend.
 pub(super) fn content_of_message(message: &Message) -> Option<Content> {
     let Message::Group {
         message: GroupMessage::Peer { message: PeerMessage::Decision { commit, .. }, .. },

@@ -58,7 +58,7 @@ pub struct Outcome {
     pub coverage: Coverage,
     /// Every message and event of the run, if it recorded a trace.
     pub trace: Vec<TraceEntry>,
-    /// The processor time of the run on threads and in programs of its own.
+    /// The CPU time of the run on threads and in programs of its own.
     pub processor_time: Duration,
     /// False if the run may differ when it is repeated: its programs had real time, or one was interrupted while it computed.
     pub is_repeatable: bool,

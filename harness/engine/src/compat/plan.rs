@@ -29,7 +29,7 @@ const SERVER_KEYS: u32 = 3;
 pub const OWN_MODE: &str = "own";
 /// The name of the mode in which a user's own system runs on Squall's own hosts. The two modes give different runs.
 pub const HOSTED_MODE: &str = "own-hosts";
-/// The name of the mode in which a user's [driven nodes](crate::driven) run.
+/// The name of the mode in which a user's [sans-IO nodes](crate::driven) run.
 pub const DRIVEN_MODE: &str = "driven";
 /// The name of the mode in which [programs](crate::nemesis::SystemKind::Program) run that speak Maelstrom's protocol.
 pub const MAELSTROM_MODE: &str = "maelstrom";
@@ -90,7 +90,7 @@ pub struct RunConfig {
 /// `T` is the type of one step in the scripts of the clients.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan<T> {
-    /// The number of the plan's format: [`SCHEMA`], or 3 for a plan of driven nodes or programs whose clocks agree.
+    /// The number of the plan's format: [`SCHEMA`], or 3 for a plan of sans-IO nodes or programs whose clocks agree.
     pub schema: u32,
     /// The seed that generated the plan. It has no effect on the run.
     pub seed: u64,

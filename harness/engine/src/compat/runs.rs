@@ -155,11 +155,11 @@ pub struct RunSummary<'a> {
     pub seed: u64,
     /// The outcome of the run, which the summary describes.
     pub outcome: &'a Outcome,
-    /// The folder with the report and the plan, if the run was stored.
+    /// The directory with the report and the plan, if the run was stored.
     pub results: Option<&'a str>,
     /// The size of the shrunk plan in words, if the plan was shrunk.
     pub shrunk: Option<&'a str>,
-    /// The story of the failure. It takes the place of the violations.
+    /// The explanation of the failure. It takes the place of the violations.
     pub story: Option<&'a Story>,
 }
 

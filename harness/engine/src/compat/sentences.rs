@@ -1,6 +1,6 @@
 //! Recovers facts from the sentences in which released types and files of schema 1 hold them. No other code reads a sentence.
 //!
-//! A sentence that has another form stays whole, as an event or a remark without fields.
+//! A sentence that has another form stays whole, as an event or a note without fields.
 
 use squall_checker::{CheckOutcome, Verdict, Violation};
 

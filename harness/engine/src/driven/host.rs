@@ -1,4 +1,4 @@
-//! A driven node as a state machine of the simulated world.
+//! A sans-IO node as a state machine of the simulated world.
 //!
 //! The host keeps what every server has besides its protocol: the open requests of clients, the clock that ticks, and the
 //! numbers of messages on ordered links.
@@ -29,7 +29,7 @@ const SHOWN_CONTENTS_MAX: usize = 400;
 /// The function that starts a node from its disk.
 pub(super) type StartNode<N> = Arc<dyn Fn(Boot<<N as DrivenNode>::Record>) -> N + Send + Sync>;
 
-/// The settings of a driven node.
+/// The settings of a sans-IO node.
 pub(super) struct HostConfig<N: DrivenNode> {
     pub(super) id: NodeId,
     pub(super) nodes: u32,
@@ -53,7 +53,7 @@ impl<N: DrivenNode> Debug for HostConfig<N> {
     }
 }
 
-/// The timers of a driven node.
+/// The timers of a sans-IO node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum DrivenTimer {
     /// The next tick.
@@ -62,7 +62,7 @@ pub(super) enum DrivenTimer {
     Flushed(u64),
 }
 
-/// An event that a driven node reports, or that its host sees.
+/// An event that a sans-IO node reports, or that its host sees.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DrivenEvent {
     kind: &'static str,
@@ -188,7 +188,7 @@ impl HostState {
     }
 }
 
-/// A driven node with its host.
+/// A sans-IO node with its host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Host<N> {
     node: N,
@@ -356,7 +356,7 @@ impl<N: DrivenNode> Server for Host<N> {
     }
 }
 
-/// The monitor of driven nodes, which check their invariants themselves: it passes on the failures that they report.
+/// The monitor of sans-IO nodes, which check their invariants themselves: it passes on the failures that they report.
 #[derive(Clone, Debug)]
 pub(super) struct FailureMonitor(pub(super) crate::nemesis::ServerNames);
 

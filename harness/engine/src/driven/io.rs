@@ -1,4 +1,4 @@
-//! The means by which a driven node acts: messages, replies, records, random numbers and events.
+//! The means by which a sans-IO node acts: messages, replies, records, random numbers and events.
 //!
 //! Everything is an effect of the current call, in the order in which the node requested it. The simulated world carries it
 //! out when the call is over.

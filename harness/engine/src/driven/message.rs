@@ -1,4 +1,4 @@
-//! The messages of driven nodes and their clients, and the codec of their disks. Both carry values as they are.
+//! The messages of sans-IO nodes and their clients, and the codec of their disks. Both carry values as they are.
 
 use std::fmt::{self, Debug};
 

@@ -87,7 +87,7 @@ pub trait DrivenNode: Sized + 'static {
         Vec::new()
     }
 
-    /// Returns the parts of a message on which the rules of stories depend.
+    /// Returns the parts of a message on which the rules of explanations depend.
     #[doc(hidden)]
     fn content(_message: &Self::Message) -> Option<Content> {
         None

@@ -1,4 +1,4 @@
-//! A system of driven nodes, which a trial can test.
+//! A system of sans-IO nodes, which a trial can test.
 
 use std::any::Any;
 use std::fmt;
@@ -22,7 +22,7 @@ use super::{Boot, DrivenExploration, DrivenNode, Explorable, OperationOf, Result
 /// The default time between two ticks.
 const TICK: Micros = Micros::from_millis(10);
 
-/// A system of driven nodes. [`driven`] creates it.
+/// A system of sans-IO nodes. [`driven`] creates it.
 pub struct Driven<N: DrivenNode> {
     nodes: u32,
     tick: Micros,
@@ -40,7 +40,7 @@ impl<N: DrivenNode> fmt::Debug for Driven<N> {
     }
 }
 
-/// Returns a system of driven nodes for a [trial](SystemUnderTest). Squall calls `start` whenever a node starts.
+/// Returns a system of sans-IO nodes for a [trial](SystemUnderTest). Squall calls `start` whenever a node starts.
 ///
 /// `start` must not share state between nodes or runs: a node finds what it knew before a crash in its [`Boot`].
 ///

@@ -1,6 +1,6 @@
 //! The trace of a run: every message and event as data, with the requests of clients that it is about.
 //!
-//! Only runs that failed are recorded, when they are repeated. The story of a failure is found in the trace, and needs no
+//! Only runs that failed are recorded, when they are repeated. The explanation of a failure is found in the trace, and needs no
 //! knowledge of the protocol for it.
 
 use std::borrow::Cow;
@@ -59,7 +59,7 @@ pub struct TraceEvent {
     pub shows: Option<(String, String)>,
     /// The full content of the message or event, for people.
     pub detail: String,
-    /// The parts of that content on which the rules of stories depend.
+    /// The parts of that content on which the rules of explanations depend.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content: Option<Content>,
 }
@@ -82,7 +82,7 @@ pub enum TraceStep {
     Breach,
 }
 
-/// The content of a message or an event, as far as a rule of stories depends on it.
+/// The content of a message or an event, as far as a rule of explanations depends on it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Content {

@@ -72,10 +72,10 @@ pub fn protocol_events(mode: Mode) -> &'static [(&'static str, bool)] {
     }
 }
 
-/// The name by which triggers wait for any event that a driven node has reported.
+/// The name by which triggers wait for any event that a sans-IO node has reported.
 pub const REPORTED: &str = "reported";
 
-/// The events of a user's driven nodes at which faults are triggered, as in [`protocol_events`].
+/// The events of a user's sans-IO nodes at which faults are triggered, as in [`protocol_events`].
 const DRIVEN_EVENTS: &[(&str, bool)] =
     &[("leader-elected", true), ("step-down", true), ("reply-sent", false), (REPORTED, false)];
 

@@ -72,7 +72,7 @@ pub(super) enum EventSource {
     None,
     /// Those of the protocol of the mode.
     Protocol,
-    /// Those that every driven node has.
+    /// Those that every sans-IO node has.
     DrivenNodes,
 }
 

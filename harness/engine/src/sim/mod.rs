@@ -1,4 +1,4 @@
-//! The simulators, each in a folder, beside what they share: the network, clocks, traces and coverage.
+//! The simulators, each in a directory, beside what they share: the network, clocks, traces and coverage.
 //!
 //! `world` holds state machines with their disks and timers. `event_loop` and `turmoil_hosts` both execute it and give the same
 //! run, to the last event of the digest. Software that is written for tokio runs in `tokio_world`, or under turmoil. Time is an

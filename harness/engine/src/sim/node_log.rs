@@ -89,7 +89,7 @@ impl NodeLog {
         });
     }
 
-    /// Adds the lines to the other events of the servers. Returns a remark if the log has reached its bound.
+    /// Adds the lines to the other events of the servers. Returns a note if the log has reached its bound.
     ///
     /// Within its millisecond, a line stands before the first message that its server sends.
     pub(crate) fn finish(

@@ -20,7 +20,7 @@ pub enum SystemMode {
     Turmoil,
     /// A Rust system on Squall's own hosts. It gives other runs than under turmoil.
     Hosted,
-    /// A user's driven nodes.
+    /// A user's sans-IO nodes.
     Driven,
     /// Programs that speak Maelstrom's protocol.
     Maelstrom,

@@ -14,7 +14,7 @@ pub enum Simulator {
     /// Turmoil, which hosts any software that is written for tokio.
     #[default]
     Turmoil,
-    /// A loop that executes only state machines, many times faster: the built-in cluster and users' driven nodes.
+    /// A loop that executes only state machines, many times faster: the built-in cluster and users' sans-IO nodes.
     EventLoop,
     /// Squall's own hosts, each with a tokio runtime. They support every kind of fault. They run only users' own systems,
     /// and are the default for them.

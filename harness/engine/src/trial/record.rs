@@ -1,4 +1,4 @@
-//! The JSON of a run: the line that `--json` prints, and the file `run.json` in a results folder.
+//! The JSON of a run: the line that `--json` prints, and the file `run.json` in a results directory.
 //!
 //! Users' scripts read these files. The names and the order of the fields do not change.
 
@@ -35,7 +35,7 @@ pub struct RunLine {
     pub elapsed_ms: u64,
     /// The violations that made the run invalid, without their explanations.
     pub violations: Vec<ViolationLine>,
-    /// The results folder of the run, if it was stored.
+    /// The results directory of the run, if it was stored.
     pub results: Option<String>,
     /// The command that repeats the run.
     pub replay: String,
@@ -127,7 +127,7 @@ pub struct RunRecord {
     pub outside_model: bool,
     /// The reasons for an unknown or vacuous verdict, and the bounds that the run reached.
     pub remarks: Vec<String>,
-    /// The story of the failure: how it came about.
+    /// The explanation of the failure: how it came about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub story: Option<Story>,
     /// The explanation of each violation, in steps.

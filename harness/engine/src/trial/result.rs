@@ -1,4 +1,4 @@
-//! The result of a run: its findings, its history, and all other data that a story or a report shows.
+//! The result of a run: its findings, its history, and all other data that an explanation or a report shows.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -55,7 +55,7 @@ pub struct RunResult {
     /// Every message and event of the run, if it recorded a trace.
     #[serde(skip)]
     pub trace: Vec<TraceEvent>,
-    /// The processor time of the run on threads and in programs of its own.
+    /// The CPU time of the run on threads and in programs of its own.
     #[serde(skip)]
     pub processor_time: Duration,
     /// True if the run has resumed a snapshot, or has tried to take one. A run from the boot must then confirm it.
@@ -113,7 +113,7 @@ pub struct ServerActivity {
     /// True if the run has resumed a snapshot.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_resumed: bool,
-    /// True if it has booted because the servers can have no snapshot. A remark has the reason.
+    /// True if it has booted because the servers can have no snapshot. A note has the reason.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lacks_snapshot: bool,
     /// The kinds of rare calls that were seen. Only a run that waits for such a call looks at them.
@@ -199,7 +199,7 @@ impl RunResult {
         self.findings.verdict()
     }
 
-    /// Returns the violation that stories and shrinking are about.
+    /// Returns the violation that explanations and shrinking are about.
     pub fn first_violation(&self) -> Option<&Violation> {
         self.findings.violations().next()
     }

@@ -30,11 +30,11 @@ pub struct ResultSummary<'a> {
     pub seed: u64,
     /// The outcome of the run, which the summary describes.
     pub outcome: &'a RunResult,
-    /// The folder with the report and the plan, if the run was stored.
+    /// The directory with the report and the plan, if the run was stored.
     pub results: Option<&'a str>,
     /// The size of the shrunk plan in words, if the plan was shrunk.
     pub shrunk: Option<&'a str>,
-    /// The story of the failure. It takes the place of the violations.
+    /// The explanation of the failure. It takes the place of the violations.
     pub story: Option<&'a Story>,
 }
 
@@ -77,7 +77,7 @@ pub fn squall_command(words: &str) -> String {
     offered_system().map_or_else(|| format!("squall {words}"), |system| system.command(words))
 }
 
-/// Returns the command that repeats a stored run. `path` is its results folder or its plan.
+/// Returns the command that repeats a stored run. `path` is its results directory or its plan.
 pub fn replay_command(path: &str) -> String {
     squall_command(&format!("replay {}", shell_quote(path)))
 }

@@ -328,7 +328,7 @@ impl RunSettings {
         }
         if !self.survives.is_none() && !mode.traits().may_survive_damage {
             return Some(format!(
-                "survives is for servers, driven nodes and systems on Squall's hosts, not for mode {mode}: remove it"
+                "survives is for servers, sans-IO nodes and systems on Squall's hosts, not for mode {mode}: remove it"
             ));
         }
         if self.undone.is_some() && !mode.nodes().has_programs {

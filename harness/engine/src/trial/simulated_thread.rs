@@ -29,7 +29,7 @@ pub(crate) struct SimulatedThread<'a> {
 }
 
 impl SimulatedThread<'_> {
-    /// Calls `run` on a new thread, and adds its log and its processor time to the outcome.
+    /// Calls `run` on a new thread, and adds its log and its CPU time to the outcome.
     ///
     /// `HashMap` and `rand` draw random numbers once per thread, so each run needs a new thread.
     pub(crate) fn run(self, run: Box<dyn FnOnce() -> RunResult + Send + '_>) -> RunResult {

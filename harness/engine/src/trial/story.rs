@@ -1,6 +1,6 @@
-//! The story of a failure, as text: what clients saw, the act that explains it, and the steps that led there.
+//! The explanation of a failure, as text: what clients saw, the act that explains it, and the steps that led there.
 //!
-//! The rules that find a story are elsewhere; this file only knows how it reads. The command, tests, reports and `run.json` have
+//! The rules that find an explanation are elsewhere; this file only knows how it reads. The command, tests, reports and `run.json` have
 //! the same text.
 
 use std::fmt::{self, Display, Formatter};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::variations::{Need, Variations};
 
-/// The story of a failure.
+/// The explanation of a failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Story {
     /// The name of the cause, such as `missed-write` or `accepted-below-promise`. A soak groups its failures by it.
@@ -33,7 +33,7 @@ pub struct Story {
     pub variations: Option<Variations>,
 }
 
-/// A step of a story.
+/// A step of an explanation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct StoryStep {
     /// The simulated time of the step, in microseconds.

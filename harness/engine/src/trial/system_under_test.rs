@@ -1,4 +1,4 @@
-//! The systems that a trial can test: the built-in cluster, and every user's own system or driven nodes.
+//! The systems that a trial can test: the built-in cluster, and every user's own system or sans-IO nodes.
 
 use std::rc::Rc;
 

@@ -25,7 +25,7 @@ pub type Inode = u64;
 /// The number of bytes that fit on a disk. Holes in files take none.
 const CAPACITY_BYTES: u64 = 1 << 30;
 
-/// The effect of a loss of power on changes that were not synced.
+/// The effect of a power loss on changes that were not synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     /// Some of the last changes are lost.

@@ -136,7 +136,7 @@ impl File {
         OpenOptions::new()
     }
 
-    /// Writes everything to the disk, so that a loss of power does not change it. That takes some milliseconds.
+    /// Writes everything to the disk, so that a power loss does not change it. That takes some milliseconds.
     ///
     /// # Errors
     ///

@@ -42,7 +42,7 @@ fn to_ns(time: timespec) -> i64 {
     time.tv_sec.saturating_mul(NS_PER_S).saturating_add(time.tv_nsec)
 }
 
-/// Returns the simulated clock behind a number of the C library. Clocks of processor time are not simulated.
+/// Returns the simulated clock behind a number of the C library. Clocks of CPU time are not simulated.
 fn simulated_clock(clock: clockid_t) -> Option<Clock> {
     match clock {
         _ if !simulated::is_in_run() => None,

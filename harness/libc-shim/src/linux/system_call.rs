@@ -78,7 +78,7 @@ unsafe extern "C" fn enter_kernel(number: c_long, arguments: &[c_long; 6]) -> c_
     );
 }
 
-/// The C function takes a variable number of arguments, which stable Rust cannot define. On both processors they are
+/// The C function takes a variable number of arguments, which stable Rust cannot define. On both CPUs they are
 /// passed like those of an ordinary function. The jump leaves them in place, and hides from the optimiser that the two
 /// signatures differ.
 // SAFETY: the name is that of a C function with the same contract, which `answer` fulfils.

@@ -1,6 +1,6 @@
-//! Writes and reads the assertions of a soak in the remarks of its files, where schema 1 has them.
+//! Writes and reads the assertions of a soak in the notes of its files, where schema 1 has them.
 //!
-//! The line of a seed has a remark for each assertion that it has not met, and one with short digests of those that it has. So a
+//! The line of a seed has a note for each assertion that it has not met, and one with short digests of those that it has. So a
 //! resumed or merged soak finds the same ones.
 
 use std::hash::Hasher;
@@ -10,15 +10,15 @@ use squall_engine::compat::sentences::ASSERTION_CHECK;
 use squall_engine::facts::Assertion;
 use squall_engine::trial::run_summary::pluralize;
 
-/// The beginning of the remark that lists the met assertions.
+/// The beginning of the note that lists the met assertions.
 const MET: &str = "assertions that were met:";
-/// The beginning of the remark of a soak that fails for its assertions.
+/// The beginning of the note of a soak that fails for its assertions.
 const REQUIRED: &str = "--require-assertions fails this soak: ";
 /// The largest number of unmet assertions in a line, and of characters of each.
 const UNMET_MAX: usize = 1_000;
 const NAME_MAX: usize = 300;
 
-/// The fact that a remark of a seed or a soak holds.
+/// The fact that a note of a seed or a soak holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Remark<'a> {
     /// An assertion was not met. `missing` says in which way, for people.
@@ -27,7 +27,7 @@ pub(crate) enum Remark<'a> {
     Met { digests: Vec<&'a str> },
     /// The soak fails for assertions that no seed has met.
     Required,
-    /// The remark is not about assertions.
+    /// The note is not about assertions.
     Other,
 }
 
@@ -54,7 +54,7 @@ fn digest(name: &str) -> String {
     format!("{:012x}", hasher.finish() >> 16)
 }
 
-/// Returns the remarks about the assertions of a run, for the line of its seed.
+/// Returns the notes about the assertions of a run, for the line of its seed.
 pub(crate) fn of_seed<'a>(assertions: impl Iterator<Item = &'a Assertion>) -> Vec<String> {
     let (mut unmet, mut met) = (Vec::new(), String::new());
     for assertion in assertions {
@@ -71,7 +71,7 @@ pub(crate) fn of_seed<'a>(assertions: impl Iterator<Item = &'a Assertion>) -> Ve
     unmet.into_iter().take(UNMET_MAX).chain((!met.is_empty()).then(|| format!("{MET}{met}"))).collect()
 }
 
-/// Returns the remark of a soak that fails for so many assertions.
+/// Returns the note of a soak that fails for so many assertions.
 pub(crate) fn required(count: u64) -> String {
     format!("{REQUIRED}no seed met {}", pluralize(count, "assertion"))
 }

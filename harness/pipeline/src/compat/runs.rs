@@ -30,7 +30,7 @@ pub fn rerun<S: SystemUnderTest<W>, W: Workload>(
     .map(Into::into)
 }
 
-/// Returns the story of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
+/// Returns the explanation of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
 pub fn tell(config: &RunConfig, outcome: &Outcome) -> Option<Story> {
     find_story(&config.settings(), &outcome.clone().into())
 }

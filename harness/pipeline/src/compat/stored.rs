@@ -20,13 +20,13 @@ pub struct StoredPlan {
     pub plan: ClusterPlan,
     /// The experiment that runs the plan.
     pub experiment: Experiment,
-    /// The contents of `run.json` in the same folder, if the file exists.
+    /// The contents of `run.json` in the same directory, if the file exists.
     pub record: Option<RunRecord>,
-    /// The folder of the plan and its record; `None` for a plan alone.
+    /// The directory of the plan and its record; `None` for a plan alone.
     pub folder: Option<PathBuf>,
 }
 
-/// Reads a stored plan, and the record of its run from the same folder. `path` is that folder or the file of the plan.
+/// Reads a stored plan, and the record of its run from the same directory. `path` is that directory or the file of the plan.
 ///
 /// # Errors
 ///
@@ -52,7 +52,7 @@ pub fn plan_text<T: Serialize>(plan: &Plan<T>) -> String {
 /// The contents of the files that are written for one run.
 #[derive(Clone, Copy)]
 pub struct StoredRun<'a> {
-    /// The contents of `run.json`, without its folder. Instead of the command that repeats the run, it has the command of the
+    /// The contents of `run.json`, without its directory. Instead of the command that repeats the run, it has the command of the
     /// test that does so, or nothing for the built-in cluster.
     pub record: &'a RunRecord,
     /// The text of `plan.json`.
@@ -98,7 +98,7 @@ impl Store {
         run.write(RunPlace::Results(self), stamp)
     }
 
-    /// Stores a shrunk run in the folder of the original run.
+    /// Stores a shrunk run in the directory of the original run.
     ///
     /// # Errors
     ///
@@ -110,7 +110,7 @@ impl Store {
 
 #[cfg(feature = "soaks")]
 impl crate::store::SoakFolder {
-    /// Stores a failing run in full, in a folder with this name. If the folder exists, it is kept: it belongs to the same
+    /// Stores a failing run in full, in a directory with this name. If the directory exists, it is kept: it belongs to the same
     /// run, and the soak was killed before it could write the line of the seed.
     ///
     /// # Errors

@@ -97,7 +97,7 @@ pub struct TestedSystem {
     files_id: String,
     /// True for programs that run in real time.
     pub(super) is_in_real_time: bool,
-    /// The number of runs of this value and its clones, and their processor time.
+    /// The number of runs of this value and its clones, and their CPU time.
     pub(super) usage: Arc<Mutex<(u64, Duration)>>,
 }
 
@@ -134,7 +134,7 @@ impl TestedSystem {
         Self { is_in_real_time, ..self }
     }
 
-    /// Returns the number of runs so far, and their processor time.
+    /// Returns the number of runs so far, and their CPU time.
     pub fn usage(&self) -> (u64, Duration) {
         *self.usage.lock().expect("no panic while it is held")
     }

@@ -19,7 +19,7 @@ use squall_engine::trial::{RunResult, RunSpec};
 use super::origin::{Origin, client_events, set_schedule};
 use super::timing::{impossible_timers, time_steps};
 
-/// The number of plans that are tried for a story. A schedule leaves two things to chance, and each plan draws them anew: the
+/// The number of plans that are tried for an explanation. A schedule leaves two things to chance, and each plan draws them anew: the
 /// record that is damaged, and the timers after the last step, on which a hang can depend.
 const ATTEMPTS: u32 = 60;
 /// The time by which each of these plans ends its schedule later than the one before, in milliseconds.
@@ -45,7 +45,7 @@ fn shows(outcome: &RunResult, rule: &str) -> bool {
     })
 }
 
-/// Runs the schedule of a story in both simulators. Returns `None` unless both runs break the same rule.
+/// Runs the schedule of an explanation in both simulators. Returns `None` unless both runs break the same rule.
 pub fn confirm(origin: &Origin, story: &Story) -> Option<Confirmed> {
     let (experiment, plan, first) = repeat(origin, story)?;
     let outcome = experiment.with_simulator(Simulator::Turmoil).execute_traced(&plan);
@@ -56,7 +56,7 @@ pub fn confirm(origin: &Origin, story: &Story) -> Option<Confirmed> {
     })
 }
 
-/// Returns a plan that follows a story and breaks its rule in the event loop, with its experiment and its outcome.
+/// Returns a plan that follows an explanation and breaks its rule in the event loop, with its experiment and its outcome.
 pub(super) fn repeat(origin: &Origin, story: &Story) -> Option<(Experiment, RunSpec, RunResult)> {
     let has_damage = story.steps.iter().any(|step| step.cause == Cause::Crash(DiskAfterCrash::Damaged));
     (0..if story.is_hang() || has_damage { ATTEMPTS } else { 1 }).find_map(|attempt| {
@@ -67,7 +67,7 @@ pub(super) fn repeat(origin: &Origin, story: &Story) -> Option<(Experiment, RunS
     })
 }
 
-/// Returns the plan of the run up to the origin, which goes on with the steps of a story.
+/// Returns the plan of the run up to the origin, which goes on with the steps of an explanation.
 fn plan(origin: &Origin, story: &Story, attempt: u32) -> RunSpec {
     let mut plan = origin.plan.clone();
     // A restart, a sync of the disk and a message fit between two steps.
@@ -93,7 +93,7 @@ fn plan(origin: &Origin, story: &Story, attempt: u32) -> RunSpec {
                 let client = client.expect("only clients begin operations");
                 let pause_ms =
                     u32::try_from(at_ms - answered.get(&client).unwrap_or(&0)).expect("schedules are short");
-                let next = further[client].next().expect("the story follows the script");
+                let next = further[client].next().expect("the explanation follows the script");
                 plan.script[client].steps.push(ScriptedStep { pause_ms, ..next.clone() });
             }
             Cause::Crash(disk) => {

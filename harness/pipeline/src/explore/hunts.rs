@@ -44,7 +44,7 @@ const SETUPS: [Setup; 5] = [
 /// The result of a search by random schedules.
 #[derive(Clone, Debug)]
 pub struct RandomSearch {
-    /// The processor time of the search, in microseconds.
+    /// The CPU time of the search, in microseconds.
     pub cpu_us: u64,
     /// The number of steps in all schedules.
     pub steps: u64,
@@ -68,7 +68,7 @@ impl Setup {
     }
 }
 
-/// Searches for a planted bug, or for a mistake in a cluster without bugs, until `budget` of processor time or `steps_max`
+/// Searches for a planted bug, or for a mistake in a cluster without bugs, until `budget` of CPU time or `steps_max`
 /// is used up.
 ///
 /// # Errors

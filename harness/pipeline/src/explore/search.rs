@@ -24,7 +24,7 @@ const WALK: WalkLimits = WalkLimits { length: 300, faults: 120, duplicates: true
 const FURTHER_WALKS: u64 = 300;
 /// The number of schedules among them that are shrunk.
 const FURTHER_FINDS: usize = 20;
-/// The number of further steps that a story may have in exchange for one timer less outside its range.
+/// The number of further steps that an explanation may have in exchange for one timer less outside its range.
 const STEPS_PER_WRONG_CLOCK: usize = 3;
 
 /// The faults and the bounds of an exploration.
@@ -146,7 +146,7 @@ pub(super) struct Exploring {
 }
 
 impl Exploring {
-    /// Begins an exploration. The error is a story without steps, if the cluster breaks a rule while it starts.
+    /// Begins an exploration. The error is an explanation without steps, if the cluster breaks a rule while it starts.
     pub(super) fn new(origin: &Origin, settings: &ExploreSettings) -> Result<Self, Story> {
         let Some(start) = &origin.start else {
             let violation =

@@ -92,7 +92,7 @@ fn timer_conditions(story: &Story) -> Vec<(String, Vec<NotBefore>)> {
     conditions
 }
 
-/// Returns the earliest times of a story's moments if each step takes `step_ms`. Timers for which there are none are named,
+/// Returns the earliest times of an explanation's moments if each step takes `step_ms`. Timers for which there are none are named,
 /// and their ranges are ignored.
 fn solve(story: &Story, step_ms: i64) -> (Vec<i64>, Vec<String>) {
     let moments = story.steps.len() + 1;

@@ -1,4 +1,4 @@
-//! A lesson for each planted bug: the mistake, a command that finds it, and the story of a small run that it breaks.
+//! A lesson for each planted bug: the mistake, a command that finds it, and the explanation of a small run that it breaks.
 //!
 //! `planted_failures.jsonl` has a shrunk plan for each hunt. This command writes it again:
 //!
@@ -38,7 +38,7 @@ pub struct Lesson {
     pub command: String,
     /// The size to which that run shrinks.
     pub size: PlanSize,
-    /// The story of the shrunk run.
+    /// The explanation of the shrunk run.
     pub story: Story,
 }
 

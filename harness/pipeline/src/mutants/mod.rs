@@ -88,7 +88,7 @@ pub struct HuntResult {
     pub simulator: Simulator,
     /// For each run that showed the bug, the number of seeds since the previous such run.
     pub seeds_per_find: Vec<u64>,
-    /// For each run that showed the bug, the processor time since the previous such run, in microseconds.
+    /// For each run that showed the bug, the CPU time since the previous such run, in microseconds.
     pub cpu_us_per_find: Vec<u64>,
     /// The number of seeds that the hunt ran.
     pub seeds: u64,
@@ -105,7 +105,7 @@ pub struct ShrunkFind {
     pub size: PlanSize,
     /// The number of runs that shrinking took.
     pub runs: u64,
-    /// The processor time that shrinking took, in microseconds.
+    /// The CPU time that shrinking took, in microseconds.
     pub cpu_us: u64,
     /// True if nothing more can be removed from the plan.
     pub is_minimal: bool,
@@ -149,7 +149,7 @@ impl BugResult {
     }
 }
 
-/// Returns the percentiles of the seeds, and of the processor time in microseconds, that these hunts took per find.
+/// Returns the percentiles of the seeds, and of the CPU time in microseconds, that these hunts took per find.
 pub fn cost_per_find(hunts: &[HuntResult]) -> [Percentiles; 2] {
     let costs: [fn(&HuntResult) -> &Vec<u64>; 2] =
         [|hunt| &hunt.seeds_per_find, |hunt| &hunt.cpu_us_per_find];

@@ -43,9 +43,9 @@ pub struct LoadedPlan {
     pub plan: RunSpec,
     /// The experiment that runs the plan.
     pub experiment: Experiment,
-    /// The contents of `run.json` in the same folder, if the file exists.
+    /// The contents of `run.json` in the same directory, if the file exists.
     pub record: Option<RunRecord>,
-    /// The folder of the plan and its record; `None` for a plan alone.
+    /// The directory of the plan and its record; `None` for a plan alone.
     pub folder: Option<PathBuf>,
 }
 
@@ -95,7 +95,7 @@ pub enum ReplayError {
         /// The expected contents of the file, in words.
         what: &'static str,
     },
-    /// The folder holds a link or a pipe in the place of a file.
+    /// The directory holds a link or a pipe in the place of a file.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The plan was parsed, but this build cannot run it.
@@ -130,8 +130,8 @@ pub enum Comparison {
     OtherBuild(String),
 }
 
-/// Reads a stored plan of this system or of the built-in cluster, and the record of its run from the same folder. `path` is
-/// that folder or the file of the plan.
+/// Reads a stored plan of this system or of the built-in cluster, and the record of its run from the same directory. `path` is
+/// that directory or the file of the plan.
 #[doc(hidden)]
 pub fn read_for(system: &TestedSystem, path: &Path) -> Result<LoadedPlan, ReplayError> {
     let (path, mut plan, record) = read_files(path)?;
@@ -158,7 +158,7 @@ pub fn read_files(path: &Path) -> Result<(PathBuf, RunSpec, Option<RunRecord>), 
     let path = if path.is_dir() { below(path, "plan.json")? } else { path.to_owned() };
     let plan = read_plan(&path)?;
     let folder = path.parent().unwrap_or(Path::new(""));
-    // A record belongs to the file `plan.json`, not to other plans in the same folder.
+    // A record belongs to the file `plan.json`, not to other plans in the same directory.
     let has_record = path.file_name().is_some_and(|name| name == "plan.json");
     let record_path = has_record.then(|| below(folder, "run.json")).transpose()?.filter(|path| path.exists());
     let record = record_path.map(|path| read_json(&path, "the record of a run")).transpose()?;
@@ -220,7 +220,7 @@ fn read_bytes(path: &Path, what: &'static str) -> Result<Vec<u8>, ReplayError> {
     fs::read(path).map_err(unreadable)
 }
 
-/// Compares a run of this system with the stored one of the same plan, given by its record and its folder. The system counts as
+/// Compares a run of this system with the stored one of the same plan, given by its record and its directory. The system counts as
 /// not deterministic only if `run_again` gives yet another run. Otherwise the result names what has changed on the host.
 #[doc(hidden)]
 pub fn compare_with_stored(

@@ -28,7 +28,7 @@ pub struct Recording {
 }
 
 impl Recording {
-    /// Returns true if the run in this folder has stored its whole result.
+    /// Returns true if the run in this directory has stored its whole result.
     pub fn is_in(folder: &Path) -> bool {
         folder.join(RESULT).symlink_metadata().is_ok()
     }
@@ -73,7 +73,7 @@ impl From<WrittenLine> for HistoryLine {
     }
 }
 
-/// Reads the run in a folder, whose plan and record are given.
+/// Reads the run in a directory, whose plan and record are given.
 ///
 /// # Errors
 ///
@@ -131,7 +131,7 @@ fn read_result(folder: &Path, bytes: &[u8]) -> Result<RunResult, ReplayError> {
     Ok(file.result.into_owned())
 }
 
-/// Describes the first way in which the parts of a result contradict each other or the record. Stories rely on their agreement.
+/// Describes the first way in which the parts of a result contradict each other or the record. Explanations rely on their agreement.
 fn contradiction(result: &RunResult, record: &RunRecord) -> Option<&'static str> {
     let counts = record.run.operations;
     let ended =

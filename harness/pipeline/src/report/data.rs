@@ -91,7 +91,7 @@ pub struct Meta {
     pub messages: Option<u64>,
     /// The size of the original run, if this one was shrunk.
     pub shrunk_from: Option<PlanSize>,
-    /// True if the folder `shrunk` beside the report has a shrunk run of the same failure.
+    /// True if the directory `shrunk` beside the report has a shrunk run of the same failure.
     #[serde(default)]
     pub has_shrunk_run: bool,
     /// The phases of the run with their times, in order.

@@ -1,4 +1,4 @@
-//! Chooses the events that the picture of a failure shows: all of a short run, and those near the story of a long one.
+//! Chooses the events that the picture of a failure shows: all of a short run, and those near the explanation of a long one.
 //!
 //! A reader follows some hundred arrows at most. With a few thousand events the page can draw SVG, in which every arrow can be
 //! clicked and prints sharply. `squall export` has all events.

@@ -1,4 +1,4 @@
-//! Converts the faults of a recorded history to spans on the axis, and tells the story of its violation by them.
+//! Converts the faults of a recorded history to spans on the axis, and tells the explanation of its violation by them.
 //!
 //! A fault lasts until an event whose name ends it, as `restart` ends `kill`. Any other event is a mark without a length.
 
@@ -12,7 +12,7 @@ use super::data::{FaultSpan, OperationOutcome, ReportOperation};
 
 /// The largest number of events of faults that a report shows.
 const EVENTS_MAX: usize = 2_000;
-/// The number of operations in a story, and the number of faults.
+/// The number of operations in an explanation, and the number of faults.
 const STEPS_MAX: usize = 3;
 /// The number of characters of a value that a description shows.
 const VALUE_CHARS_MAX: usize = 100;
@@ -96,7 +96,7 @@ pub(super) fn spans(
     spans
 }
 
-/// Returns the story of a violation: its last operations, and the last faults before them. `None` if there is no such fault.
+/// Returns the explanation of a violation: its last operations, and the last faults before them. `None` if there is no such fault.
 pub(super) fn story(
     violation: &Violation,
     operations: &[ReportOperation],

@@ -29,7 +29,7 @@ use super::picture::picture;
 pub enum Shrinking {
     /// The run has not been shrunk.
     None,
-    /// The run has been shrunk, and the result lies in its folder.
+    /// The run has been shrunk, and the result lies in its directory.
     Original,
     /// The run is the result of shrinking a plan of this size.
     Result(PlanSize),

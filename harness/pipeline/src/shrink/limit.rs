@@ -1,4 +1,4 @@
-//! The limit of shrinking: wall time, processor time or runs. With the last two, the result does not depend on other work on the
+//! The limit of shrinking: wall time, CPU time or runs. With the last two, the result does not depend on other work on the
 //! machine.
 
 use std::str::FromStr;
@@ -15,7 +15,7 @@ const USUAL: ShrinkLimit = ShrinkLimit::Wall(Duration::from_secs(20));
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ShrinkLimit {
     Wall(Duration),
-    /// The processor time of all runs, with that of their programs.
+    /// The CPU time of all runs, with that of their programs.
     Processor(Duration),
     Runs(u64),
 }

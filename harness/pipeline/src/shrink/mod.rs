@@ -204,7 +204,7 @@ pub struct ShrunkPlan {
 }
 
 impl ShrunkPlan {
-    /// Returns the story of the failure with what it needs, which real runs of changed plans show, and these plans. The runs end
+    /// Returns the explanation of the failure with what it needs, which real runs of changed plans show, and these plans. The runs end
     /// early once `should_stop` returns true. Returns `None` if the run has no trace.
     pub fn explain(
         &self,

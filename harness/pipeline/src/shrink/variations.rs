@@ -113,7 +113,7 @@ impl<'a> Variator<'a> {
         }
     }
 
-    /// Adds to a story what its failure needs. Returns the plans that show it.
+    /// Adds to an explanation what its failure needs. Returns the plans that show it.
     pub(super) fn complete(mut self, story: &mut Story) -> Vec<PlanVariant> {
         story.needs = self.needed_faults();
         story.needs.extend(self.needed_operations());

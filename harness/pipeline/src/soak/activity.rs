@@ -23,7 +23,7 @@ impl ActivityTally {
         all.maintenance_done = all.maintenance_done.saturating_add(seed.maintenance_done);
     }
 
-    /// Returns the sums as one remark; `None` if the soak had no servers.
+    /// Returns the sums as one note; `None` if the soak had no servers.
     pub(super) fn remark(&self) -> Option<String> {
         let all = self.0.as_ref()?;
         let leader = all.leader_changes.map(|changes| match changes {
@@ -37,7 +37,7 @@ impl ActivityTally {
         let aimed = format!("{} began at rare calls", pluralize(all.faults_at_rare_calls, "fault"));
         let maintenance = match (all.maintenance_begun, all.maintenance_done) {
             (0, _) => "no maintenance ran".into(),
-            (_, 0) => "maintenance never succeeded: see the remarks in seeds.jsonl".into(),
+            (_, 0) => "maintenance never succeeded: see the notes in seeds.jsonl".into(),
             (begun, done) => format!("maintenance succeeded {done} of {}", pluralize(begun, "time")),
         };
         let (crashed, seen) = (all.calls_crashed.count(), all.calls_seen.count());
@@ -50,7 +50,7 @@ impl ActivityTally {
                 .chain(places)
                 .chain(
                     all.lacks_snapshot
-                        .then(|| "some seeds had no snapshot: see the remarks in seeds.jsonl".into()),
+                        .then(|| "some seeds had no snapshot: see the notes in seeds.jsonl".into()),
                 )
                 .collect::<Vec<String>>()
                 .join("; "),

@@ -7,7 +7,7 @@ use squall_checker::Verdict;
 use super::statistics::SoakSummary;
 use crate::compat::assertion_remarks::{Remark, required};
 
-/// Returns true for a remark about the assertions of a seed.
+/// Returns true for a note about the assertions of a seed.
 pub(super) fn is_about_assertions(remark: &str) -> bool {
     Remark::read(remark) != Remark::Other
 }
@@ -15,7 +15,7 @@ pub(super) fn is_about_assertions(remark: &str) -> bool {
 /// The assertions of all seeds so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AssertionTally {
-    /// The remarks about assertions that a seed has not met, by their digests.
+    /// The notes about assertions that a seed has not met, by their digests.
     unmet: BTreeMap<String, String>,
     met: BTreeSet<String>,
 }
@@ -31,7 +31,7 @@ impl AssertionTally {
         }
     }
 
-    /// Returns a remark for each assertion that no seed has met.
+    /// Returns a note for each assertion that no seed has met.
     pub(super) fn unmet(&self) -> BTreeSet<&String> {
         self.unmet
             .iter()

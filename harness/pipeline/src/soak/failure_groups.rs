@@ -1,4 +1,4 @@
-//! Groups the failures of a soak by their mode and by the cause that their stories name.
+//! Groups the failures of a soak by their mode and by the cause that their explanations name.
 //!
 //! A thousand seeds that fail in the same way need one investigation. Each group shows its smallest stored failure.
 
@@ -29,11 +29,11 @@ pub struct StoredFailure {
     pub mode: String,
     /// The name of the cause.
     pub cause: String,
-    /// The story of the shrunk run, or else of the run itself.
+    /// The explanation of the shrunk run, or else of the run itself.
     pub story: Option<Story>,
     /// The description of the first violation, in one sentence.
     pub message: String,
-    /// The folder with the files of the run.
+    /// The directory with the files of the run.
     pub folder: String,
     /// The shrunk plan, or `None` if the failure is not shrunk.
     pub shrunk: Option<ClusterPlan>,
@@ -78,7 +78,7 @@ impl FailureGroup {
         })
     }
 
-    /// Returns the story of the example as text, or one sentence if it has none.
+    /// Returns the explanation of the example as text, or one sentence if it has none.
     pub fn story(&self) -> String {
         let story = self.example.as_ref().and_then(|example| example.story.as_ref());
         story.map_or_else(|| self.sentence().into(), ToString::to_string)
@@ -92,10 +92,10 @@ pub struct FailureExample {
     pub seed: u64,
     /// The description of its first violation, in one sentence.
     pub message: String,
-    /// The story of the failure; that of the shrunk run if there is one.
+    /// The explanation of the failure; that of the shrunk run if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub story: Option<Story>,
-    /// The folder with the files of its run.
+    /// The directory with the files of its run.
     pub results: String,
     /// The size of the shrunk plan; absent if the failure is not shrunk.
     pub shrunk: Option<PlanSize>,

@@ -33,21 +33,21 @@ pub enum MergeError {
         path.display()
     )]
     SoakConfig {
-        /// The folder of the soak with this file.
+        /// The directory of the soak with this file.
         path: PathBuf,
         /// The message of the JSON parser.
         message: String,
     },
-    /// Two folders hold results of different soaks.
+    /// Two directories hold results of different soaks.
     #[error(
         "cannot merge {} with {}: they differ in {difference}; give only results of `squall soak` with the same options, made by the same build",
         one.display(),
         other.display()
     )]
     Differ {
-        /// The folder of the first soak.
+        /// The directory of the first soak.
         one: PathBuf,
-        /// The folder of the soak that differs from it.
+        /// The directory of the soak that differs from it.
         other: PathBuf,
         /// The name of the first setting in which they differ.
         difference: &'static str,
@@ -55,7 +55,7 @@ pub enum MergeError {
     /// A source is a guided soak, in which every run depends on the runs before it.
     #[error("cannot merge {}: it holds results of `squall soak --guided`, which only `squall merge` combines", path.display())]
     Guided {
-        /// The folder of the guided soak.
+        /// The directory of the guided soak.
         path: PathBuf,
     },
     /// This build cannot run the experiment of the soak.
@@ -68,11 +68,11 @@ pub enum MergeError {
 pub struct MergeResult {
     /// The totals over all seeds of all sources.
     pub tally: SoakTally,
-    /// The failures that are stored in the merged folder.
+    /// The failures that are stored in the merged directory.
     pub stored: Vec<StoredFailure>,
     /// The number of lines that repeat a seed.
     pub repeated: u64,
-    /// The folders whose last line is incomplete.
+    /// The directories whose last line is incomplete.
     pub torn: Vec<PathBuf>,
 }
 
@@ -119,11 +119,11 @@ pub fn common_config(sources: &[SoakSource]) -> Result<SoakConfig, MergeError> {
     Ok(config)
 }
 
-/// Writes the lines and failures of all sources to a new folder, and returns their totals.
+/// Writes the lines and failures of all sources to a new directory, and returns their totals.
 ///
 /// # Errors
 ///
-/// Returns an error if a source cannot be read or the folder cannot be written.
+/// Returns an error if a source cannot be read or the directory cannot be written.
 pub fn merge(
     sources: &[SoakSource],
     config: &SoakConfig,
@@ -249,7 +249,7 @@ fn stored_failure(path: &Path, record: &RunRecord) -> Option<StoredFailure> {
     })
 }
 
-/// Reads the failures that are stored in the folder of a soak, for its summary.
+/// Reads the failures that are stored in the directory of a soak, for its summary.
 ///
 /// # Errors
 ///

@@ -20,7 +20,7 @@ use super::reached_events::ReachedEvents;
 const VIOLATIONS_MAX: usize = 3;
 /// The largest number of operations that a violation in a line keeps.
 const OPERATIONS_MAX: usize = 32;
-/// The largest number of remarks that a line keeps.
+/// The largest number of notes that a line keeps.
 const REMARKS_MAX: usize = 4;
 /// The largest number of characters that a sentence in a line keeps.
 const SENTENCE_MAX: usize = 500;
@@ -31,7 +31,7 @@ pub struct SeedLine {
     /// The summary of the run, as `squall run --json` prints it.
     #[serde(flatten)]
     pub run: RunLine,
-    /// The processor time of the run, in microseconds.
+    /// The CPU time of the run, in microseconds.
     pub cpu_us: u64,
     /// The number of faults in the run by family.
     pub families: BTreeMap<String, FaultCounts>,
@@ -47,7 +47,7 @@ pub struct SeedLine {
     pub outside_model: bool,
     /// The reasons for an unknown or vacuous verdict, and the limits that were reached.
     pub remarks: Vec<String>,
-    /// The name of the cause that the story of the failure gives; absent if there is no story.
+    /// The name of the cause that the explanation of the failure gives; absent if there is no explanation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub story_name: Option<String>,
     /// The difference between two runs of the plan; absent if they were equal or the plan ran once.

@@ -19,7 +19,7 @@ pub struct SimulatorSpeed {
     pub simulator: Simulator,
     /// The number of seeds that it ran.
     pub seeds: u64,
-    /// The processor time of all its runs.
+    /// The CPU time of all its runs.
     pub cpu: Duration,
     /// The number of messages sent in all its runs.
     pub messages: u64,
@@ -30,7 +30,7 @@ pub struct SimulatorSpeed {
 }
 
 impl SimulatorSpeed {
-    /// Divides an amount by the minutes of processor time that all runs took.
+    /// Divides an amount by the minutes of CPU time that all runs took.
     #[expect(clippy::cast_precision_loss, reason = "rates for people")]
     pub fn per_cpu_minute(&self, amount: u64) -> f64 {
         let minutes = self.cpu.as_secs_f64() / 60.0;
@@ -53,7 +53,7 @@ pub struct SimulatorsDiffer {
     pub other: Simulator,
 }
 
-/// Runs every seed in every simulator and measures the processor time. `on_seed` is called after each seed.
+/// Runs every seed in every simulator and measures the CPU time. `on_seed` is called after each seed.
 ///
 /// # Errors
 ///

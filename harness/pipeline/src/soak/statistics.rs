@@ -124,7 +124,7 @@ impl SeedTotals {
         self.completed.add(operations.ok);
     }
 
-    /// Divides an amount by the seconds of processor time that all runs took.
+    /// Divides an amount by the seconds of CPU time that all runs took.
     fn per_second(&self, amount: u64) -> f64 {
         if self.cpu_us == 0 { 0.0 } else { float(amount) * 1e6 / float(self.cpu_us) }
     }
@@ -148,7 +148,7 @@ pub struct SoakTally {
     outside_model: u64,
     elapsed_ms: u64,
     seed_first: Option<u64>,
-    /// The remarks that every seed has; `None` before the first one.
+    /// The notes that every seed has; `None` before the first one.
     common_remarks: Option<BTreeSet<String>>,
 }
 
@@ -163,7 +163,7 @@ pub struct FailureLine {
     pub kind: String,
     /// The description of the first violation, in one sentence.
     pub message: String,
-    /// The folder with the files of the run; absent if they are not stored.
+    /// The directory with the files of the run; absent if they are not stored.
     pub results: Option<String>,
 }
 
@@ -182,7 +182,7 @@ pub struct ConfigurationLine {
     pub completed_operations_per_seed_median: u64,
     /// The simulated time of all runs, in milliseconds.
     pub simulated_ms: u64,
-    /// The number of seeds that ran per minute of processor time.
+    /// The number of seeds that ran per minute of CPU time.
     pub seeds_per_cpu_minute: f64,
     /// The result of [`VerdictCounts::failure_probability_max`].
     pub failure_probability_max: Option<f64>,
@@ -225,13 +225,13 @@ pub struct SoakSummary {
     pub simulated_ms: u64,
     /// The wall time of the soak, in milliseconds.
     pub elapsed_ms: u64,
-    /// The processor time of all runs, in milliseconds.
+    /// The CPU time of all runs, in milliseconds.
     pub cpu_ms: u64,
-    /// The simulated time of all runs divided by their processor time.
+    /// The simulated time of all runs divided by their CPU time.
     pub simulated_seconds_per_cpu_second: f64,
-    /// The number of successful operations per minute of processor time.
+    /// The number of successful operations per minute of CPU time.
     pub operations_per_cpu_minute: f64,
-    /// The number of seeds that ran per minute of processor time.
+    /// The number of seeds that ran per minute of CPU time.
     pub seeds_per_cpu_minute: f64,
     /// The median number of successful operations per seed.
     pub completed_operations_per_seed_median: u64,
@@ -245,7 +245,7 @@ pub struct SoakSummary {
     pub failure_probability_max: Option<f64>,
     /// The smallest failing seeds, with their violations.
     pub failures: Vec<FailureLine>,
-    /// The folder with the files of the soak.
+    /// The directory with the files of the soak.
     pub results: String,
     /// The results by mode and workload.
     pub configurations: Vec<ConfigurationLine>,
@@ -253,7 +253,7 @@ pub struct SoakSummary {
     pub groups: Vec<FailureGroup>,
     /// The events that were reached under each family of faults, in one table per mode.
     pub coverage: Vec<CoverageTable>,
-    /// The remarks that every seed has, such as that an assertion in the programs never held.
+    /// The notes that every seed has, such as that an assertion in the programs never held.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub common_remarks: Vec<String>,
 }
@@ -318,7 +318,7 @@ impl SoakTally {
     }
 
     /// Returns the summary of all seeds so far. `elapsed` is the wall time of the soak, `stored` holds the failures that are
-    /// stored in full, and `results` is the folder of the soak.
+    /// stored in full, and `results` is the directory of the soak.
     pub fn summary(
         &self,
         config: &SoakConfig,

@@ -1,4 +1,4 @@
-//! Measures how many seeds of servers a minute of processor time buys. Each seed runs from a snapshot and from the boot, in turns.
+//! Measures how many seeds of servers a minute of CPU time buys. Each seed runs from a snapshot and from the boot, in turns.
 
 use std::ops::Range;
 
@@ -8,7 +8,7 @@ use squall_engine::trial::RunResult;
 use crate::clocks::{thread_cpu_time, thread_cpu_us_since};
 use crate::experiment::Experiment;
 
-/// The work in some runs, and their processor time.
+/// The work in some runs, and their CPU time.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Yield {

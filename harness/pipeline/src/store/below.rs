@@ -1,9 +1,9 @@
-//! Finds the files and folders below a folder that the user named.
+//! Finds the files and directories below a directory that the user named.
 //!
 //! Results may come from elsewhere, such as the artifact of a pull request. Their texts and links must not lead a command
 //! to other places, and a pipe among them must not stop it. Only the path that the user gives may itself be a link.
 //!
-//! These checks protect against what a folder holds, not against a process that changes the folder at the same time.
+//! These checks protect against what a directory holds, not against a process that changes the directory at the same time.
 
 use std::fs;
 use std::io;
@@ -15,7 +15,7 @@ use super::error::StoreError;
 #[cfg(feature = "soaks")]
 const BYTES_MAX: u64 = 256 << 20;
 
-/// Returns the path of the file or folder with this name in `folder`, which need not exist yet.
+/// Returns the path of the file or directory with this name in `folder`, which need not exist yet.
 ///
 /// # Errors
 ///

@@ -7,14 +7,14 @@ use super::remote_error::RemoteError;
 use super::remote_store::RemoteStore;
 use super::unfinished::Unfinished;
 
-/// A hidden folder of downloaded soaks, which is deleted when this value is dropped.
+/// A hidden directory of downloaded soaks, which is deleted when this value is dropped.
 #[derive(Debug)]
 pub struct DownloadedSoaks {
     _folder: Unfinished,
 }
 
 impl DownloadedSoaks {
-    /// Downloads all soaks at an address and returns their folders.
+    /// Downloads all soaks at an address and returns their directories.
     ///
     /// # Errors
     ///

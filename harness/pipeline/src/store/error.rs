@@ -3,35 +3,35 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A file or folder of results cannot be read or written.
+/// A file or directory of results cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The operating system refused to read or write a file or folder.
+    /// The operating system refused to read or write a file or directory.
     #[error("cannot {action} {}: {source}; {}", path.display(), remedy(source))]
     Refused {
         /// The attempted action as a verb, such as `write`.
         action: &'static str,
-        /// The path of the file or folder.
+        /// The path of the file or directory.
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
     },
-    /// A file is where the folder of the results should be.
+    /// A file is where the directory of the results should be.
     #[error("cannot write results to {}, because it is a file; give another directory with --results", path.display())]
     NotAFolder {
         /// The path of this file.
         path: PathBuf,
     },
-    /// A link, a pipe or a device lies in a folder of results.
+    /// A link, a pipe or a device lies in a directory of results.
     #[error("{} is a link, a pipe or a device, not a file or directory of results; remove it", path.display())]
     Foreign {
         /// The path of the link, pipe or device.
         path: PathBuf,
     },
-    /// A text that should name a file or folder leads elsewhere or nowhere.
+    /// A text that should name a file or directory leads elsewhere or nowhere.
     #[error("{name:?} cannot be the name of a file in {}; stored results contain this text as a name, so correct or remove them", folder.display())]
     NotAName {
-        /// The folder in which the file would be.
+        /// The directory in which the file would be.
         folder: PathBuf,
         /// The text.
         name: String,
@@ -52,19 +52,19 @@ pub enum StoreError {
         /// The message of the parser.
         message: String,
     },
-    /// A folder does not hold the results of a soak.
+    /// A directory does not hold the results of a soak.
     #[error("{} holds no soak; give a directory that `squall soak` or `squall merge` wrote", path.display())]
     NotASoak {
-        /// The path of this folder.
+        /// The path of this directory.
         path: PathBuf,
     },
-    /// Another process runs the soak in a folder.
+    /// Another process runs the soak in a directory.
     #[error("another process runs the same `squall soak`, in {}; wait until it ends, or begin a new soak with --anew", path.display())]
     InUse {
-        /// The path of the folder that is in use.
+        /// The path of the directory that is in use.
         path: PathBuf,
     },
-    /// A name for a new folder or file exists already, and so do all its numbered variants.
+    /// A name for a new directory or file exists already, and so do all its numbered variants.
     #[error("{} and {tried} numbered names like it exist already, so the results have no free name; remove some of them", path.display())]
     NamesTaken {
         /// The path with the name itself, without a number.

@@ -1,4 +1,4 @@
-//! Writes single files and folders durably, with errors that name the path.
+//! Writes single files and directories durably, with errors that name the path.
 
 use std::borrow::Cow;
 use std::fs::{self, File};
@@ -34,7 +34,7 @@ pub fn write_file(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     unfinished.finish(&target)
 }
 
-/// Writes a file in a folder that is still hidden, and waits until it is durable.
+/// Writes a file in a directory that is still hidden, and waits until it is durable.
 pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     let written = File::create_new(path).and_then(|mut file| {
         file.write_all(bytes)?;
@@ -76,7 +76,7 @@ pub fn append_file(path: &Path, text: &str) -> Result<(), StoreError> {
     opened.and_then(|mut file| file.write_all(text.as_bytes())).map_err(StoreError::refused("write", path))
 }
 
-/// Creates a folder and its missing parents.
+/// Creates a directory and its missing parents.
 pub(super) fn create_folder(path: &Path) -> Result<(), StoreError> {
     if path.is_file() {
         return Err(StoreError::NotAFolder { path: path.to_owned() });
@@ -89,7 +89,7 @@ pub(super) fn file_name(path: &Path) -> Cow<'_, str> {
     path.file_name().unwrap_or_default().to_string_lossy()
 }
 
-/// Lists the files in a folder and in its subfolders down to this depth. Hidden files and folders are left out.
+/// Lists the files in a directory and in its subdirectories down to this depth. Hidden files and directories are left out.
 pub(super) fn files_below(folder: &Path, depth_max: usize) -> Result<Vec<PathBuf>, StoreError> {
     let refused = || StoreError::refused("list", folder);
     let mut files = Vec::new();
@@ -108,20 +108,20 @@ pub(super) fn files_below(folder: &Path, depth_max: usize) -> Result<Vec<PathBuf
     Ok(files)
 }
 
-/// Waits until the entries of a folder are durable.
+/// Waits until the entries of a directory are durable.
 #[cfg(unix)]
 pub(super) fn sync_folder(path: &Path) -> Result<(), StoreError> {
     File::open(path).and_then(|folder| folder.sync_all()).map_err(StoreError::refused("sync", path))
 }
 
-/// Does nothing: on this platform folders cannot be opened, and their entries are durable when they are created.
+/// Does nothing: on this platform directories cannot be opened, and their entries are durable when they are created.
 #[cfg(not(unix))]
 #[expect(clippy::unnecessary_wraps, reason = "fails on other platforms")]
 pub(super) fn sync_folder(_path: &Path) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Lists the folders directly below a folder, in the order of their names. Links are left out.
+/// Lists the directories directly below a directory, in the order of their names. Links are left out.
 pub(super) fn folders(parent: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let refused = || StoreError::refused("list", parent);
     let mut found = Vec::new();

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::build::checksum;
 
-/// The name of the file in the folder of a run.
+/// The name of the file in the directory of a run.
 pub(crate) const HOST: &str = "host.json";
 
 /// The most changed files that a message names.
@@ -21,7 +21,7 @@ const LIMIT_NAME_BYTES: usize = 26;
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct HostFacts {
     schema: u32,
-    /// The kernel, the processor and each limit of resources, by the words that name them in a message.
+    /// The kernel, the CPU and each limit of resources, by the words that name them in a message.
     properties: BTreeMap<String, String>,
     /// The length and the checksum of each file that a program has read, by its path.
     files: BTreeMap<String, String>,
@@ -39,10 +39,7 @@ impl HostFacts {
         let features = crc32fast::hash(of_processor("flags").as_bytes());
         let mut properties = BTreeMap::from([
             ("the kernel".to_owned(), read("/proc/sys/kernel/osrelease").trim().to_owned()),
-            (
-                "the processor".into(),
-                format!("{} with the features {features:08x}", of_processor("model name")),
-            ),
+            ("the CPU".into(), format!("{} with the features {features:08x}", of_processor("model name"))),
             ("the variable PATH".into(), std::env::var("PATH").unwrap_or_default()),
         ]);
         for (name, values) in read("/proc/self/limits")
@@ -67,7 +64,7 @@ impl HostFacts {
 
     /// Returns a phrase for each thing that differs from the host of a stored run.
     pub(crate) fn changes_since(&self, stored: &Self) -> Vec<String> {
-        // The folder of a project may have moved, and a library may have a new version in its name.
+        // The directory of a project may have moved, and a library may have a new version in its name.
         let known: BTreeSet<_> = stored.files.values().collect();
         let name = |path: &str| Path::new(path).file_name().map(ToOwned::to_owned);
         let was_read = |path: &str| stored.files.keys().any(|other| name(other) == name(path));

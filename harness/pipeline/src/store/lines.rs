@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     fn read(bytes: &[u8]) -> Result<(Vec<(u64, String)>, LinesEnd), String> {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("lines");
         std::fs::write(&path, bytes).expect("written");
         let mut lines = Vec::new();

@@ -1,6 +1,6 @@
-//! Reads the folders of soaks, and writes the folder of a merged soak.
+//! Reads the directories of soaks, and writes the directory of a merged soak.
 //!
-//! The merged folder is written under a hidden name and renamed when it is complete. It has the files of a soak, so it
+//! The merged directory is written under a hidden name and renamed when it is complete. It has the files of a soak, so it
 //! can be merged again, even with itself. The caller decides which lines and failures it gets.
 
 use std::cell::RefCell;
@@ -19,10 +19,10 @@ use super::run_folder::{record_text, stored_record};
 use super::soak_folder::{CONFIG, FAILURES, LINES, SoakPages, write_pages};
 use super::unfinished::{Unfinished, parent};
 
-/// The largest depth of folders that are copied with a stored failure.
+/// The largest depth of directories that are copied with a stored failure.
 const DEPTH_MAX: usize = 4;
 
-/// The folder of a soak, opened to read its results. The soak may be unfinished.
+/// The directory of a soak, opened to read its results. The soak may be unfinished.
 #[derive(Debug)]
 pub struct SoakSource {
     path: PathBuf,
@@ -31,11 +31,11 @@ pub struct SoakSource {
 }
 
 impl SoakSource {
-    /// Opens the folder of a soak for reading.
+    /// Opens the directory of a soak for reading.
     ///
     /// # Errors
     ///
-    /// Returns an error if the folder holds no soak or cannot be read.
+    /// Returns an error if the directory holds no soak or cannot be read.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let lines_path = below(path, LINES)?;
         if !below(path, CONFIG)?.is_file() {
@@ -46,7 +46,7 @@ impl SoakSource {
         Ok(Self { path: path.to_owned(), config, lines: RefCell::new(BufReader::new(lines)) })
     }
 
-    /// Returns the path of the soak's folder.
+    /// Returns the path of the soak's directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -79,7 +79,7 @@ impl SoakSource {
     }
 }
 
-/// The folder of a merged soak while it is written.
+/// The directory of a merged soak while it is written.
 #[derive(Debug)]
 pub struct MergedFolder {
     path: PathBuf,
@@ -88,11 +88,11 @@ pub struct MergedFolder {
 }
 
 impl MergedFolder {
-    /// Creates the hidden folder of a merged soak. An existing soak at `path` is replaced at the end.
+    /// Creates the hidden directory of a merged soak. An existing soak at `path` is replaced at the end.
     ///
     /// # Errors
     ///
-    /// Returns an error if the folder cannot be created, or `path` holds something other than a soak.
+    /// Returns an error if the directory cannot be created, or `path` holds something other than a soak.
     pub fn begin(path: &Path, config: &str) -> Result<Self, StoreError> {
         if path.exists() && !path.join(CONFIG).is_file() {
             return Err(StoreError::NotASoak { path: path.to_owned() });
@@ -115,7 +115,7 @@ impl MergedFolder {
         writeln!(self.lines, "{line}").map_err(StoreError::refused("write", &self.path.join(LINES)))
     }
 
-    /// Copies the files of a stored failure. Returns the folder that they will have when the merge is finished.
+    /// Copies the files of a stored failure. Returns the directory that they will have when the merge is finished.
     ///
     /// # Errors
     ///
@@ -144,8 +144,8 @@ impl MergedFolder {
     ) -> Result<PathBuf, StoreError> {
         let copy = below(&self.unfinished.path().join(FAILURES), name)?;
         for path in files_below(from, DEPTH_MAX)? {
-            let target = copy.join(path.strip_prefix(from).expect("the file is below the folder"));
-            create_folder(target.parent().expect("a file is in a folder"))?;
+            let target = copy.join(path.strip_prefix(from).expect("the file is below the directory"));
+            create_folder(target.parent().expect("a file is in a directory"))?;
             fs::copy(&path, &target).map_err(StoreError::refused("write", &target))?;
         }
         let folder = self.path.join(FAILURES).join(name);
@@ -156,11 +156,11 @@ impl MergedFolder {
         Ok(folder)
     }
 
-    /// Writes the summary and the pages, and moves the folder to its final path.
+    /// Writes the summary and the pages, and moves the directory to its final path.
     ///
     /// # Errors
     ///
-    /// Returns an error if a file cannot be written or the folder cannot be moved.
+    /// Returns an error if a file cannot be written or the directory cannot be moved.
     pub fn finish(mut self, pages: &SoakPages) -> Result<PathBuf, StoreError> {
         let lines = self.path.join(LINES);
         self.lines.flush().map_err(StoreError::refused("write", &lines))?;

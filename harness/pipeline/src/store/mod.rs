@@ -1,6 +1,6 @@
 //! Writes the results of runs and soaks. No other part of the crate writes files.
 //!
-//! A folder is written under a hidden name, synced, and then renamed, so an incomplete one is never taken for a result.
+//! A directory is written under a hidden name, synced, and then renamed, so an incomplete one is never taken for a result.
 //! Everything has a limit. The caller provides the time as text.
 
 mod below;
@@ -75,23 +75,23 @@ pub use squall_engine::trial::record::RunRecord;
 /// The largest number that is appended to a name that is already taken.
 const NAMES_MAX: u32 = 1_000;
 
-/// The folder that holds the results of all runs.
+/// The directory that holds the results of all runs.
 #[derive(Clone, Debug)]
 pub struct Store {
     root: PathBuf,
 }
 
 impl Store {
-    /// Opens the store in a folder, which is created if it does not exist.
+    /// Opens the store in a directory, which is created if it does not exist.
     ///
     /// # Errors
     ///
-    /// Returns an error if the folder cannot be created or written to.
+    /// Returns an error if the directory cannot be created or written to.
     pub fn open(root: &Path) -> Result<Self, StoreError> {
         create_folder(root)?;
         let mut probe = Unfinished::file(&root.join("probe"))?;
         probe.write(b"squall").map_err(StoreError::refused("write to", root))?;
-        // There is a folder for each soak, and one for the runs of each workload.
+        // There is a directory for each soak, and one for the runs of each workload.
         folders(root)?.iter().for_each(|path| remove_leftovers(path));
         Ok(Self { root: root.to_owned() })
     }
@@ -151,8 +151,8 @@ fn numbered(name: &str, attempt: u32) -> String {
     if attempt == 1 { name.to_owned() } else { format!("{name}-{attempt}") }
 }
 
-/// Creates a folder below `parent` under the first free name. `fill` writes its files while it is hidden; it gets the hidden
-/// folder and the final one.
+/// Creates a directory below `parent` under the first free name. `fill` writes its files while it is hidden; it gets the hidden
+/// directory and the final one.
 fn create_named_folder<T>(
     parent: &Path,
     name: &str,
@@ -167,7 +167,7 @@ fn create_named_folder<T>(
         let unfinished = Unfinished::folder(&folder)?;
         let filled = fill(unfinished.path(), &folder)?;
         match unfinished.finish(&folder) {
-            // Another process has just taken the name. A folder with contents is never replaced.
+            // Another process has just taken the name. A directory with contents is never replaced.
             Err(_) if folder.exists() => {}
             finished => {
                 finished?;

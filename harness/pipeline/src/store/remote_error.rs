@@ -40,7 +40,7 @@ pub enum RemoteError {
         /// The address that the user gave.
         address: String,
     },
-    /// A local file or folder cannot be read or written.
+    /// A local file or directory cannot be read or written.
     #[error(transparent)]
     Store(#[from] StoreError),
 }

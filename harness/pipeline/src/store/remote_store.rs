@@ -1,9 +1,9 @@
 //! Copies of soaks in an object store such as S3.
 //!
 //! A copy follows its soak: new lines in numbered parts, failures in full, `summary.json` last. So an object store shows
-//! by the same file as a folder whether a soak has ended. Objects are only added, never changed, and repeated lines count
-//! once; a copy may therefore be interrupted at any time. If the folder of a soak is lost, another machine continues
-//! from the copy. The folder remains the place of work, because object stores cannot append, rename or lock.
+//! by the same file as a directory whether a soak has ended. Objects are only added, never changed, and repeated lines count
+//! once; a copy may therefore be interrupted at any time. If the directory of a soak is lost, another machine continues
+//! from the copy. The directory remains the place of work, because object stores cannot append, rename or lock.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -20,16 +20,16 @@ use super::remote_error::RemoteError;
 use super::soak_folder::{CONFIG, LINES, SUMMARY, read_failures};
 use super::unfinished::Unfinished;
 
-/// The folder in the object store with the parts of `seeds.jsonl`.
+/// The directory in the object store with the parts of `seeds.jsonl`.
 const PARTS: &str = "lines";
 /// The largest size of a part of `seeds.jsonl`, in bytes. A line is shorter.
 const PART_BYTES_MAX: u64 = 16 << 20;
 /// The largest number of parts of `seeds.jsonl` that one soak may have.
 const PARTS_MAX: usize = 999_999;
-/// The largest depth of folders that are copied with a soak.
+/// The largest depth of directories that are copied with a soak.
 const DEPTH_MAX: usize = 6;
 
-/// The names directly below a key: folders, then objects with their sizes in bytes.
+/// The names directly below a key: directories, then objects with their sizes in bytes.
 pub(super) type Listing = (Vec<String>, Vec<(String, u64)>);
 
 /// The operations of an object store that copies of soaks need. Keys are relative to the address of the store; errors are
@@ -96,11 +96,11 @@ impl RemoteStore {
         Ok(None)
     }
 
-    /// Downloads a soak into a new folder below `parent` and returns that folder.
+    /// Downloads a soak into a new directory below `parent` and returns that directory.
     ///
     /// # Errors
     ///
-    /// Returns an error if the store refuses or the folder cannot be written.
+    /// Returns an error if the store refuses or the directory cannot be written.
     pub fn download(&self, name: &str, parent: &Path) -> Result<PathBuf, RemoteError> {
         let path = self.address.split_once("://").map_or("", |(_, path)| path);
         let last = path.split('/').skip(1).filter(|part| !part.is_empty()).last();
@@ -130,11 +130,11 @@ impl RemoteStore {
         Ok(())
     }
 
-    /// Begins or continues the copy of the soak in a folder.
+    /// Begins or continues the copy of the soak in a directory.
     ///
     /// # Errors
     ///
-    /// Returns an error if the folder cannot be read or the store refuses.
+    /// Returns an error if the directory cannot be read or the store refuses.
     pub fn upload(self, folder: &Path) -> Result<SoakUpload, RemoteError> {
         let config_path = folder.join(CONFIG);
         let config = fs::read_to_string(&config_path).map_err(StoreError::refused("read", &config_path))?;
@@ -179,7 +179,7 @@ pub struct SoakUpload {
     /// The number of uploaded parts of `seeds.jsonl`, and their total size.
     parts: usize,
     bytes: u64,
-    /// The folders of the failures that were uploaded.
+    /// The directories of the failures that were uploaded.
     failures: BTreeSet<PathBuf>,
 }
 
@@ -240,10 +240,10 @@ impl SoakUpload {
         Ok(join(&self.store.address, &self.soak))
     }
 
-    /// Uploads the files in a folder of the soak, except for the lines and the summary.
+    /// Uploads the files in a directory of the soak, except for the lines and the summary.
     fn upload_folder(&self, folder: &Path) -> Result<(), RemoteError> {
         for path in files_below(folder, DEPTH_MAX)? {
-            let below = path.strip_prefix(&self.folder).expect("the file is in the folder of the soak");
+            let below = path.strip_prefix(&self.folder).expect("the file is in the directory of the soak");
             if [LINES, SUMMARY].map(Path::new).contains(&below) {
                 continue;
             }
@@ -309,7 +309,8 @@ mod tests {
     #[test]
     fn a_soak_whose_disk_is_lost_continues_from_its_copy() {
         let memory = Memory::default();
-        let (lost, kept) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
+        let (lost, kept) =
+            (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
         let store = Store::open(lost.path()).expect("writable");
         let mut folder = store.begin_soak("20260712T101500Z", "config").expect("writable");
         let mut copy = open(&memory).upload(folder.path()).expect("copied");
@@ -340,7 +341,7 @@ mod tests {
 
         assert_eq!(open(&memory).unfinished("config").expect("listed"), None, "it has ended");
         assert_eq!(open(&memory).soaks().expect("listed"), [name.as_str()]);
-        let again = tempfile::tempdir().expect("a folder");
+        let again = tempfile::tempdir().expect("a directory");
         let fetched = open(&memory).download(&name, again.path()).expect("fetched");
         let read = |name: &str| fs::read_to_string(fetched.join(name)).expect("a file");
         assert_eq!(read(LINES).lines().count(), 6);

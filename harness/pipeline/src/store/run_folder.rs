@@ -1,4 +1,4 @@
-//! The folder of a run: its plan, its record, its history, its trace and its report.
+//! The directory of a run: its plan, its record, its history, its trace and its report.
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +21,7 @@ use super::{Store, create_named_folder};
 /// The contents of the files that are written for one run.
 #[derive(Clone, Copy)]
 pub struct RunFiles<'a> {
-    /// The contents of `run.json`, without its folder and the command that repeats the run.
+    /// The contents of `run.json`, without its directory and the command that repeats the run.
     pub record: &'a RunRecord,
     /// The text of `plan.json`.
     pub plan: &'a str,
@@ -44,18 +44,18 @@ impl std::fmt::Debug for RunFiles<'_> {
 /// The place at which a run is stored.
 #[derive(Clone, Copy, Debug)]
 pub enum RunPlace<'a> {
-    /// A new folder `<workload>/<stamp>-<mode>-<seed>`, to which the link `latest` then leads.
+    /// A new directory `<workload>/<stamp>-<mode>-<seed>`, to which the link `latest` then leads.
     Results(&'a Store),
     /// The failure of a soak with this name. If it exists, it is kept: it belongs to the same run, and the soak was killed
     /// before it could write the line of the seed.
     #[cfg(feature = "soaks")]
     Soak(&'a SoakFolder, &'a str),
-    /// The folder `shrunk` in this folder of the original run.
+    /// The directory `shrunk` in this directory of the original run.
     Shrunk(&'a Path),
 }
 
 impl RunPlace<'_> {
-    /// Writes all files of a run that began at `stamp`, or none. Returns its folder and its record as it is stored.
+    /// Writes all files of a run that began at `stamp`, or none. Returns its directory and its record as it is stored.
     pub fn write(
         self,
         stamp: &str,
@@ -140,7 +140,7 @@ fn log_text(outcome: &RunResult) -> String {
     outcome.node_events.iter().filter_map(line).collect()
 }
 
-/// Returns a copy of a run's record that names its folder and the command that replays it.
+/// Returns a copy of a run's record that names its directory and the command that replays it.
 pub(super) fn stored_record(record: &RunRecord, folder: &Path, invocation: &Invocation) -> RunRecord {
     let mut record = record.clone();
     let folder = folder.display().to_string();

@@ -1,8 +1,8 @@
-//! The folder of a soak: `soak.json` first, then a line per seed and the failures, `summary.json` last.
+//! The directory of a soak: `soak.json` first, then a line per seed and the failures, `summary.json` last.
 //!
 //! A soak can be killed at any time. Each finished seed then has its line, at most the last line is incomplete, and the
 //! missing `summary.json` shows that the soak has not ended. A later process with the same configuration resumes it. A
-//! lock on the file of lines prevents two processes from writing to one folder; the operating system releases it when
+//! lock on the file of lines prevents two processes from writing to one directory; the operating system releases it when
 //! the process ends. Lines are appended as seeds end, not in the order of the seeds, so that a slow seed delays no other.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
@@ -23,10 +23,10 @@ pub(super) const CONFIG: &str = "soak.json";
 pub(super) const LINES: &str = "seeds.jsonl";
 /// The name of the file with the summary. It is written last.
 pub(super) const SUMMARY: &str = "summary.json";
-/// The name of the folder of the failures that are stored in full.
+/// The name of the directory of the failures that are stored in full.
 pub(super) const FAILURES: &str = "failures";
 
-/// The folder of a soak that is running, locked for this process.
+/// The directory of a soak that is running, locked for this process.
 #[derive(Debug)]
 pub struct SoakFolder {
     path: PathBuf,
@@ -43,7 +43,7 @@ pub struct SoakPages {
 }
 
 impl SoakFolder {
-    /// Creates the folder of a new soak. It gets its name when `soak.json` is complete, so no soak is ever without its
+    /// Creates the directory of a new soak. It gets its name when `soak.json` is complete, so no soak is ever without its
     /// configuration.
     pub(super) fn begin(root: &Path, name: &str, config: &str) -> Result<Self, StoreError> {
         let (path, lines) = create_named_folder(root, name, &|unfinished, _| {
@@ -83,7 +83,7 @@ impl SoakFolder {
         Ok(None)
     }
 
-    /// Returns the path of the soak's folder.
+    /// Returns the path of the soak's directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -116,11 +116,11 @@ impl SoakFolder {
         self.lines.write_all(format!("{line}\n").as_bytes()).map_err(StoreError::refused("write", &path))
     }
 
-    /// Returns the folder of the stored failure with this name, or `None` if it is not stored.
+    /// Returns the directory of the stored failure with this name, or `None` if it is not stored.
     ///
     /// # Errors
     ///
-    /// Returns an error if the name leads out of the soak's folder.
+    /// Returns an error if the name leads out of the soak's directory.
     pub fn failure(&self, name: &str) -> Result<Option<PathBuf>, StoreError> {
         let folder = below(&below(&self.path, FAILURES)?, name)?;
         Ok(Some(folder).filter(|folder| folder.exists()))
@@ -148,7 +148,7 @@ pub(super) fn write_pages(folder: &Path, pages: &SoakPages) -> Result<(), StoreE
     sync_folder(folder)
 }
 
-/// Reads the records of the failures that are stored in the folder of a soak, in the order of their names.
+/// Reads the records of the failures that are stored in the directory of a soak, in the order of their names.
 ///
 /// # Errors
 ///
@@ -174,7 +174,7 @@ pub(super) fn read_record(folder: &Path) -> Result<RunRecord, StoreError> {
     serde_json::from_slice(&bytes).map_err(StoreError::malformed(&folder.join("run.json")))
 }
 
-/// Removes the incomplete runs that a killed process left in the folder of a soak.
+/// Removes the incomplete runs that a killed process left in the directory of a soak.
 fn remove_unfinished(soak: &Path) -> Result<(), StoreError> {
     let failures = below(soak, FAILURES)?;
     let runs = if failures.exists() { folders(&failures)? } else { Vec::new() };

@@ -1,4 +1,4 @@
-//! Begins, resumes and names the folders of soaks in the results.
+//! Begins, resumes and names the directories of soaks in the results.
 
 use std::path::PathBuf;
 
@@ -15,25 +15,25 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// Returns an error if the folder of the results cannot be locked.
+    /// Returns an error if the directory of the results cannot be locked.
     #[cfg(unix)]
     pub fn lock_choice(&self) -> Result<std::fs::File, StoreError> {
         let locked = std::fs::File::open(&self.root).and_then(|folder| folder.lock().map(|()| folder));
         locked.map_err(StoreError::refused("lock", &self.root))
     }
 
-    /// Does nothing: folders cannot be locked on this platform.
+    /// Does nothing: directories cannot be locked on this platform.
     #[cfg(not(unix))]
     #[expect(clippy::unnecessary_wraps, reason = "fails on other platforms")]
     pub fn lock_choice(&self) -> Result<(), StoreError> {
         Ok(())
     }
 
-    /// Creates the folder of a new soak and writes its configuration. `config` is the text of `soak.json`.
+    /// Creates the directory of a new soak and writes its configuration. `config` is the text of `soak.json`.
     ///
     /// # Errors
     ///
-    /// Returns an error if the folder cannot be created.
+    /// Returns an error if the directory cannot be created.
     pub fn begin_soak(&self, stamp: &str, config: &str) -> Result<SoakFolder, StoreError> {
         let folder = SoakFolder::begin(&self.root, &format!("soak-{stamp}"), config)?;
         self.point_latest_at(folder.path())?;
@@ -54,11 +54,11 @@ impl Store {
     }
 
     /// Downloads a soak with this configuration that has not ended, so that it can be resumed. Does nothing if there is
-    /// none, or its folder exists already.
+    /// none, or its directory exists already.
     ///
     /// # Errors
     ///
-    /// Returns an error if the remote store refuses or the folder cannot be written.
+    /// Returns an error if the remote store refuses or the directory cannot be written.
     pub fn download_soak(&self, remote: &RemoteStore, config: &str) -> Result<(), RemoteError> {
         if let Some(name) = remote.unfinished(config)?.filter(|name| !self.root.join(name).exists()) {
             remote.download(&name, &self.root)?;

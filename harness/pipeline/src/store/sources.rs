@@ -14,7 +14,7 @@ const DEPTH_MAX: usize = 16;
 /// The texts of files, by their relative paths.
 pub type SourceFiles = BTreeMap<PathBuf, String>;
 
-/// Reads the manifest of a package, and all files in its folder `src`.
+/// Reads the manifest of a package, and all files in its directory `src`.
 pub fn read_sources(package: &Path) -> Result<SourceFiles, StoreError> {
     let read = |path: PathBuf| {
         let text = fs::read_to_string(&path).map_err(StoreError::refused("read", &path))?;
@@ -27,7 +27,7 @@ pub fn read_sources(package: &Path) -> Result<SourceFiles, StoreError> {
         .collect()
 }
 
-/// Writes files to a folder, which appears when it is complete. Does nothing if the folder exists.
+/// Writes files to a directory, which appears when it is complete. Does nothing if the directory exists.
 pub fn write_sources(folder: &Path, files: &SourceFiles) -> Result<(), StoreError> {
     if folder.is_dir() {
         return Ok(());
@@ -39,6 +39,6 @@ pub fn write_sources(folder: &Path, files: &SourceFiles) -> Result<(), StoreErro
         create_folder(parent(&path))?;
         fs::write(&path, text).map_err(StoreError::refused("write", &path))?;
     }
-    // Another process may have written the same folder in the meantime.
+    // Another process may have written the same directory in the meantime.
     unfinished.finish(folder).or_else(|error| if folder.is_dir() { Ok(()) } else { Err(error) })
 }

@@ -29,14 +29,14 @@ fn names(folder: &Path) -> Vec<String> {
     let entry = |entry: std::io::Result<fs::DirEntry>| {
         entry.expect("an entry").file_name().into_string().expect("text")
     };
-    let mut names: Vec<_> = fs::read_dir(folder).expect("a folder").map(entry).collect();
+    let mut names: Vec<_> = fs::read_dir(folder).expect("a directory").map(entry).collect();
     names.sort();
     names
 }
 
 #[test]
 fn every_run_gets_its_own_folder_with_all_files() {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("a directory");
     let store = Store::open(&root.path().join("results")).expect("writable");
     with_small_run(|run| {
         let (first, record) = store.write_run("20260712T101500Z", run).expect("written");
@@ -55,7 +55,7 @@ fn every_run_gets_its_own_folder_with_all_files() {
         assert_eq!(names(&first), files);
         assert_eq!(names(first.parent().expect("a parent")).len(), 2, "nothing unfinished is left");
         let latest = fs::canonicalize(root.path().join("results/latest")).expect("a link");
-        assert_eq!(latest, fs::canonicalize(&second).expect("a folder"));
+        assert_eq!(latest, fs::canonicalize(&second).expect("a directory"));
         assert_eq!(record.run.results.as_deref(), first.to_str());
         let html = fs::read_to_string(first.join("report.html")).expect("a report");
         assert!(html.starts_with("<p>squall replay "));
@@ -86,7 +86,7 @@ fn recovered(soak: &mut SoakFolder) -> (Vec<String>, bool) {
 
 #[test]
 fn a_soak_stores_lines_failures_and_pages() {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("a directory");
     let store = Store::open(root.path()).expect("writable");
     with_small_run(|run| {
         let mut soak = store.begin_soak("20260712T101500Z", "config").expect("writable");
@@ -106,13 +106,13 @@ fn a_soak_stores_lines_failures_and_pages() {
 
 #[test]
 fn of_two_processes_that_start_together_one_runs_the_soak() {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("a directory");
     for round in 0..40 {
         let (config, barrier) = (format!("config {round}"), std::sync::Barrier::new(2));
         let start = || {
             let store = Store::open(root.path()).expect("writable");
             barrier.wait();
-            let _lock = store.lock_choice().expect("a folder can be locked");
+            let _lock = store.lock_choice().expect("a directory can be locked");
             let resumed = store.resume_soak(&config)?;
             let folder = resumed.map_or_else(|| store.begin_soak(&round.to_string(), &config), Ok)?;
             Ok::<_, StoreError>(folder)
@@ -127,7 +127,7 @@ fn of_two_processes_that_start_together_one_runs_the_soak() {
 
 #[test]
 fn a_soak_is_resumed_if_it_has_the_same_configuration_and_has_not_ended() {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("a directory");
     let store = Store::open(root.path()).expect("writable");
     let resumed = || store.resume_soak("config").expect("readable");
     assert!(resumed().is_none(), "there is no soak yet");
@@ -157,7 +157,7 @@ fn a_soak_is_resumed_if_it_has_the_same_configuration_and_has_not_ended() {
 
 #[test]
 fn a_file_in_the_place_of_a_folder_is_an_error() {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("a directory");
     let file = root.path().join("results");
     fs::write(&file, "").expect("written");
     let error = Store::open(&file).expect_err("a file").to_string();
@@ -181,7 +181,7 @@ fn the_error_of_a_full_disk_says_what_to_do() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_failed_write_leaves_nothing_behind() {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("a directory");
     with_small_run(|run| {
         let unfinished = root.path().join(format!(".unfinished-shrunk-{}", std::process::id()));
         // The report is written before `run.json`, so this makes the last file fail.
@@ -198,7 +198,7 @@ fn a_failed_write_leaves_nothing_behind() {
 
 #[test]
 fn only_the_leftovers_of_ended_processes_are_removed() {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("a directory");
     let unfinished = Unfinished::folder(&root.path().join("run")).expect("writable");
     // A process in another container had the same number and was killed.
     let left = root.path().join(format!(".unfinished-left-{}", std::process::id()));
@@ -211,7 +211,7 @@ fn only_the_leftovers_of_ended_processes_are_removed() {
 
 #[test]
 fn a_saved_plan_never_replaces_a_different_one() {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("a directory");
     let save = |text| Store::save_plan(root.path(), "append-0x1", text).expect("written");
     let (first, again, other) = (save("one"), save("one"), save("two"));
     assert_eq!(first, again);

@@ -1,4 +1,4 @@
-//! Files and folders that are hidden until they are complete, and the removal of those whose process was killed.
+//! Files and directories that are hidden until they are complete, and the removal of those whose process was killed.
 //!
 //! Their names end with the number of their process. The process also locks them, because a process in another container
 //! may have the same number; the operating system releases the lock when the process ends.
@@ -13,17 +13,17 @@ use super::error::StoreError;
 use super::files::file_name;
 use super::{NAMES_MAX, numbered};
 
-/// The beginning of the names of hidden files and folders.
+/// The beginning of the names of hidden files and directories.
 const PREFIX: &str = ".unfinished-";
 
 /// Held while this process creates and removes hidden entries, so that no thread removes one that is not locked yet.
 static CREATION: Mutex<()> = Mutex::new(());
 
-/// A file or folder under a hidden name. It is deleted when this value is dropped before [`Unfinished::finish`].
+/// A file or directory under a hidden name. It is deleted when this value is dropped before [`Unfinished::finish`].
 #[derive(Debug)]
 pub(super) struct Unfinished {
     path: PathBuf,
-    /// The open file or folder with its lock. Some platforms cannot open folders.
+    /// The open file or directory with its lock. Some platforms cannot open directories.
     file: Option<File>,
 }
 
@@ -33,7 +33,7 @@ impl Unfinished {
         Self::create(target, |path| File::create_new(path).map(Some))
     }
 
-    /// Creates a hidden folder beside `target`.
+    /// Creates a hidden directory beside `target`.
     pub(super) fn folder(target: &Path) -> Result<Self, StoreError> {
         Self::create(target, |path| fs::create_dir(path).map(|()| File::open(path).ok()))
     }
@@ -67,7 +67,7 @@ impl Unfinished {
         file.sync_all()
     }
 
-    /// Moves the file or folder to its final path. A file replaces an existing one; a folder only an empty one.
+    /// Moves the file or directory to its final path. A file replaces an existing one; a directory only an empty one.
     pub(super) fn finish(mut self, target: &Path) -> Result<(), StoreError> {
         fs::rename(&self.path, target).map_err(StoreError::refused("write", target))?;
         // The hidden name is free for others now, so nothing may be deleted there.
@@ -75,18 +75,18 @@ impl Unfinished {
         Ok(())
     }
 
-    /// Moves the folder to its final path and deletes the folder that is there. One of the two is always there.
+    /// Moves the directory to its final path and deletes the directory that is there. One of the two is always there.
     #[cfg(feature = "soaks")]
     pub(super) fn replace(self, target: &Path) -> Result<(), StoreError> {
         #[cfg(target_os = "linux")]
         {
             use rustix::fs::{CWD, RenameFlags, renameat_with};
-            // The old folder gets the hidden path, which is deleted when `self` is dropped.
+            // The old directory gets the hidden path, which is deleted when `self` is dropped.
             if renameat_with(CWD, &self.path, CWD, target, RenameFlags::EXCHANGE).is_ok() {
                 return Ok(());
             }
         }
-        // Some file systems cannot exchange folders. If the process is killed here, the old one keeps this name.
+        // Some file systems cannot exchange directories. If the process is killed here, the old one keeps this name.
         let replaced = target.with_file_name(format!(".replaced-{}", file_name(target)));
         remove(&replaced);
         fs::rename(target, &replaced).map_err(StoreError::refused("replace", target))?;
@@ -119,12 +119,12 @@ fn hidden(target: &Path) -> PathBuf {
     target.with_file_name(format!("{PREFIX}{}-{}", file_name(target), process::id()))
 }
 
-/// Returns the folder of a path.
+/// Returns the directory of a path.
 pub(super) fn parent(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Removes the hidden files and folders of processes that have ended from a folder. Whatever cannot be removed stays: it is
+/// Removes the hidden files and directories of processes that have ended from a directory. Whatever cannot be removed stays: it is
 /// never taken for a result.
 pub(super) fn remove_leftovers(folder: &Path) {
     let _creation = CREATION.lock().expect("no panic while it is held");
@@ -143,7 +143,7 @@ fn is_leftover(path: &Path) -> bool {
     !is_running && (kind.is_symlink() || ((kind.is_file() || kind.is_dir()) && is_unlocked()))
 }
 
-/// Deletes a file, a link or a folder, if possible.
+/// Deletes a file, a link or a directory, if possible.
 fn remove(path: &Path) {
     let _ = fs::remove_file(path).or_else(|_| fs::remove_dir_all(path));
 }

@@ -15,7 +15,7 @@ use std::borrow::Cow;
 
 /// The number of elections after which a cluster that does not recover is described by them.
 const ELECTIONS_MIN: usize = 3;
-/// The number of steps of the last elections that the story shows.
+/// The number of steps of the last elections that the explanation shows.
 const SHOWN_ELECTION_STEPS: usize = 5;
 
 /// The act that explains a violation.

@@ -68,7 +68,7 @@ fn lines<'a>(events: impl Iterator<Item = &'a ServerEvent>) -> Vec<(&'a ServerEv
     lines
 }
 
-/// Puts lines of the failing run into its story. They are of kinds that a passing run lacks or, without
+/// Puts lines of the failing run into its explanation. They are of kinds that a passing run lacks or, without
 /// one, the time before the first fault.
 pub(super) fn add_telling_lines(story: &mut Story, failing: &RunResult, passing: Option<&RunResult>) {
     let (Some(first), Some(last)) = (story.steps.first(), story.steps.last()) else { return };

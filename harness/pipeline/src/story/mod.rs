@@ -1,4 +1,4 @@
-//! Finds the story of a failure in its recorded run: what clients saw, who acted wrongly, and what led there.
+//! Finds the explanation of a failure in its recorded run: what clients saw, who acted wrongly, and what led there.
 //!
 //! Most rules hold for every protocol: they know requests, answers, restarts, leaders and faults. Three more know views, moving
 //! shards and two-phase commit.
@@ -96,7 +96,7 @@ fn shown_operations(run: &RecordedRun<'_>, violation: &Violation) -> Vec<usize> 
     ids.split_off(ids.len().saturating_sub(OPERATIONS_MAX))
 }
 
-/// Returns the story of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
+/// Returns the explanation of a run's first violation. Returns `None` if the run did not fail, or was not recorded.
 pub fn find_story(config: &RunSettings, outcome: &RunResult) -> Option<Story> {
     find_story_against(config, outcome, None)
 }

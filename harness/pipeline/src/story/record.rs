@@ -1,4 +1,4 @@
-//! The record of a run, indexed for the rules of a story: operations with their requests and answers, executions, restarts.
+//! The record of a run, indexed for the rules of an explanation: operations with their requests and answers, executions, restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Chooses the steps of a story: at most six events and the writes that a power loss took, each with its time.
+//! Chooses the steps of an explanation: at most six events and the writes that a power loss took, each with its time.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ const LOSSES_MAX: usize = 4;
 /// The maximum number of places at which the steps show waiting threads.
 const LOCK_WAITS_MAX: usize = 4;
 
-/// An event that a story may show, with its position in the trace. Events of the same millisecond keep their order.
+/// An event that an explanation may show, with its position in the trace. Events of the same millisecond keep their order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Event {
     at_us: u64,
@@ -34,7 +34,7 @@ struct Event {
     text: String,
 }
 
-/// Returns the steps of a story in the order of time.
+/// Returns the steps of an explanation in the order of time.
 pub(super) fn find_steps(
     run: &RecordedRun<'_>,
     violation: &Violation,

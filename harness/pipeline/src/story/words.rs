@@ -1,10 +1,10 @@
-//! Operations, values and times of a story in plain English.
+//! Operations, values and times of an explanation in plain English.
 
 use serde_json::Value;
 
 use squall_engine::trial::HistoryLine;
 
-/// The number of characters of a value that a story shows.
+/// The number of characters of a value that an explanation shows.
 const VALUE_CHARS_MAX: usize = 60;
 
 /// Formats an operation: `append k0 23`, `cas k0 23 -> 33`.

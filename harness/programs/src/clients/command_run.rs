@@ -26,7 +26,7 @@ const CONVERGENCE_MS: u64 = 5_000;
 /// The time beyond the usual 10 s for which a cluster is watched to see if it signals `setup_complete`, in simulated milliseconds.
 const PROBE_EXTRA_MS: u64 = 20_000;
 
-/// The remark of every run of the workload `health`.
+/// The note of every run of the workload `health`.
 const WITHOUT_HISTORY: &str =
     "no history was checked, only exits, assertions and health checks; `squall init` writes a client";
 

@@ -56,7 +56,7 @@ pub struct ClusterFile {
     pub(crate) limits: Limits,
     pub(crate) environment: BTreeMap<String, String>,
     client: Option<ClientProtocol>,
-    /// The folder of the host with the test commands, and their names.
+    /// The directory of the host with the test commands, and their names.
     pub(super) tests: Option<(PathBuf, Vec<String>)>,
     /// The simulated time after which a test command is ended.
     pub(crate) command_timeout: Duration,
@@ -69,7 +69,7 @@ pub struct ClusterFile {
     pub(crate) survives: SurvivedDamage,
     /// The nodes, if they are those of a Rust test.
     pub(crate) rust: Option<RustNodes>,
-    /// The folder of the file.
+    /// The directory of the file.
     pub(super) folder: PathBuf,
     path: PathBuf,
 }
@@ -141,7 +141,7 @@ impl ClusterFile {
         if client.is_none() && tests.is_none() && !has_roles {
             return Err(Mistake(
                 String::new(),
-                "it needs a [client], or `tests`, the folder of test commands".into(),
+                "it needs a [client], or `tests`, the directory of test commands".into(),
             ));
         }
         if let Some(mistake) = client.as_ref().and_then(ClientProtocol::mistake) {
@@ -298,7 +298,7 @@ impl ClusterFile {
         self.workload.as_deref()
     }
 
-    /// Returns the workload of the project's own test commands, if the file names their folder or its images have them.
+    /// Returns the workload of the project's own test commands, if the file names their directory or its images have them.
     pub fn test_commands(&self) -> Option<TestCommands> {
         let testers =
             if self.has_test_machine() { self.machines()..=self.machines() } else { 1..=self.servers };

@@ -1,4 +1,4 @@
-//! The keys of a cluster file as they are written, and the machines and the life cycle that follow from them.
+//! The keys of a cluster file as they are written, and the machines and the lifecycle that follow from them.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -188,7 +188,7 @@ impl Description {
             .or(is_awaited.then_some(usual))
     }
 
-    /// Takes the keys of the life cycle. Templates are read from a folder.
+    /// Takes the keys of the lifecycle. Templates are read from a directory.
     pub(super) fn take_life_cycle(
         &mut self,
         members: &[Member],

@@ -1,4 +1,4 @@
-//! The life cycle of a server, as the file of its cluster describes it: from the setup of its disk to the restart after an exit.
+//! The lifecycle of a server, as the file of its cluster describes it: from the setup of its disk to the restart after an exit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -58,7 +58,7 @@ impl ReadyCheck {
     }
 }
 
-/// The life cycle of the servers of a cluster.
+/// The lifecycle of the servers of a cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct LifeCycle {
     /// The templates of the files with which a disk begins, by their paths there.

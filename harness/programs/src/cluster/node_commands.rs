@@ -13,7 +13,7 @@ use crate::running::search_path::search_path;
 const CHECKED: &str = "the places were checked when the file was read";
 
 impl ClusterFile {
-    /// Returns the command that sets up the disk of a node in a folder. Only servers have one.
+    /// Returns the command that sets up the disk of a node in a directory. Only servers have one.
     pub(crate) fn setup(&self, node: u32, folder: &Path, ports: &Ports) -> Option<Command> {
         let setup = self.life_cycle.setup.as_ref().filter(|_| node <= self.servers)?;
         Some(self.server_command(setup.words(), node, folder, ports))
@@ -28,7 +28,7 @@ impl ClusterFile {
         self.life_cycle.files.iter().filter_map(file).collect()
     }
 
-    /// Returns the command with these words for the machine of a node. A container has a folder of its own.
+    /// Returns the command with these words for the machine of a node. A container has a directory of its own.
     pub(crate) fn server_command(
         &self,
         words: &[String],

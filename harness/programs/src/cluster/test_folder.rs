@@ -1,11 +1,11 @@
-//! A folder of the host with test commands, or with templates that have them.
+//! A directory of the host with test commands, or with templates that have them.
 
 use std::path::Path;
 use std::{fs, io};
 
 use squall_workloads::test_commands::{CommandKind, test_commands};
 
-/// Lists the test commands in a folder.
+/// Lists the test commands in a directory.
 pub(super) fn commands(folder: &Path) -> Result<Vec<String>, String> {
     let mut names = files(folder).map_err(|error| format!("tests: {}: {error}", folder.display()))?;
     names.retain(|name| is_command(name));
@@ -23,7 +23,7 @@ pub(super) fn commands(folder: &Path) -> Result<Vec<String>, String> {
     Ok(names)
 }
 
-/// Lists the files of a folder, and the entries of the directories in it.
+/// Lists the files of a directory, and the entries of the directories in it.
 pub(super) fn files(folder: &Path) -> io::Result<Vec<String>> {
     let list = |folder: &Path| -> io::Result<Vec<String>> {
         fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
@@ -36,7 +36,7 @@ pub(super) fn files(folder: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Returns true if a path below a folder of tests is that of a command.
+/// Returns true if a path below a directory of tests is that of a command.
 pub(super) fn is_command(name: &str) -> bool {
     CommandKind::of(name).is_some() && !name.starts_with("helper_") && name.matches('/').count() <= 1
 }

@@ -73,7 +73,7 @@ impl Piece {
         }
     }
 
-    /// Returns the parts of the message on which the rules of stories depend.
+    /// Returns the parts of the message on which the rules of explanations depend.
     pub(crate) fn content(&self) -> Option<Content> {
         match self {
             Self::Open(id, target) if is_of_client(*target) => {

@@ -1,6 +1,6 @@
 //! The network of a node that shares the loopback interface with all others.
 //!
-//! When a program connects to another server, the connection ends here. In simulated time, the conductor leads it to one listener. In
+//! When a program connects to another server, the connection ends here. In simulated time, the tracer leads it to one listener. In
 //! real time, there is a listener for each port of the others, and the programs get these ports.
 
 use std::io;

@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn lines_are_read_once_and_whole_whatever_other_writers_do() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a directory");
         let mut file = AssertionFile::new(folder.path()).expect("a file");
         assert!(file.take_lines().is_empty());
         let path = folder.path().join(FILE_NAME);

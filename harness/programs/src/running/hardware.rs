@@ -1,4 +1,4 @@
-//! The disks and processors of the nodes' machines, on which the simulated world lets its faults act.
+//! The disks and CPUs of the nodes' machines, on which the simulated world lets its faults act.
 //!
 //! A machine joins when its first program starts. In real time there is none, and such faults do not happen.
 

@@ -39,9 +39,9 @@ const DISK_ERROR_WORDS: [&str; 8] = [
 pub(crate) enum MannerOfEnd {
     /// It has exited, with any status.
     Orderly,
-    /// It has aborted, or has panicked about its disk. That is right only after an error of the disk.
+    /// It has aborted, or has panicked about its disk. That is right only after a disk error.
     Abrupt,
-    /// It has got a signal of the processor, has failed a sanitizer, or has panicked for another reason.
+    /// It has got a signal of the CPU, has failed a sanitizer, or has panicked for another reason.
     Defect,
 }
 

@@ -204,7 +204,7 @@ impl ProgramRun {
         lock(&self.files_read).extend(files_read.iter().filter_map(on_host));
     }
 
-    /// Counts the processor time of the programs that have ended.
+    /// Counts the CPU time of the programs that have ended.
     pub(crate) fn note_end(&self) {
         let time = u64::try_from(take_processor_time().as_micros()).unwrap_or(u64::MAX);
         self.processor_us.fetch_add(time, Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! The sealed machines of a run. Each is created when its first program starts, and keeps its files until the run ends.
+//! The sandboxes of a run. Each is created when its first program starts, and keeps its files until the run ends.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};

@@ -49,7 +49,7 @@ impl ClassArchive {
                 record(programs, words, cluster, setup)
             })
         };
-        // The network and the processor of a thread are those of its programs.
+        // The network and the CPU of a thread are those of its programs.
         let on_own_thread =
             || std::thread::scope(|scope| scope.spawn(make).join().expect("the recording does not panic"));
         self.0.get_or_init(on_own_thread).as_ref().map(|_| with_option(words, "SharedArchiveFile"))

@@ -487,7 +487,7 @@ impl Machine {
         self.run.readiness.is_forming()
     }
 
-    /// Adds a remark about this node to the outcome of the run, in words that follow its name.
+    /// Adds a note about this node to the outcome of the run, in words that follow its name.
     pub(crate) fn remark(&self, words: &str) {
         self.run.programs.gaps.remark(format!("{} {words}", self.cluster().name(self.number)));
     }

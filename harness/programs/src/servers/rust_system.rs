@@ -15,7 +15,7 @@ use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::rust_nodes::RustNodes;
 use crate::running::program_run::ProgramRun;
 
-/// The remark about a system with checks of its own.
+/// The note about a system with checks of its own.
 pub const WITHOUT_CHECKS: &str = "`probe` and `settled` are not called, because the nodes are processes of their own, and share nothing with them";
 
 /// A Rust system in processes.

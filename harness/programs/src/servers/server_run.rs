@@ -27,7 +27,7 @@ pub(crate) struct ServerRun {
     /// The addresses that programs have bound in the network of each node, in simulated time.
     pub(crate) routes: OnceLock<Vec<TapedRoutes>>,
     pub(crate) readiness: Arc<Readiness>,
-    /// The folder with the data of all servers, in real time. In simulated time, each machine has its own.
+    /// The directory with the data of all servers, in real time. In simulated time, each machine has its own.
     pub(crate) folder: Option<PathBuf>,
     /// The number of times that a server has said that it has become the leader.
     pub(crate) elections: AtomicU64,

@@ -79,7 +79,7 @@ impl Setup {
             }
             Ok(done.into_iter().map(|(_, content)| content).collect())
         };
-        // The network and the processor of a thread are those of its programs.
+        // The network and the CPU of a thread are those of its programs.
         let on_own_thread =
             || std::thread::scope(|scope| scope.spawn(run_all).join().expect("the setup does not panic"));
         self.contents.get_or_init(on_own_thread).as_deref().map_err(Clone::clone)

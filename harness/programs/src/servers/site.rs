@@ -1,4 +1,4 @@
-//! The place at which programs run: a sealed machine, or the host in real time.
+//! The place at which programs run: a sandbox, or the host in real time.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use crate::running::assertion_file::FILE_NAME;
 use crate::snapshots::tape::Slot;
 use crate::snapshots::taped::{TapedAssertions, TapedMachine};
 
-/// The directory of a sealed machine in which programs report their assertions.
+/// The directory of a sandbox in which programs report their assertions.
 const ASSERTIONS: &str = "/squall/assertions";
 
 #[derive(Debug)]

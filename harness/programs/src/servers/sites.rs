@@ -21,7 +21,7 @@ impl ServerRun {
         let name = member.map_or(CLIENTS, |member| &member.seat.name);
         if let Some(folder) = &self.folder {
             let data = folder.join(name);
-            fs::create_dir_all(&data).map_err(|error| format!("has no folder for its data: {error}"))?;
+            fs::create_dir_all(&data).map_err(|error| format!("has no directory for its data: {error}"))?;
             return Ok(Site::on_host(data, folder.join("assertions")));
         }
         let container = member.and_then(|member| Some(Arc::clone(&member.role.container.as_ref()?.files)));

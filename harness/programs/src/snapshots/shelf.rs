@@ -20,7 +20,7 @@ pub(crate) struct Moment {
     pub(crate) at: Duration,
     pub(crate) recording: Arc<Recording>,
     snapshot: Snapshot,
-    /// Each file of assertions: the id of its machine, its folder, and how far it was read.
+    /// Each file of assertions: the id of its machine, its directory, and how far it was read.
     assertions: Vec<(Option<u64>, PathBuf, Reading)>,
     used_bytes: Arc<AtomicU64>,
 }

@@ -1,4 +1,4 @@
-//! The questions of a run to the conductor, and their answers. A run has a thread of its own, and the tape is that of the thread.
+//! The questions of a run to the tracer, and their answers. A run has a thread of its own, and the tape is that of the thread.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -20,7 +20,7 @@ pub(crate) enum Tape {
     #[default]
     Off,
     Records(Recording),
-    /// The conductor has nothing, and so many answers of a recording were given in its place.
+    /// The tracer has nothing, and so many answers of a recording were given in its place.
     Plays(Arc<Recording>, usize),
     /// The run has asked something else than the recorded one. It gets no further answer.
     Derailed,
@@ -50,7 +50,7 @@ impl Tape {
     }
 }
 
-/// The result of a call to the conductor.
+/// The result of a call to the tracer.
 pub(crate) trait Answer: Clone + Send + Sync + 'static {}
 impl<T: Clone + Send + Sync + 'static> Answer for T {}
 
@@ -85,7 +85,7 @@ fn with_recording(act: impl FnOnce(&mut Recording)) {
     });
 }
 
-/// The place of a thing of the conductor. It is empty while a tape plays, and a snapshot then fills it.
+/// The place of a thing of the tracer. It is empty while a tape plays, and a snapshot then fills it.
 #[derive(Debug)]
 pub(crate) struct Slot<T> {
     pub(crate) id: u64,

@@ -1,4 +1,4 @@
-//! The machines, cards and routes of the conductor, behind the [tape](crate::snapshots::tape).
+//! The machines, cards and routes of the tracer, behind the [tape](crate::snapshots::tape).
 
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
@@ -48,7 +48,7 @@ impl Slot<NetworkCard> {
     }
 }
 
-/// The file of a program's assertions, with its folder as the program sees it, and the id of its machine's slot if it has one.
+/// The file of a program's assertions, with its directory as the program sees it, and the id of its machine's slot if it has one.
 #[derive(Debug)]
 pub(crate) struct PlacedAssertions {
     pub(crate) file: AssertionFile,

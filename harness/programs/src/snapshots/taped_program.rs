@@ -1,4 +1,4 @@
-//! A program of the conductor, behind the [tape](crate::snapshots::tape). A node looks at its program far more often than it lets
+//! A program of the tracer, behind the [tape](crate::snapshots::tape). A node looks at its program far more often than it lets
 //! it run, so each turn brings all answers along.
 
 use std::hash::Hash;

@@ -1,4 +1,4 @@
-//! Runs the seeds of a trial, passes the first failure to the pipeline, and panics with its story.
+//! Runs the seeds of a trial, passes the first failure to the pipeline, and panics with its explanation.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -246,7 +246,7 @@ fn advice_on_statics<S>(before: &StaticVariables) -> String {
     )
 }
 
-/// Stores a run in the folder `results`, and shrinks it for at most this CPU time. Returns the message about it.
+/// Stores a run in the directory `results`, and shrinks it for at most this CPU time. Returns the message about it.
 fn report(mut run: FinishedRun, results: &Path, time: Duration) -> String {
     let difference = run.difference.as_ref().map(ToString::to_string);
     run.outcome.findings.add_remarks(difference.clone());

@@ -54,7 +54,7 @@ pub(super) fn seeds() -> Option<Range<u64>> {
     )
 }
 
-/// Returns the folder in `SQUALL_RESULTS`, or `results`.
+/// Returns the directory in `SQUALL_RESULTS`, or `results`.
 pub(super) fn results() -> PathBuf {
     env::var_os("SQUALL_RESULTS").map_or_else(|| "results".into(), PathBuf::from)
 }

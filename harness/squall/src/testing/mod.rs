@@ -1,6 +1,6 @@
 //! The builder for tests: runs a system under many seeds and panics at the first failure.
 //!
-//! The environment variables `SQUALL_SEED`, `SQUALL_SEEDS` and `SQUALL_RESULTS` override the seeds and the folder
+//! The environment variables `SQUALL_SEED`, `SQUALL_SEEDS` and `SQUALL_RESULTS` override the seeds and the directory
 //! for reports. With `SQUALL_REPLAY`, the path of a stored run, a trial runs only the plan of this run. With
 //! `SQUALL_COMMAND`, such as `soak --budget 30m`, it executes a command of squall on the system. With `SQUALL_LOG`, such as
 //! `debug`, it prints the log of its first seed or of the stored run.
@@ -289,7 +289,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
 
     /// Selects the simulator.
     ///
-    /// The built-in cluster and [driven nodes](crate::driven()) run in the event loop, or under turmoil, which gives
+    /// The built-in cluster and [sans-IO nodes](crate::driven()) run in the event loop, or under turmoil, which gives
     /// the same runs more slowly. A user's own system runs on Squall's hosts, [`Simulator::Tokio`]. If it uses the sockets of
     /// turmoil, it runs under [`Simulator::Turmoil`], which has only partitions, delays and crashes.
     ///
@@ -311,7 +311,7 @@ impl<S: SystemUnderTest<W>, W: Workload + Clone + Send> Trial<S, W> {
         self
     }
 
-    /// Sets the folder for the reports of failing runs; `results` by default.
+    /// Sets the directory for the reports of failing runs; `results` by default.
     #[must_use]
     pub fn results(mut self, folder: impl Into<PathBuf>) -> Self {
         self.results = Some(folder.into());

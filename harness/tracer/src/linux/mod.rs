@@ -1,4 +1,4 @@
-//! The conductor on Linux. Start reading at [`program`], which joins the other modules.
+//! The tracer on Linux. Start reading at [`program`], which joins the other modules.
 //!
 //! | module | subject |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Messages and other values of a driven node in a form that can be compared and ordered.
+//! Messages and other values of a sans-IO node in a form that can be compared and ordered.
 
 use std::cmp::Ordering;
 use std::fmt::{self, Debug};

@@ -1,4 +1,4 @@
-//! Model checking of driven nodes: every interleaving of a few operations, in place of one per seed.
+//! Model checking of sans-IO nodes: every interleaving of a few operations, in place of one per seed.
 
 mod caller;
 mod history;
@@ -23,7 +23,7 @@ use server::Server;
 /// The largest number of operations of all clients.
 const OPERATIONS_MAX: usize = 10;
 
-/// A driven node whose states can be compared. Every such node has this trait.
+/// A sans-IO node whose states can be compared. Every such node has this trait.
 pub trait Explorable: DrivenNode<Message: Eq + Hash, Record: Eq + Hash> + Clone + Eq + Hash {}
 
 impl<N: DrivenNode<Message: Eq + Hash, Record: Eq + Hash> + Clone + Eq + Hash> Explorable for N {}
@@ -31,7 +31,7 @@ impl<N: DrivenNode<Message: Eq + Hash, Record: Eq + Hash> + Clone + Eq + Hash> E
 /// A condition on all nodes. One that has panicked is absent.
 type Condition<N> = Box<dyn Fn(&[Option<&N>]) -> bool>;
 
-/// Driven nodes with their clients and rules.
+/// Sans-IO nodes with their clients and rules.
 struct Cluster<N: Explorable> {
     spec: N::Spec,
     servers: Vec<HostConfig<N>>,
@@ -41,7 +41,7 @@ struct Cluster<N: Explorable> {
     begins: Condition<N>,
 }
 
-/// An exploration of driven nodes that is being set up. [`Driven::explore`](super::Driven::explore) creates it.
+/// An exploration of sans-IO nodes that is being set up. [`Driven::explore`](super::Driven::explore) creates it.
 #[non_exhaustive]
 pub struct DrivenExploration<N: Explorable> {
     cluster: Cluster<N>,

@@ -1,4 +1,4 @@
-//! A driven node as a server of an exploration, with the disk and the connections that a trial gives it.
+//! A sans-IO node as a server of an exploration, with the disk and the connections that a trial gives it.
 //!
 //! The explorer keeps every record that a step writes. So this server holds records back until their sync has ended, which is a
 //! step of its own. A crash loses all that it holds back.
@@ -64,7 +64,7 @@ impl<N: Explorable> Server<N> {
         let mut own = Effects::new();
         self.host.on(config, now, input, &mut own);
         let SyncRequest::Explicit { writes, early_outputs, blocks, then } = own.sync else {
-            unreachable!("a driven node requests its syncs")
+            unreachable!("a sans-IO node requests its syncs")
         };
         let mut covered = (writes == Some(0)).then(|| std::mem::take(&mut self.unsynced));
         for (count, write) in (1..).zip(own.writes) {

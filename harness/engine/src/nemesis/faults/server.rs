@@ -105,7 +105,7 @@ impl ServerFault {
         }
     }
 
-    /// Describes the fault in a story. `time` says how long it lasts, as in `for 200 ms`.
+    /// Describes the fault in an explanation. `time` says how long it lasts, as in `for 200 ms`.
     pub fn in_words(&self, server: &str, time: &str) -> String {
         match self {
             Self::Stop { .. } => format!("the operator stops {server} {time}"),

@@ -256,7 +256,7 @@ impl TokioWorld {
         }
         let detail = if self.hosts.has_failed_disk(index) {
             self.servers[index].restart_at = Some(Micros(self.now.0 + RESTART_AFTER.0));
-            "an error of the disk stopped the server"
+            "a disk error stopped the server"
         } else if self.servers[index].is_damaged {
             "the server ends, and its disk was damaged"
         } else {

@@ -219,7 +219,7 @@ impl<N: Server> World<N> {
         own.is_damaged |= report.has_unwritten_pages;
         let failed_by = own.failed_by;
         let may_exit = own.is_damaged || failed_by.is_some() && !report.has_defect;
-        // A story must know each sync that has failed, or it would say that the server made none.
+        // An explanation must know each sync that has failed, or it would say that the server made none.
         if let Some(what @ Happening::DiskError(DiskError::FailedSync { .. })) = further_error {
             self.add_node_event(server, what);
         }

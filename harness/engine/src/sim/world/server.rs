@@ -24,7 +24,7 @@ pub(crate) trait Payload: Clone + Debug + 'static {
     /// Returns the requests of clients that the message carries, for the trace.
     fn requests(&self) -> Vec<TransactionId>;
 
-    /// Returns the parts of the message on which the rules of stories depend.
+    /// Returns the parts of the message on which the rules of explanations depend.
     fn content(&self) -> Option<Content>;
 
     /// Appends the encoding of the message. Its checksum is part of the digest of a run.

@@ -49,7 +49,7 @@ const RECOVERY_PER_OPERATION_MS: u64 = 50;
 /// the result.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(100);
 
-/// The remark about a run whose nodes have no threads of their own.
+/// The note about a run whose nodes have no threads of their own.
 pub const ONE_THREAD: &str = "nodes and checks may share a thread-local variable, so they run on one thread. Only the files and sockets \
     of squall::host are then simulated, and no threads. To get the others, share state through the fields of the System";
 

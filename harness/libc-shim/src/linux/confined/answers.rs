@@ -21,7 +21,7 @@ use super::{descriptor_calls, exits, futex, mappings, paths, preemption};
 /// The work of `sched_yield`, so that a thread which spins lets time pass.
 const YIELD_WORK: u64 = 20;
 const SIGNAL_TIMER: &str = "sets a timer that sends a signal";
-/// The number of `renameat`, which the crate `libc` does not have for every processor.
+/// The number of `renameat`, which the crate `libc` does not have for every CPU.
 const SYS_RENAMEAT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
 
 /// The calls whose first arguments are a directory and a path.

@@ -75,7 +75,7 @@ pub(super) fn answer(world: &World, description: Rc<Description>, call: &Call) -
     Ok(0)
 }
 
-/// The numbers of two calls that the crate `libc` does not have for every processor.
+/// The numbers of two calls that the crate `libc` does not have for every CPU.
 const SYS_SENDFILE: c_long = if cfg!(target_arch = "x86_64") { 40 } else { 71 };
 const SYS_FADVISE: c_long = if cfg!(target_arch = "x86_64") { 221 } else { 223 };
 

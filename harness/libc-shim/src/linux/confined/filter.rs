@@ -19,7 +19,7 @@ use super::supervision::freeze;
 
 /// The code of a signal that a filter has sent.
 const SYS_SECCOMP: c_int = 1;
-/// The number by which seccomp names this processor.
+/// The number by which seccomp names this CPU.
 const ARCHITECTURE: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
 
 /// The addresses of the program and of its libraries.

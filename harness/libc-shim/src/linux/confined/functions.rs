@@ -272,7 +272,7 @@ unsafe fn resolve(original: &Original, arguments @ [name, service, hints, list, 
     })
 }
 
-/// The handler of `sched_getaffinity`. It gives a node two processors, so that its pools have the same size on every machine.
+/// The handler of `sched_getaffinity`. It gives a node two CPUs, so that its pools have the same size on every machine.
 unsafe fn count_processors(original: &Original, arguments @ [_, length, set, ..]: Arguments) -> c_long {
     if !is_in_node() {
         // SAFETY: these are the arguments of the function.

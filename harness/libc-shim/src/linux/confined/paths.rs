@@ -72,7 +72,7 @@ pub(super) fn answer(world: &World, node: Option<&Rc<Node>>, call: &Call) -> Opt
         Some(node) => Some(on_own_disk(world, node, &path, call)),
         None => changes_files(call).then(|| {
             let remedy = format!(
-                "These nodes have no simulated files. Write through `Io` in a driven node, and run software on tokio without \
+                "These nodes have no simulated files. Write through `Io` in a sans-IO node, and run software on tokio without \
                  turmoil; or allow the file with .allow_escape({path:?})"
             );
             Err(world.escape(&format!("changes the real file {path}"), &remedy))

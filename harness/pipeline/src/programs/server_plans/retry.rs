@@ -1,4 +1,4 @@
-//! Draws the seeds in which maintenance meets an error of the disk, and the operator tries again.
+//! Draws the seeds in which maintenance meets a disk error, and the operator tries again.
 //!
 //! A first run of the task stores the setup of the servers, so that the failing one has only the data of clients. The last one may
 //! succeed although that one has left damage. Clients are silent meanwhile, because their writes would go to the same pages,

@@ -67,6 +67,6 @@ mod tests;
 /// Says that so many seeds of a soak have no verdict, and why.
 fn unknown_seeds(count: u64, summary: &SoakSummary) -> String {
     let common = summary.common_remarks.first().filter(|_| summary.verdicts.unknown == summary.seeds);
-    let reason = common.map_or("the remarks of each in seeds.jsonl name the cause", String::as_str);
+    let reason = common.map_or("the notes of each in seeds.jsonl name the cause", String::as_str);
     format!("{}: {reason}", pluralize(count, "unknown seed"))
 }

@@ -1,7 +1,7 @@
 //! Renders the HTML page of a soak, in the style of the report of a run.
 //!
 //! The page has no scripts. Its content security policy admits only the embedded style, and the template escapes all values.
-//! Links are relative to the folder of the soak.
+//! Links are relative to the directory of the soak.
 
 use askama::Template;
 use squall_checker::Verdict;

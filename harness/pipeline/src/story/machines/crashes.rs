@@ -52,7 +52,7 @@ pub(super) fn exit_after_fault(failure: &Failure<'_>) -> Option<Cause> {
     Some(Cause::new(server.into(), text, blow.time_us))
 }
 
-/// Adds the facts about the server of a failure to its story. `until_us` is the time of the cause.
+/// Adds the facts about the server of a failure to its explanation. `until_us` is the time of the cause.
 pub(in crate::story) fn add_facts(story: &mut Story, failure: &Failure<'_>, until_us: u64) {
     add_outages(story, failure);
     if let Some(server) = story.party.clone().or(failure.server().map(str::to_owned)) {
@@ -67,7 +67,7 @@ pub(in crate::story) fn add_facts(story: &mut Story, failure: &Failure<'_>, unti
     }
 }
 
-/// Adds the crashes and partitions during the steps of a story or, for a hang, before them. A proved loss or stall needs none.
+/// Adds the crashes and partitions during the steps of an explanation or, for a hang, before them. A proved loss or stall needs none.
 fn add_outages(story: &mut Story, failure: &Failure<'_>) {
     let outcome = failure.run.outcome;
     let is_local = matches!(outcome.proof, Some(Undoing::Loss { .. } | Undoing::Stall { .. }));
@@ -99,7 +99,7 @@ fn add_line_of_answer(story: &mut Story, failure: &Failure<'_>) {
     }
 }
 
-/// Adds the first sync that has hung during the steps of a story. Its fault may have ended long before them.
+/// Adds the first sync that has hung during the steps of an explanation. Its fault may have ended long before them.
 fn add_hanging_sync(story: &mut Story, failure: &Failure<'_>) {
     let Some(from_us) = story.steps.first().map(|step| step.at_us) else { return };
     let hanging = events(failure.run, (0, failure.at_us())).find_map(|event| {
@@ -118,7 +118,7 @@ fn add_hanging_sync(story: &mut Story, failure: &Failure<'_>) {
     }
 }
 
-/// Adds to a story what has struck a server, and what that server did last before it.
+/// Adds to an explanation what has struck a server, and what that server did last before it.
 fn add_last_acts(story: &mut Story, failure: &Failure<'_>, blow: &ServerEvent) {
     let (outcome, server) = (failure.run.outcome, name(failure.run, blow).to_owned());
     let from_us = blow.time_us.saturating_sub(RECENT_US);
@@ -170,7 +170,7 @@ fn add_last_acts(story: &mut Story, failure: &Failure<'_>, blow: &ServerEvent) {
     }
 }
 
-/// Returns the time at which a story shows a loss. A power loss comes at the end of a step, and its fault has the next time.
+/// Returns the time at which an explanation shows a loss. A power loss comes at the end of a step, and its fault has the next time.
 pub(super) fn shown_us(loss: &ServerEvent) -> u64 {
     loss.time_us + STEP_US
 }
@@ -192,7 +192,7 @@ fn call(event: &ServerEvent, server: &str, is_at_call: bool) -> Option<String> {
     }
 }
 
-/// Adds a step unless the story has it. It becomes the first of its millisecond.
+/// Adds a step unless the explanation has it. It becomes the first of its millisecond.
 pub(super) fn insert(story: &mut Story, at_us: u64, text: String) {
     let step = StoryStep { at_us, text };
     if !story.steps.contains(&step) {

@@ -1,4 +1,4 @@
-//! A fault as the cause of a failure: an error of the disk that ends a server, the moment of a crash, or an fsync that hangs.
+//! A fault as the cause of a failure: a disk error that ends a server, the moment of a crash, or an fsync that hangs.
 
 use squall_engine::facts::{Happening, ServerEvent};
 use squall_engine::nemesis::{CueEvent, DiskFault, Disturbance, Fault};

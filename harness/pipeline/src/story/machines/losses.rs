@@ -63,7 +63,7 @@ fn ranked<'a>(failure: &Failure<'a>) -> Vec<Lost<'a>> {
     all
 }
 
-/// Returns the time of the first write that a read has missed, or 0. The same bug may have taken an earlier one than that of the story.
+/// Returns the time of the first write that a read has missed, or 0. The same bug may have taken an earlier one than that of the explanation.
 fn first_missed_us(Failure { run, .. }: &Failure<'_>) -> u64 {
     let missed = run.outcome.findings.violations().filter_map(MissedWrite::from_violation);
     missed.filter_map(|missed| Some(run.operations.get(missed.write)?.invoked_us)).min().unwrap_or(0)

@@ -1,5 +1,5 @@
 //! The cause of a failure of programs. It is stated only if it has a [`proof`]: the same plan has passed with that thing undone.
-//! Otherwise the story says what the record shows, and that the cause is open.
+//! Otherwise the explanation says what the record shows, and that the cause is open.
 //!
 //! Squall does not know these programs. It finds an operation in a file or a message by its key and its value, so a rule says less
 //! if they are encoded.
@@ -26,7 +26,7 @@ pub(super) use losses::names_file;
 pub use proof::{PROOF_FILE, prove, undone};
 pub(super) use witnesses::add_testimony;
 
-/// The sentence of a story whose cause has no proof.
+/// The sentence of an explanation whose cause has no proof.
 pub const OPEN_CAUSE: &str = "The cause is open: no further run has proved one.";
 /// The names of the causes that lie within one machine. The logs add nothing to them.
 pub(super) const LOCAL_CAUSES: [&str; 7] = [

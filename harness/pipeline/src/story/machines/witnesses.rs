@@ -22,7 +22,7 @@ struct Disputed<'a> {
     value: &'a Value,
 }
 
-/// Adds these facts to the cause and the steps of a story.
+/// Adds these facts to the cause and the steps of an explanation.
 pub(in crate::story) fn add_testimony(story: &mut Story, failure: &Failure<'_>) {
     let mut sentences = Vec::new();
     if let Some(disputed) = Disputed::find(failure) {

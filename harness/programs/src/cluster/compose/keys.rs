@@ -1,4 +1,4 @@
-//! The keys of Compose that Squall does not honour. Each is harmless, is named in a remark of every run, or is refused.
+//! The keys of Compose that Squall does not honour. Each is harmless, is named in a note of every run, or is refused.
 
 use std::collections::BTreeSet;
 
@@ -61,7 +61,7 @@ const LEFT_OUT: [&str; 23] = [
     "volumes.",
 ];
 
-/// Returns a remark if keys are left out. The error names all that are refused.
+/// Returns a note if keys are left out. The error names all that are refused.
 pub(super) fn check(project: &Project) -> Result<Vec<String>, String> {
     let (mut left_out, mut refused) = (BTreeSet::new(), Vec::new());
     left_out.extend(project.networks.values().flat_map(|network| telling("networks.", &network.others)));

@@ -33,7 +33,7 @@ pub fn compose_services(path: &Path) -> Result<Vec<(String, Option<u16>)>, Strin
     Ok(services.map(|(name, service)| (name, service.ports.first().map(|port| port.target))).collect())
 }
 
-/// Returns the roles of a Compose file, whose path is absolute, and remarks about what they leave out.
+/// Returns the roles of a Compose file, whose path is absolute, and notes about what they leave out.
 pub(super) fn roles(path: &Path) -> Result<(Vec<Role>, Vec<String>), String> {
     let project = Project::read(path)?;
     let mut remarks = keys::check(&project)?;

@@ -54,7 +54,7 @@ fn file(project: &Project, Content { file, text, environment }: &Content) -> Opt
     }
 }
 
-/// Checks that no machines talk through a volume, because each has a disk of its own. Returns a remark if some may do so through a
+/// Checks that no machines talk through a volume, because each has a disk of its own. Returns a note if some may do so through a
 /// directory of the host.
 pub(super) fn check_sharing(project: &Project) -> Result<Option<String>, String> {
     let mut uses: BTreeMap<_, Vec<_>> = BTreeMap::new();

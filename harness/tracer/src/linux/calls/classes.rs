@@ -7,7 +7,7 @@ use super::table::TABLE;
 pub(super) enum Class {
     /// The kernel executes it.
     Passes,
-    /// The program stops, and the conductor decides.
+    /// The program stops, and the tracer decides.
     Simulated(Handler),
     /// It succeeds without an effect.
     Ignored,

@@ -10,7 +10,7 @@ use super::classes::{Class, Handler, classify};
 use super::requests::*;
 
 pub(super) const FUTEX_LOCK_PI2: c_int = 13;
-/// The most descriptors of `poll` and `select` that the conductor reads.
+/// The most descriptors of `poll` and `select` that the tracer reads.
 const DESCRIPTORS_MAX: u64 = 1 << 16;
 /// The longest address of a socket.
 const SOCKET_ADDRESS_BYTES_MAX: u64 = size_of::<libc::sockaddr_storage>() as u64;

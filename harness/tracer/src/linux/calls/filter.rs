@@ -10,7 +10,7 @@ use super::classes::Class;
 use super::table::TABLE;
 use super::user_calls;
 
-/// The reason of a stop, which the filter passes to the conductor: a call of another architecture, whose number means another call.
+/// The reason of a stop, which the filter passes to the tracer: a call of another architecture, whose number means another call.
 pub(crate) const FOREIGN: u32 = 1;
 
 /// The calls by which a program could close the descriptor of its time page before another program takes its place.

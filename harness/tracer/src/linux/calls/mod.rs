@@ -1,7 +1,7 @@
 //! System calls: which of them stop a program, and what they ask for.
 //!
 //! One [`table`] gives every call of x86-64 a [class](classes). The kernel's [`filter`] is made from it, so most calls never reach
-//! the conductor. When a thread stops, its registers are [decoded](decode) once into a [`Call`], whose [`Request`] has named and
+//! the tracer. When a thread stops, its registers are [decoded](decode) once into a [`Call`], whose [`Request`] has named and
 //! typed arguments. Calls that do the same share a request: `rename` and `renameat2` both become a change of names.
 //!
 //! Only this module knows in which register an argument stands. So it also rewrites a call that blocks for its [`retries`], and

@@ -16,7 +16,7 @@ pub(crate) const POLL_ENTRY_BYTES: usize = 8;
 /// The request of a system call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Request {
-    /// The conductor does not simulate the call, and the kernel may execute it.
+    /// The tracer does not simulate the call, and the kernel may execute it.
     Passing,
     /// The call ends the program without a verdict.
     Unsupported,

@@ -1,6 +1,6 @@
 //! Decides whether a call on descriptors runs now, is attempted, or is parked until they are ready.
 //!
-//! A copy of a descriptor is wrong only where signals matter, because it shows those of the conductor. Such calls are attempted.
+//! A copy of a descriptor is wrong only where signals matter, because it shows those of the tracer. Such calls are attempted.
 
 use std::fs::File;
 

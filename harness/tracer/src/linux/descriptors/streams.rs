@@ -10,7 +10,7 @@ use crate::linux::threads::progress::Progress;
 /// The number of bytes that are read from a pipe at once.
 const PIECE_BYTES: usize = 1 << 14;
 
-/// The conductor's ends of the three streams.
+/// The tracer's ends of the three streams.
 #[derive(Debug)]
 pub(crate) struct Streams<D = File> {
     input: D,

@@ -16,7 +16,7 @@ use super::places::{self, Places};
 /// The files of a disk.
 #[derive(Debug, Default)]
 pub(super) struct DiskFiles {
-    /// The path by which the conductor reaches the root directory.
+    /// The path by which the tracer reaches the root directory.
     pub(super) path: PathBuf,
     pub(super) places: Places,
     pub(super) image: Image,
@@ -69,7 +69,7 @@ impl DiskFiles {
         Ok(files)
     }
 
-    /// Returns the path at which programs see a file that the conductor reaches by this one.
+    /// Returns the path at which programs see a file that the tracer reaches by this one.
     pub(super) fn shown(&self, path: &Path) -> PathBuf {
         self.places.shown(path.strip_prefix(&self.path).expect("a file of the disk"))
     }
@@ -166,7 +166,7 @@ pub(super) fn read_page(file: &File, page: u64) -> io::Result<Vec<u8>> {
 
 /// Returns the pages of a file, within a range, that are no holes.
 pub(crate) fn data_pages(file: &File, range: &Range<u64>) -> Vec<u64> {
-    // SAFETY: the call has no pointers. The conductor has opened the file itself, so its position is no program's.
+    // SAFETY: the call has no pointers. The tracer has opened the file itself, so its position is no program's.
     let seek =
         |from: u64, what| u64::try_from(unsafe { libc::lseek(file.as_raw_fd(), from as i64, what) }).ok();
     let (mut pages, mut next) = (Vec::new(), range.start * PAGE_BYTES);

@@ -9,7 +9,7 @@
 //!
 //! The disk has every file that a program can write, apart from those in `/run` and `/dev/shm`: see [`places`].
 //!
-//! The conductor finds the files that a call names by their [`paths`], and corrects their [`times`]. A program without a sealed
+//! The tracer finds the files that a call names by their [`paths`], and corrects their [`times`]. A program without a sealed
 //! machine has no disk; [`synced_files`] is a simpler model for it, which Squall itself does not use.
 
 mod attributes;

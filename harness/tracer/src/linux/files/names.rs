@@ -1,4 +1,4 @@
-//! The calls that create, rename, remove and resize files. The kernel executes them, and the conductor notes what has changed.
+//! The calls that create, rename, remove and resize files. The kernel executes them, and the tracer notes what has changed.
 
 use std::fs::{self, File};
 use std::io;
@@ -22,7 +22,7 @@ use super::paths::{self, Opened};
 /// A name in a directory.
 struct Entry {
     directory: File,
-    /// The path by which the conductor reaches the name while the handle of the directory lives.
+    /// The path by which the tracer reaches the name while the handle of the directory lives.
     path: PathBuf,
 }
 

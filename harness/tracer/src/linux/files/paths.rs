@@ -1,4 +1,4 @@
-//! The files that the paths in a program's calls name, as the conductor reaches them.
+//! The files that the paths in a program's calls name, as the tracer reaches them.
 
 use std::ffi::{CString, OsStr};
 use std::fs::{self, File};
@@ -59,7 +59,7 @@ fn find_with(thread: pid_t, path: &Path, flags: c_int) -> Option<File> {
     }
 }
 
-/// Returns the path without symbolic links that a file of a call has on its machine. `None` if the conductor cannot find the file.
+/// Returns the path without symbolic links that a file of a call has on its machine. `None` if the tracer cannot find the file.
 pub(crate) fn real_path(thread: pid_t, NamedFile { path, follows_link }: NamedFile) -> Option<PathBuf> {
     if path.text.is_null() || Memory::of(thread).read(path.text, 1).ok()? == [0] {
         return path_behind(thread, path.directory);
@@ -78,7 +78,7 @@ fn path_behind(thread: pid_t, descriptor: c_int) -> Option<PathBuf> {
     fs::read_link(link).ok()
 }
 
-/// Returns a path by which the conductor can open the file of one of its descriptors again.
+/// Returns a path by which the tracer can open the file of one of its descriptors again.
 pub(crate) fn path_of(file: &File) -> PathBuf {
     format!("/proc/thread-self/fd/{}", file.as_raw_fd()).into()
 }

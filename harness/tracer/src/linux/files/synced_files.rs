@@ -1,7 +1,7 @@
-//! What a loss of power would leave of the files of a program that has no sealed machine, and so no simulated disk.
+//! What a power loss would leave of the files of a program that has no sandbox, and so no simulated disk.
 //!
-//! Whenever a program makes a file durable, the conductor copies it into memory. [`restore`](SyncedFiles::restore) gives every file
-//! the content of its copy, as after a loss of power. Of what was written behind that content, any part may be left, because the
+//! Whenever a program makes a file durable, the tracer copies it into memory. [`restore`](SyncedFiles::restore) gives every file
+//! the content of its copy, as after a power loss. Of what was written behind that content, any part may be left, because the
 //! operating system writes to the disk at times of its own. Names are durable at once, as on file systems with a journal, and a file
 //! that was renamed keeps its content.
 
@@ -49,7 +49,7 @@ struct Copy {
 }
 
 impl SyncedFiles {
-    /// Watches the files in a folder. Everything that is there now counts as synced.
+    /// Watches the files in a directory. Everything that is there now counts as synced.
     ///
     /// # Errors
     ///
@@ -65,7 +65,7 @@ impl SyncedFiles {
     }
 
     /// Gives every file the content that it had when it was synced last. `surviving` decides how many bytes remain of those that
-    /// were appended since then: it gets the name of the file in its folder, and their number.
+    /// were appended since then: it gets the name of the file in its directory, and their number.
     ///
     /// # Errors
     ///
@@ -199,7 +199,7 @@ fn id_of(metadata: &Metadata) -> FileId {
     (metadata.ino(), metadata.created().ok())
 }
 
-/// Calls a function for every file in a folder, and in those below it.
+/// Calls a function for every file in a directory, and in those below it.
 fn for_each(folder: &Path, visit: &mut impl FnMut(&Path) -> io::Result<()>) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;

@@ -1,6 +1,6 @@
 //! The times of files in simulated time, and the calls that show or set them.
 //!
-//! The kernel stamps files with real time. So the conductor notes when a program changes a file, and corrects what `stat` returns.
+//! The kernel stamps files with real time. So the tracer notes when a program changes a file, and corrects what `stat` returns.
 //! Files of the host keep their times.
 
 use std::collections::BTreeMap;

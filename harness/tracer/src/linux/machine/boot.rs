@@ -1,4 +1,4 @@
-//! One boot of a sealed machine: its kernel's state, from the start of the machine to its next power loss.
+//! One boot of a sandbox: its kernel's state, from the start of the machine to its next power loss.
 //!
 //! An idle process holds the namespaces of a boot, and programs enter them. It has the number 1 there, and adopts orphans. All files
 //! are in memory, so nothing is left when that process ends.

@@ -1,4 +1,4 @@
-//! The files of the host that a sealed machine shows.
+//! The files of the host that a sandbox shows.
 //!
 //! A machine shows all of them at their own paths, except for the directories that it has for itself. Of those, it shows the entries
 //! that the commands name, so that a script in `/tmp/build` still runs. No write ever reaches the host.

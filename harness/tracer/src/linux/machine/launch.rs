@@ -29,12 +29,12 @@ const DESCRIPTORS_MIN: u64 = 1_024;
 
 /// The exit code of a process that could not execute its program.
 const NOT_PREPARED: c_int = 200;
-/// Variables for runtimes that use what the conductor does not simulate: OpenSSL draws random numbers from the processor, and Java
+/// Variables for runtimes that use what the tracer does not simulate: OpenSSL draws random numbers from the CPU, and Java
 /// has a file for each number of a process, which all programs have in common.
 const VARIABLES: [&str; 2] =
     ["OPENSSL_ia32cap=~0x4000000000000000:~0x40000", "JAVA_TOOL_OPTIONS=-XX:-UsePerfData"];
 
-/// A process at its first instruction, with the conductor's ends of its standard streams.
+/// A process at its first instruction, with the tracer's ends of its standard streams.
 #[derive(Debug)]
 pub(crate) struct Launched {
     /// The process that has started a program without a machine. It is always stopped, and ends with the program. It is the first
@@ -77,7 +77,7 @@ fn pointers(texts: &[CString]) -> Vec<*const c_char> {
     texts.iter().map(|text| text.as_ptr()).chain([std::ptr::null()]).collect()
 }
 
-/// Starts a program and stops it at its first instruction. With an `entry`, it enters a sealed machine.
+/// Starts a program and stops it at its first instruction. With an `entry`, it enters a sandbox.
 ///
 /// # Errors
 ///
@@ -122,7 +122,7 @@ pub(crate) fn launch(
         end(process);
         return Err(untraceable("it does not allow ptrace", error));
     }
-    // The process waits for this byte. If the conductor ends before, so does the process.
+    // The process waits for this byte. If the tracer ends before, so does the process.
     let _ = open_gate.write_all(b"x");
     let mut ancestors = Vec::new();
     loop {
@@ -198,8 +198,10 @@ impl Failure {
         let what = match step {
             EXECUTE => return LaunchError::Start { program, error },
             FOLDER => {
-                let error =
-                    io::Error::new(error.kind(), format!("its folder {}: {error}", command.folder.display()));
+                let error = io::Error::new(
+                    error.kind(),
+                    format!("its directory {}: {error}", command.folder.display()),
+                );
                 return LaunchError::Start { program, error };
             }
             SECCOMP => "does not allow seccomp".into(),
@@ -238,7 +240,7 @@ pub(crate) fn wait_for_end(thread: pid_t) {
     }
 }
 
-/// Returns the conductor's end of a pipe, which never blocks.
+/// Returns the tracer's end of a pipe, which never blocks.
 fn stream(pipe: OwnedFd) -> File {
     // SAFETY: the descriptor is open. If the capacity stays as it is, the program only stops more often.
     unsafe {
@@ -351,7 +353,7 @@ impl Child<'_> {
         }
     }
 
-    /// Closes the descriptors of the conductor that are no longer needed. The first process of the namespace would keep its copies
+    /// Closes the descriptors of the tracer that are no longer needed. The first process of the namespace would keep its copies
     /// open, so connections would not end and ports would stay in use.
     fn close_others(&mut self) {
         // SAFETY: as above.
@@ -367,7 +369,7 @@ impl Child<'_> {
         }
     }
 
-    /// Creates a process that continues in place of this one, which the conductor never lets run again.
+    /// Creates a process that continues in place of this one, which the tracer never lets run again.
     fn continue_in_child(&self) {
         if !matches!(clone_process(&[0]), Ok((0, _))) {
             self.fail(CLONE);

@@ -1,4 +1,4 @@
-//! A program that has just been loaded, before its first instruction: the conductor replaces what the kernel gave it of the
+//! A program that has just been loaded, before its first instruction: the tracer replaces what the kernel gave it of the
 //! machine's time and randomness.
 
 use std::io;

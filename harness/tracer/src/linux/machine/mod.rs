@@ -2,7 +2,7 @@
 //!
 //! A program must see the same world in every run, and must leave nothing behind. A [`sealed`] machine gives it namespaces of its
 //! own, with a root directory in memory: [`layout`] says what is in it, and [`host_files`] what it shows of the host. What
-//! namespaces cannot hide is answered by the conductor: see [`resources`].
+//! namespaces cannot hide is answered by the tracer: see [`resources`].
 //!
 //! [`launch`] creates the process, which enters the machine by prepared [`steps`], installs the filter and executes the program.
 //! Before its first instruction, and after each later `execve`, the program that was [`loaded`] gets its clocks and random bytes,

@@ -1,6 +1,6 @@
-//! The instructions RDRAND and RDSEED, by which a program gets random numbers from the processor.
+//! The instructions RDRAND and RDSEED, by which a program gets random numbers from the CPU.
 //!
-//! No setting of the kernel traps them, and only some processors let CPUID hide them. So the conductor finds them in the files that
+//! No setting of the kernel traps them, and only some CPUs let CPUID hide them. So the tracer finds them in the files that
 //! a program maps, and makes them invalid in its memory. It then answers the `SIGILL` with a number that follows from the seed.
 //!
 //! The bytes of these instructions also occur within others. So a place counts only if decoding its function leads to it.
@@ -30,7 +30,7 @@ const CODE: [u8; 2] = [0x0f, 0xc7];
 /// The least value of that byte.
 const OPERAND_MIN: u8 = 0xf0;
 
-/// The second byte of a code that is invalid on every processor, and that no compiler writes.
+/// The second byte of a code that is invalid on every CPU, and that no compiler writes.
 const INVALID: u8 = 0x0a;
 
 /// The flag of success, and the other flags that the instructions clear.

@@ -1,6 +1,6 @@
-//! The resources of a machine as its programs see them: one processor, fixed memory and disk space, and no load.
+//! The resources of a machine as its programs see them: one CPU, fixed memory and disk space, and no load.
 //!
-//! The host's figures differ from run to run, so the conductor answers the calls and the reads of `/proc` that would show them.
+//! The host's figures differ from run to run, so the tracer answers the calls and the reads of `/proc` that would show them.
 //! The same holds for its random bytes.
 
 use std::fs::{self, File, Metadata};

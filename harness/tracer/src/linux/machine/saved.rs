@@ -1,4 +1,4 @@
-//! A machine as the conductor knows it, in a snapshot.
+//! A machine as the tracer knows it, in a snapshot.
 
 use std::collections::BTreeMap;
 use std::io;

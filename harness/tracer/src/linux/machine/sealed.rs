@@ -1,4 +1,4 @@
-//! A sealed machine: the files, the name and the user that the programs of one node have, for as long as a run lasts.
+//! A sandbox: the files, the name and the user that the programs of one node have, for as long as a run lasts.
 //!
 //! Its programs share a [boot](super::boot), and with it the numbers of processes and IPC. A power loss ends that boot. The next one
 //! begins with what the disk has kept.

@@ -1,4 +1,4 @@
-//! The addresses of sockets, in the form that system calls have, and the calls that the conductor makes on a program's socket.
+//! The addresses of sockets, in the form that system calls have, and the calls that the tracer makes on a program's socket.
 
 use std::fs::File;
 use std::io;
@@ -11,7 +11,7 @@ use libc::{c_int, sockaddr, socklen_t};
 const ADDRESS_BYTES_MAX: u64 = 128;
 /// The connections that may wait at every listener. With a full queue, the kernel would try again in real time.
 const BACKLOG: c_int = 4_096;
-/// The most ticks of the conductor that may interrupt a call. A program must never see one.
+/// The most ticks of the tracer that may interrupt a call. A program must never see one.
 const TICKS_MAX: usize = 200;
 
 /// Returns the address of IPv4 or IPv6 that these bytes stand for.

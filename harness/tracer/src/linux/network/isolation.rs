@@ -44,7 +44,7 @@ pub fn isolate_network() -> Result<(), LaunchError> {
         let error = io::Error::last_os_error();
         return Err(LaunchError::Untraceable(format!("it allows no network namespaces: {error}")));
     }
-    // The user of a sealed machine has no privileges. An error only keeps servers from the ports below 1024.
+    // The user of a sandbox has no privileges. An error only keeps servers from the ports below 1024.
     let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     // SAFETY: the call has no pointers. It closes only this thread's copies, which the thread does not use.
     unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, libc::CLOSE_RANGE_UNSHARE) };
@@ -119,9 +119,9 @@ pub(crate) fn settle_once() {
     }
 }
 
-/// Waits until everything that was sent on this machine by the current processor has arrived.
+/// Waits until everything that was sent on this machine by the current CPU has arrived.
 ///
-/// The kernel may leave packets to a thread of its own if there are many. It delivers those of a processor in order, so the others
+/// The kernel may leave packets to a thread of its own if there are many. It delivers those of a CPU in order, so the others
 /// have arrived when one that is sent now has.
 pub fn settle() {
     thread_local!(static PROBE: io::Result<UdpSocket> = probe());

@@ -138,7 +138,7 @@ impl Membership {
         Some(error)
     }
 
-    /// Returns the address by which the conductor reaches a Unix socket on another machine of this node: a client connects to its
+    /// Returns the address by which the tracer reaches a Unix socket on another machine of this node: a client connects to its
     /// server so. `None` if the kernel finds the socket by itself, or there is none. The socket of another node ends the program.
     fn redirect_name(&self, thread: &Thread, address: &[u8]) -> Handling<Option<Vec<u8>>> {
         let Some(name) = addresses::unix(address) else { return Ok(None) };

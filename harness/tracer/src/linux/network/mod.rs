@@ -7,7 +7,7 @@
 //! - All nodes share one loopback interface. The [`routes`] know which node has bound which port. A program's [`membership`] then
 //!   leads its connections to a relay of the test, and hands its [`datagrams`] over.
 //!
-//! In both, the conductor binds sockets in the program's place, because the kernel would choose ports at random. [`addresses`] has
+//! In both, the tracer binds sockets in the program's place, because the kernel would choose ports at random. [`addresses`] has
 //! those calls.
 
 pub(crate) mod addresses;

@@ -34,7 +34,7 @@ struct Table {
     bound: BTreeMap<(Protocol, u16), BTreeMap<IpAddr, u32>>,
     /// The nodes with the ports at which they have listened.
     listening: BTreeSet<(u32, u16)>,
-    /// The nodes that have bound each name of a Unix socket, and the path by which the conductor reaches it.
+    /// The nodes that have bound each name of a Unix socket, and the path by which the tracer reaches it.
     names: BTreeMap<Vec<u8>, BTreeMap<u32, PathBuf>>,
     /// The number of ports that were chosen.
     chosen: usize,
@@ -147,7 +147,7 @@ impl Routes {
         self.table().names.entry(name.to_owned()).or_default().insert(node, path);
     }
 
-    /// Returns the nodes that have bound a name of a Unix socket, each with the path by which the conductor reaches it.
+    /// Returns the nodes that have bound a name of a Unix socket, each with the path by which the tracer reaches it.
     pub(super) fn name_owners(&self, name: &[u8]) -> BTreeMap<u32, PathBuf> {
         self.table().names.get(name).cloned().unwrap_or_default()
     }

@@ -1,6 +1,6 @@
 //! The beginning and the end of threads and processes.
 //!
-//! The kernel keeps a traced thread until the conductor has waited for it, and reports the first thread of a process last.
+//! The kernel keeps a traced thread until the tracer has waited for it, and reports the first thread of a process last.
 
 use libc::pid_t;
 

@@ -116,7 +116,7 @@ pub struct Program {
 #[derive(Debug)]
 struct Ending {
     end: End,
-    /// The thing that the program has used and the conductor cannot simulate.
+    /// The thing that the program has used and the tracer cannot simulate.
     unsupported: Option<String>,
     cutoff: Option<Cutoff>,
 }
@@ -140,7 +140,7 @@ impl std::panic::RefUnwindSafe for Program {}
 impl Program {
     /// Starts a program, which runs only in [`run`](Self::run).
     ///
-    /// The programs of a thread share a processor with it, and the thread stays there.
+    /// The programs of a thread share a CPU with it, and the thread stays there.
     ///
     /// `seed` decides its random numbers, and `now_ns` is the simulated time since the start of the run, in nanoseconds.
     ///
@@ -151,7 +151,7 @@ impl Program {
         Self::start(None, command, seed, now_ns)
     }
 
-    /// Starts a program like [`launch`](Self::launch), but on a sealed machine. The folder of the command is a path there.
+    /// Starts a program like [`launch`](Self::launch), but on a sandbox. The directory of the command is a path there.
     ///
     /// # Errors
     ///
@@ -244,7 +244,7 @@ impl Program {
         self.ending.as_ref().map(|ending| &ending.end)
     }
 
-    /// Returns what the program has used that the conductor cannot simulate, such as `the system call ptrace`. The program was
+    /// Returns what the program has used that the tracer cannot simulate, such as `the system call ptrace`. The program was
     /// ended there, so its [end](Self::end) says nothing about its correctness.
     pub fn unsupported(&self) -> Option<&str> {
         self.ending.as_ref()?.unsupported.as_deref()
@@ -356,7 +356,7 @@ impl Program {
     /// Lets the disk of the program's machine follow what it writes. Each sync then takes a time in this range.
     #[doc(hidden)]
     pub fn follow_disk(&mut self, sync_ns: RangeInclusive<u64>) {
-        let machine = self.machine.clone().expect("only a sealed machine has a disk");
+        let machine = self.machine.clone().expect("only a sandbox has a disk");
         self.follower.follow(machine, sync_ns);
     }
 
@@ -368,7 +368,7 @@ impl Program {
     /// Lets the threads of the program stall, as its seed and the [faults of its machine](SealedMachine::set_stalls) decide.
     #[doc(hidden)]
     pub fn allow_stalls(&mut self) {
-        assert!(self.machine.is_some(), "only a sealed machine has faults");
+        assert!(self.machine.is_some(), "only a sandbox has faults");
         self.staller = Some(Staller::new(self.sources.seed(), self.stalls_anywhere));
     }
 
@@ -382,7 +382,7 @@ impl Program {
     /// still for a step of the simulation before and after each.
     #[doc(hidden)]
     pub fn report_rare_calls(&mut self, halts: bool) {
-        assert!(self.machine.is_some(), "only a sealed machine has a disk");
+        assert!(self.machine.is_some(), "only a sandbox has a disk");
         self.rare_calls.get_or_insert_default().halts = halts;
     }
 

@@ -1,4 +1,4 @@
-//! A program as the conductor knows it, in a snapshot.
+//! A program as the tracer knows it, in a snapshot.
 
 use std::fs::File;
 use std::io;

@@ -1,4 +1,4 @@
-//! A machine without its programs: what the conductor knows of it, and what its kernel has.
+//! A machine without its programs: what the tracer knows of it, and what its kernel has.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -19,7 +19,7 @@ use crate::linux::machine::saved::SavedMachine;
 
 pub(super) struct MachineImage {
     known: SavedMachine,
-    /// The path by which the conductor reached the machine's files.
+    /// The path by which the tracer reached the machine's files.
     pub(super) root: PathBuf,
     disk: Tree,
     stage: Tree,

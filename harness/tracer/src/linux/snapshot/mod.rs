@@ -70,7 +70,7 @@ pub(crate) struct Seat {
     pub(crate) routes: usize,
 }
 
-/// Turns the descriptors and the numbers of threads in the conductor's own state into those of a snapshot, or back.
+/// Turns the descriptors and the numbers of threads in the tracer's own state into those of a snapshot, or back.
 pub(crate) struct Translation<'a, From, To> {
     pub(crate) descriptor: &'a dyn Fn(&From) -> io::Result<To>,
     pub(crate) thread: &'a dyn Fn(pid_t) -> pid_t,

@@ -1,6 +1,6 @@
 //! Reads and sets the number that the last process of a machine has got, so that the next one gets a certain number.
 //!
-//! Only a process on the machine can do that, and only with the rights of the conductor, which programs lack.
+//! Only a process on the machine can do that, and only with the rights of the tracer, which programs lack.
 
 use std::fs::File;
 use std::io::{self, Read, Write};

@@ -1,4 +1,4 @@
-//! Lets a stopped thread make system calls for the conductor. A few instructions in its time page work through a list of them, so
+//! Lets a stopped thread make system calls for the tracer. A few instructions in its time page work through a list of them, so
 //! that most need no stop. Afterwards the thread stands before a call, as threads do that wait.
 
 use std::arch::global_asm;

@@ -1,4 +1,4 @@
-//! The rule for calls that block, which also holds for calls that the conductor does not know.
+//! The rule for calls that block, which also holds for calls that the tracer does not know.
 //!
 //! An *attempt* executes a call while `PTRACE_INTERRUPT` is pending. The kernel then does all that it can do at once, and returns
 //! "interrupted" where it would sleep. The thread stays stopped on its way to its signal handlers, and makes another attempt when
@@ -72,7 +72,7 @@ impl<'a> Attempts<'a> {
         self.clock
     }
 
-    /// Returns the cause for a call of which the conductor cannot tell what it waits for.
+    /// Returns the cause for a call of which the tracer cannot tell what it waits for.
     pub(crate) fn any_progress(&self) -> Cause {
         Cause::Progress(self.progress.events())
     }
@@ -241,7 +241,7 @@ impl Blocked {
     /// Describes the call before which a thread stands, as one that may block.
     pub(crate) fn new(thread: &Thread, cause: Cause, clock: &Clock) -> Result<Self, BadAddress> {
         let deadline_ns = clock.deadline_ns(thread.call.timeout(), thread.memory())?;
-        // A timeout of zero does not wait until the conductor has caught up with the program's time.
+        // A timeout of zero does not wait until the tracer has caught up with the program's time.
         let deadline_ns = if deadline_ns <= clock.now_ns() { 0 } else { deadline_ns };
         Ok(Self { deadline_ns, cause, is_whole: false, done: 0, restart: None })
     }

@@ -5,7 +5,7 @@
 //!
 //! The [`runner`] lets the thread that has its turn go from stop to stop. The turn ends when the thread waits, in one of two ways:
 //!
-//! - The conductor simulates the event: a time, the end of a sync, or the waking of a [`futex`]. The kernel never sees the call.
+//! - The tracer simulates the event: a time, the end of a sync, or the waking of a [`futex`]. The kernel never sees the call.
 //! - Only the kernel knows when the call can finish. It is parked, and attempted again after some [`progress`]: see [`blocking`].
 //!
 //! [`signals`] end both kinds of waits. [`stalls`] add waits that the program has not asked for, in order to open races, and

@@ -14,7 +14,7 @@ use super::thread::Thread;
 /// The size of a page of memory on this platform.
 const PAGE_BYTES: u64 = 4_096;
 
-/// The processes of a program that have not ended, by their numbers as the conductor sees them.
+/// The processes of a program that have not ended, by their numbers as the tracer sees them.
 #[derive(Debug)]
 pub(crate) struct Processes {
     /// The stopped processes that have started the first one; empty when everything has ended.

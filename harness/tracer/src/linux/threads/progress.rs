@@ -1,4 +1,4 @@
-//! The progress of a program. Asking the kernel whether a call can finish is costly, so the conductor asks only after progress.
+//! The progress of a program. Asking the kernel whether a call can finish is costly, so the tracer asks only after progress.
 
 /// The counts of what has happened in a program.
 #[derive(Clone, Debug, Default)]

@@ -1,7 +1,7 @@
 //! Lets the thread that has its turn run to its next stop, and watches it meanwhile.
 //!
 //! A thread may never get there: it sleeps in a call that the filter lets pass, or it computes. At each tick of real time, the
-//! conductor looks at it and interrupts it if so. Only the interruption of a computation makes a run differ from the next, and
+//! tracer looks at it and interrupts it if so. Only the interruption of a computation makes a run differ from the next, and
 //! [`spins`] avoids that for most threads that wait in a loop.
 
 use libc::c_int;
@@ -20,15 +20,15 @@ use super::scheduler::Scheduler;
 use super::spins::{self, Seen};
 use super::thread::{Event, Handled, Handling, State, Thread};
 
-/// The processor time after which a computing thread is first examined, and the instructions for which it is followed then. Both
+/// The CPU time after which a computing thread is first examined, and the instructions for which it is followed then. Both
 /// double with each further time, so that examining takes a small share of a long computation.
 const FIRST_EXAMINATION_NS: u64 = 8_000_000;
 const FIRST_STEPS: usize = 32;
 
-/// The processor time after which a computing thread is interrupted if there are others. It is long, because the place of the
+/// The CPU time after which a computing thread is interrupted if there are others. It is long, because the place of the
 /// interruption is not the same in every run. Java computes for half a second when it starts.
 const COMPUTING_NS_MAX: u64 = 2_000_000_000;
-/// The processor time that a program may compute without a stop.
+/// The CPU time that a program may compute without a stop.
 const ENDLESS_NS: u64 = 60_000_000_000;
 /// The simulated time for which an interrupted thread pauses, because it may wait for one that sleeps.
 const PAUSE_NS: u64 = 20_000_000;
@@ -48,17 +48,17 @@ pub(crate) struct Runner<'a> {
     timers: &'a Timers,
 }
 
-/// The conductor's wait for the next stop of a thread.
+/// The tracer's wait for the next stop of a thread.
 #[derive(Debug, Default)]
 struct Watch {
     ticks: u64,
     /// The number of ticks in a row at which the thread did not run.
     idle_ticks: u64,
-    /// The processor time of the thread at the first look.
+    /// The CPU time of the thread at the first look.
     used_ns: Option<u64>,
-    /// True if the conductor has interrupted the thread because it slept in the kernel.
+    /// True if the tracer has interrupted the thread because it slept in the kernel.
     has_slept: bool,
-    /// The number of times that the conductor has interrupted the thread in order to examine it, and true until it has done so.
+    /// The number of times that the tracer has interrupted the thread in order to examine it, and true until it has done so.
     examinations: u32,
     is_examined: bool,
     /// True if the thread has computed for too long.

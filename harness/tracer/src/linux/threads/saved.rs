@@ -1,4 +1,4 @@
-//! The threads of a program as the conductor knows them, in a snapshot.
+//! The threads of a program as the tracer knows them, in a snapshot.
 
 use std::fs::File;
 use std::io;

@@ -236,10 +236,10 @@ impl Scheduler {
         });
     }
 
-    /// Stops to trace the threads, and leaves them stopped: a process can have only one debugger, and the conductor is one.
+    /// Stops to trace the threads, and leaves them stopped: a process can have only one debugger, and the tracer is one.
     pub(crate) fn detach_all(&mut self) {
         self.queue.retain(|thread| {
-            // Threads that cannot be stopped stay with the conductor.
+            // Threads that cannot be stopped stay with the tracer.
             if matches!(thread.state, State::InKernel(_) | State::Ended) {
                 return true;
             }

@@ -1,4 +1,4 @@
-//! Signals between the threads of a program. The kernel delivers them; the conductor only ends the waits that they interrupt.
+//! Signals between the threads of a program. The kernel delivers them; the tracer only ends the waits that they interrupt.
 //!
 //! Sending marks the threads that may be meant. A marked thread wakes if a signal is pending that it neither blocks nor ignores.
 

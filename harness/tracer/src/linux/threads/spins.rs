@@ -1,10 +1,10 @@
 //! Threads that wait for others in a loop, without a system call. Such a thread must lose its turn, at the same place in every run.
 //!
-//! Real time decides when the conductor looks at a thread that computes. It then follows the thread for some instructions:
+//! Real time decides when the tracer looks at a thread that computes. It then follows the thread for some instructions:
 //!
 //! 1. **The loop changes nothing**: all registers repeat, instruction by instruction. The number of rounds then does not matter.
 //!    The thread pauses at one state of the loop, which is the same wherever the look began.
-//! 2. **The loop counts something.** After seconds, the conductor puts a breakpoint into it, and the thread pauses whenever it has
+//! 2. **The loop counts something.** After seconds, the tracer puts a breakpoint into it, and the thread pauses whenever it has
 //!    passed that [`HITS_MAX`] times. If it leaves the loop right after such a pause, it has waited. The run must then begin again,
 //!    with the breakpoint in place from that time on, so that the rounds are the same in every run.
 
@@ -188,7 +188,7 @@ impl Spin {
         self.arm(thread);
     }
 
-    /// Puts a loop on trial, if the processor has a breakpoint left for it. Returns true if so.
+    /// Puts a loop on trial, if the CPU has a breakpoint left for it. Returns true if so.
     pub(super) fn begin_trial(&mut self, thread: pid_t, address: u64, now_ns: u64) -> bool {
         if !self.expected.contains(&0) {
             return false;

@@ -19,7 +19,7 @@ use super::spins::Spin;
 /// A thread of a program. It is stopped unless it has its turn.
 #[derive(Debug)]
 pub(crate) struct Thread {
-    /// The number of the thread, as the conductor sees it.
+    /// The number of the thread, as the tracer sees it.
     pub(crate) id: pid_t,
     /// The number of the thread, as the program sees it.
     pub(crate) own_id: pid_t,
@@ -29,7 +29,7 @@ pub(crate) struct Thread {
     /// The system call at which the thread has stopped last.
     pub(crate) call: Call,
     pub(crate) state: State,
-    /// True if a signal may have been sent to the thread since the conductor looked.
+    /// True if a signal may have been sent to the thread since the tracer looked.
     pub(crate) may_have_signal: bool,
     /// The number of times that the thread was interrupted in its computation since its last simulated call.
     pub(crate) interruptions: u64,
@@ -43,11 +43,11 @@ pub(crate) enum State<D = File> {
     Ready(c_int),
     /// Its system call returns this result without being executed.
     Returning(i64),
-    /// The conductor has not handled its system call yet.
+    /// The tracer has not handled its system call yet.
     AtCall,
-    /// It has come to this stop, which the conductor has not handled yet.
+    /// It has come to this stop, which the tracer has not handled yet.
     Stopped(Stop),
-    /// It waits for something that the conductor simulates.
+    /// It waits for something that the tracer simulates.
     Waiting(Wait),
     /// Its system call would block in the kernel.
     Blocked(Box<Blocked<D>>),
@@ -70,11 +70,11 @@ pub(crate) struct Wait {
 pub(crate) enum Event {
     /// Nothing but time, in a call that sleeps.
     Time,
-    /// Nothing but time, in the sleep of Go's monitor. It ends early when another thread holds the processor.
+    /// Nothing but time, in the sleep of Go's monitor. It ends early when another thread holds the CPU.
     Nap,
     /// Nothing but time, for a thread that was interrupted while it computed.
     Pause,
-    /// Nothing but time, before a call that the conductor has not handled yet.
+    /// Nothing but time, before a call that the tracer has not handled yet.
     Stall,
     /// The end of a sync, behind the call that has begun it.
     Sync(PendingSync),
@@ -109,7 +109,7 @@ pub(crate) enum Handled {
     Slept,
     /// It has ended.
     Ends,
-    /// It uses this thing, which the conductor cannot simulate. The program ends without a verdict.
+    /// It uses this thing, which the tracer cannot simulate. The program ends without a verdict.
     Unsupported(String),
     /// It has passed a limit, for this reason. The program ends.
     Stuck(String),

@@ -53,7 +53,7 @@ impl WaitReporter {
     /// Reports that a thread begins to wait.
     pub(crate) fn report(&mut self, thread: &Thread, reason: WaitReason, length_ns: u64) {
         let stack = if self.describes_all { self.stack_of(thread) } else { Vec::new() };
-        let machine = self.machine.as_ref().expect("only a sealed machine has stalls and syncs");
+        let machine = self.machine.as_ref().expect("only a sandbox has stalls and syncs");
         machine.disk().waits.push(Wait { thread: thread.own_id as u32, length_ns, reason, stack });
     }
 

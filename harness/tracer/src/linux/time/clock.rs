@@ -1,4 +1,4 @@
-//! The time of a program and that of its conductor, and the calls and instructions that read clocks.
+//! The time of a program and that of its tracer, and the calls and instructions that read clocks.
 
 use std::io;
 
@@ -11,11 +11,11 @@ use crate::linux::tracing::ptrace;
 
 use super::page::{LIMIT_NS, TimePage};
 
-/// The time that a program may be ahead of its conductor, because it reads clocks or does not wait. It is one step of the simulation.
+/// The time that a program may be ahead of its tracer, because it reads clocks or does not wait. It is one step of the simulation.
 const AHEAD_NS_MAX: u64 = 1_000_000;
 const _: () =
     assert!(LIMIT_NS > AHEAD_NS_MAX, "a thread that only reads clocks stops when it is too far ahead");
-/// The ticks of the processor's counter in a nanosecond, as at three gigahertz.
+/// The ticks of the CPU's counter in a nanosecond, as at three gigahertz.
 const TICKS_PER_NS: u64 = 3;
 
 /// The times of a program, in nanoseconds since the start of the run.
@@ -62,7 +62,7 @@ impl Clock {
         self.stopped_ns
     }
 
-    /// Returns true if a program with this time must not run before the conductor has caught up.
+    /// Returns true if a program with this time must not run before the tracer has caught up.
     pub(crate) fn is_ahead(&self, program_ns: u64) -> bool {
         program_ns > self.conductor_ns + AHEAD_NS_MAX
     }
@@ -127,7 +127,7 @@ impl Clock {
         Ok(thread.skip(0))
     }
 
-    /// Answers a thread that has got `SIGSEGV` for reading the processor's counter. Returns false if the signal had another reason.
+    /// Answers a thread that has got `SIGSEGV` for reading the CPU's counter. Returns false if the signal had another reason.
     pub(crate) fn read_counter(&self, thread: &Thread) -> bool {
         let mut registers = ptrace::registers(thread.id);
         match thread.memory().read_available(Address(registers.rip), 3)[..] {

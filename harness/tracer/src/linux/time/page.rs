@@ -1,7 +1,7 @@
 //! The page of memory from which a program reads its clocks, and the code that does so in place of the kernel's (the vDSO).
 //!
 //! A reading takes a few nanoseconds and no stop. It moves the program's time on by [`READING_NS`], so that a loop that waits
-//! for a time ends. Behind a limit that the conductor sets, it also lets other threads run.
+//! for a time ends. Behind a limit that the tracer sets, it also lets other threads run.
 
 use std::arch::global_asm;
 use std::io;
@@ -29,7 +29,7 @@ pub(crate) const DESCRIPTOR: c_int = 900;
 const NS_PER_S: u64 = 1_000_000_000;
 /// The monotonic clock at the start of a run: a machine that has been up for a while.
 pub(crate) const MONOTONIC_START_NS: i64 = 1_000 * NS_PER_S as i64;
-/// The time that a program may be ahead of its conductor before its readings of clocks let other threads run.
+/// The time that a program may be ahead of its tracer before its readings of clocks let other threads run.
 pub(super) const LIMIT_NS: u64 = 1_100_000;
 /// The time that passes with each reading of a clock. The code below has the same number.
 pub(crate) const READING_NS: u64 = 200;
@@ -63,11 +63,11 @@ global_asm!(
     "je 2f",
     "cmp edi, 11", // tai
     "je 2f",
-    "cmp edi, 2", // processor time of the process
+    "cmp edi, 2", // CPU time of the process
     "je 4f",
-    "cmp edi, 3", // processor time of the thread
+    "cmp edi, 3", // CPU time of the thread
     "je 4f",
-    "test edi, edi", // processor time of another process
+    "test edi, edi", // CPU time of another process
     "js 4f",
     "add rcx, [rax+16]",
     "jmp 4f",
@@ -122,7 +122,7 @@ unsafe extern "C" {
     safe static squall_tracer_clocks_end: u8;
 }
 
-/// The conductor's side of the page.
+/// The tracer's side of the page.
 #[derive(Debug)]
 pub(crate) struct TimePage {
     descriptor: OwnedFd,
@@ -242,7 +242,7 @@ impl TimePage {
     ///
     /// The step that the operating system refused.
     pub(crate) fn install(&self, process: pid_t) -> io::Result<()> {
-        // The program is at the end of `execve`. It makes some system calls for the conductor before its own first one.
+        // The program is at the end of `execve`. It makes some system calls for the tracer before its own first one.
         ptrace::resume_to_boundary(process, 0);
         ptrace::wait(process);
         let before = ptrace::registers(process);
@@ -255,7 +255,7 @@ impl TimePage {
         if call(process, &before, libc::SYS_mmap, page) != ADDRESS {
             return Err(io::Error::other("it has no room for its clocks"));
         }
-        // The processor's counter is a clock, too: reading it raises a signal.
+        // The CPU's counter is a clock, too: reading it raises a signal.
         let counter = [libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64, 0, 0, 0, 0];
         call(process, &before, libc::SYS_prctl, counter);
         memory.write_code(Address(before.rip), &text)?;
@@ -299,7 +299,7 @@ pub(crate) fn replacement(function: &str) -> Option<Vec<u8>> {
         "clock_gettime" => Some(jump(0)),
         "time" => Some(jump(0x100)),
         "gettimeofday" => Some(jump(0x180)),
-        // The only processor, and its node: for rdi and rsi, "test; jz over; and dword [place], 0". Then "xor eax, eax; ret".
+        // The only CPU, and its node: for rdi and rsi, "test; jz over; and dword [place], 0". Then "xor eax, eax; ret".
         "getcpu" => Some(b"\x48\x85\xff\x74\x03\x83\x27\0\x48\x85\xf6\x74\x03\x83\x26\0\x31\xc0\xc3".into()),
         // "Not implemented": programs then use the system call.
         "getrandom" => Some(vec![0x48, 0xc7, 0xc0, 0xda, 0xff, 0xff, 0xff, 0xc3]), // mov rax, -38; ret

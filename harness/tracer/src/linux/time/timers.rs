@@ -1,6 +1,6 @@
 //! The timers of a program that report by a signal or by a descriptor.
 //!
-//! The kernel's timers run in real time. So the conductor keeps the deadlines, and lets a timer report at once when its time
+//! The kernel's timers run in real time. So the tracer keeps the deadlines, and lets a timer report at once when its time
 //! has come.
 
 use std::fs::File;
@@ -248,7 +248,7 @@ impl Timers {
             let missed = timer.advance(now_ns);
             match &mut timer.report {
                 Report::Descriptor(number, watched) => {
-                    // The conductor's copy must not keep a closed timer alive.
+                    // The tracer's copy must not keep a closed timer alive.
                     let is_open = is_open(&watched.descriptor, timer.process, *number);
                     if is_open {
                         expire(watched, missed + 1);

@@ -1,6 +1,6 @@
-//! The conductor's copies of the descriptors of a program.
+//! The tracer's copies of the descriptors of a program.
 //!
-//! A copy is the same open file as its original, with the same position and flags. So the conductor can ask the kernel about it, and
+//! A copy is the same open file as its original, with the same position and flags. So the tracer can ask the kernel about it, and
 //! can bind or connect it in the program's place.
 
 use std::cell::OnceCell;
@@ -42,7 +42,7 @@ impl DescriptorTable {
 /// A descriptor for which a thread waits.
 #[derive(Debug)]
 pub(crate) struct Watched<D = File> {
-    /// The conductor's copy.
+    /// The tracer's copy.
     pub(crate) descriptor: D,
     /// The events of `poll`.
     pub(crate) events: c_short,
@@ -110,7 +110,7 @@ pub(crate) unsafe fn own(descriptor: libc::c_long) -> Option<File> {
     (descriptor >= 0).then(|| unsafe { File::from_raw_fd(descriptor as c_int) })
 }
 
-/// Opens a socket of the conductor, which the programs that it starts do not inherit.
+/// Opens a socket of the tracer, which the programs that it starts do not inherit.
 pub(crate) fn open_socket(family: c_int, kind: c_int, protocol: c_int) -> std::io::Result<File> {
     // SAFETY: the call has no pointers, and returns a new descriptor.
     let socket = unsafe { own(libc::socket(family, kind | libc::SOCK_CLOEXEC, protocol).into()) };

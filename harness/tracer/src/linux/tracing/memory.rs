@@ -8,7 +8,7 @@ use libc::{c_void, iovec, pid_t};
 
 const NS_PER_S: u64 = 1_000_000_000;
 
-/// An address in a program. It means nothing in the conductor's own memory.
+/// An address in a program. It means nothing in the tracer's own memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Address(pub(crate) u64);
 

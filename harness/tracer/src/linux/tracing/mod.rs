@@ -1,6 +1,6 @@
 //! The kernel's interfaces to a traced thread. Nothing here knows of simulated time or of the other threads.
 //!
-//! The conductor is the debugger of a program. With [`ptrace`] it lets a thread run to its next stop, and reads and sets its
+//! The tracer is the debugger of a program. With [`ptrace`] it lets a thread run to its next stop, and reads and sets its
 //! registers there. It reaches the thread's [`memory`] by a system call, and its descriptors through [`copies`] of its own. `/proc`
 //! shows the rest: the [`status`] of a thread and its [`mappings`].
 //!

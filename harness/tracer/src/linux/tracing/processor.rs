@@ -1,32 +1,32 @@
-//! The processor on which the programs of a thread take turns with their conductor.
+//! The CPU on which the programs of a thread take turns with their tracer.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use libc::cpu_set_t;
 
 thread_local! {
-    /// The processor of this thread, if it conducts programs.
+    /// The CPU of this thread, if it conducts programs.
     static PROCESSOR: Processor = Processor::reserve();
 }
 
-/// Binds the current thread to one processor for as long as it lives, and with it the programs that it starts.
+/// Binds the current thread to one CPU for as long as it lives, and with it the programs that it starts.
 ///
-/// A program then sees a machine with one processor, and a stop costs a quarter of what it costs between two processors.
+/// A program then sees a machine with one CPU, and a stop costs a quarter of what it costs between two CPUs.
 pub(crate) fn bind_thread() {
     PROCESSOR.with(|_| {});
 }
 
-/// The processor of a thread.
+/// The CPU of a thread.
 struct Processor {
-    /// The processors that the thread may use otherwise.
+    /// The CPUs that the thread may use otherwise.
     before: cpu_set_t,
     reserved: Option<usize>,
 }
 
 impl Processor {
-    /// Binds the current thread to one of its processors. Threads that do so get different ones, as far as there are enough.
+    /// Binds the current thread to one of its CPUs. Threads that do so get different ones, as far as there are enough.
     fn reserve() -> Self {
-        // SAFETY: a set of processors is an array of bits, for which zeros are valid.
+        // SAFETY: a set of CPUs is an array of bits, for which zeros are valid.
         let (mut before, mut chosen): (cpu_set_t, cpu_set_t) = unsafe { std::mem::zeroed() };
         // SAFETY: `before` is a set of this size.
         unsafe { libc::sched_getaffinity(0, size_of::<cpu_set_t>(), &raw mut before) };
@@ -60,13 +60,13 @@ impl Drop for Processor {
     }
 }
 
-/// Returns the processor of each thread that conducts programs.
+/// Returns the CPU of each thread that conducts programs.
 fn reservations() -> MutexGuard<'static, Vec<usize>> {
     static RESERVED: Mutex<Vec<usize>> = Mutex::new(Vec::new());
     RESERVED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Binds the current thread to a set of processors. If that fails, it only runs slower.
+/// Binds the current thread to a set of CPUs. If that fails, it only runs slower.
 fn bind(processors: &cpu_set_t) {
     // SAFETY: the set has the given size.
     unsafe { libc::sched_setaffinity(0, size_of::<cpu_set_t>(), std::ptr::from_ref(processors)) };

@@ -1,6 +1,6 @@
 //! The operating system's view of a stopped thread: its registers, and how it goes on.
 //!
-//! Threads are named by their numbers, as the conductor sees them. A thread that has been killed from outside fails every
+//! Threads are named by their numbers, as the tracer sees them. A thread that has been killed from outside fails every
 //! request; [`wait`] then reports its end.
 
 use std::cell::Cell;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use libc::{c_int, c_ulong, c_void, pid_t, user_regs_struct};
 
-/// The options of every traced thread. Its end follows from that of the conductor.
+/// The options of every traced thread. Its end follows from that of the tracer.
 const OPTIONS: c_int = libc::PTRACE_O_TRACESECCOMP
     | libc::PTRACE_O_TRACECLONE
     | libc::PTRACE_O_TRACEFORK
@@ -39,7 +39,7 @@ pub(crate) enum Stop {
     Dying(c_int),
     /// It is at the beginning or the end of a system call.
     Boundary,
-    /// The conductor has interrupted it.
+    /// The tracer has interrupted it.
     Interrupted,
     /// A signal has stopped its process, until another one continues it.
     Suspended,
@@ -54,18 +54,18 @@ pub(crate) enum Stop {
 }
 
 thread_local! {
-    /// The processor time of the traced threads that have ended, in nanoseconds.
+    /// The CPU time of the traced threads that have ended, in nanoseconds.
     static USED_NS: Cell<u64> = const { Cell::new(0) };
     /// The number of requests that this thread has made. Without a new one, no traced thread has done anything.
     pub(crate) static REQUESTS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Returns the processor time of all programs of this thread that have ended since the last call.
+/// Returns the CPU time of all programs of this thread that have ended since the last call.
 pub fn take_processor_time() -> Duration {
     Duration::from_nanos(USED_NS.take())
 }
 
-/// Returns the processor time that a thread has used. Other programs on this machine do not count.
+/// Returns the CPU time that a thread has used. Other programs on this machine do not count.
 pub(crate) fn processor_time_ns(thread: pid_t) -> u64 {
     let statistics = std::fs::read_to_string(format!("/proc/{thread}/schedstat")).unwrap_or_default();
     statistics.split(' ').next().and_then(|time| time.parse().ok()).unwrap_or_default()
@@ -161,14 +161,14 @@ pub(crate) fn block_signals(thread: pid_t, signals: u64) {
         unsafe { request(libc::PTRACE_SETSIGMASK, thread, size_of::<u64>(), &raw const signals as usize) };
 }
 
-/// The number of breakpoints that the processor has.
+/// The number of breakpoints that the CPU has.
 pub(crate) const BREAKPOINTS_MAX: usize = 4;
 
 /// Lets a stopped thread get `SIGTRAP` before the instructions at these addresses, and nowhere else.
 pub(crate) fn set_breakpoints(thread: pid_t, addresses: &[u64]) -> io::Result<()> {
     /// The register that switches each of the first four on, by one of two bits.
     const SWITCHES: usize = 7;
-    assert!(addresses.len() <= BREAKPOINTS_MAX, "the processor has no more registers");
+    assert!(addresses.len() <= BREAKPOINTS_MAX, "the CPU has no more registers");
     let set = |register: usize, value: u64| {
         let place = std::mem::offset_of!(libc::user, u_debugreg) + 8 * register;
         // SAFETY: the address and the data are numbers.
@@ -310,7 +310,7 @@ pub(crate) fn wait(thread: pid_t) -> Stop {
     }
 }
 
-/// Waits until a thread stops or ends. Returns nothing if a signal to the conductor comes first.
+/// Waits until a thread stops or ends. Returns nothing if a signal to the tracer comes first.
 pub(crate) fn wait_until_tick(thread: pid_t) -> Option<Stop> {
     let mut status = 0;
     // SAFETY: `status` is a place for the status.

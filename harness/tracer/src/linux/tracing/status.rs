@@ -37,7 +37,7 @@ impl Status {
         self.field("\nState:").chars().next()
     }
 
-    /// Returns the number of the thread's process, as the conductor sees it.
+    /// Returns the number of the thread's process, as the tracer sees it.
     pub(crate) fn process(&self) -> Option<pid_t> {
         self.field("\nTgid:").parse().ok()
     }

@@ -1,4 +1,4 @@
-//! A timer that interrupts the conductor's wait for a thread, so that it can look at one that computes or sleeps in the kernel.
+//! A timer that interrupts the tracer's wait for a thread, so that it can look at one that computes or sleeps in the kernel.
 //!
 //! The program gets no signal, and what it does never depends on the moment of a tick.
 
@@ -9,7 +9,7 @@ use libc::c_int;
 
 /// The signal of the timer, which no program is known to use.
 const TICK: c_int = 62;
-/// The time between two ticks. A call that blocks without a stop costs this much real time before the conductor notices it.
+/// The time between two ticks. A call that blocks without a stop costs this much real time before the tracer notices it.
 pub(crate) const TICK_NS: u64 = 5_000_000;
 
 /// Lets ticks interrupt the calls of the current thread for as long as it lives. At other times, `connect` and others would fail.
@@ -55,7 +55,7 @@ impl Timer {
             event.sigev_notify_thread_id = libc::gettid();
             let mut timer = null_mut();
             let created = libc::timer_create(libc::CLOCK_MONOTONIC, &raw mut event, &raw mut timer);
-            assert_eq!(created, 0, "the conductor has no timer: {}", std::io::Error::last_os_error());
+            assert_eq!(created, 0, "the tracer has no timer: {}", std::io::Error::last_os_error());
             libc::timer_settime(timer, 0, &raw const times, null_mut());
             Self(timer)
         }

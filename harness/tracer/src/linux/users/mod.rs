@@ -1,4 +1,4 @@
-//! The users of a container. The kernel knows only one, so the conductor keeps the [`credentials`] of each thread and the [`owners`]
+//! The users of a container. The kernel knows only one, so the tracer keeps the [`credentials`] of each thread and the [`owners`]
 //! of files, and answers the calls that ask for them.
 //!
 //! Entry scripts need that much: they begin as root, give their data to a user, and become that user. No permission of a file is
@@ -54,7 +54,7 @@ impl Users {
         &self.threads[&thread.own_id]
     }
 
-    /// Returns the user and the group of a file. One that the conductor does not know, such as a pipe, belongs to the thread that asks.
+    /// Returns the user and the group of a file. One that the tracer does not know, such as a pipe, belongs to the thread that asks.
     fn owner(&self, thread: &Thread, path: Option<&Path>) -> (u32, u32) {
         path.and_then(|path| self.owners.get(path)).unwrap_or(self.of(thread).effective())
     }
@@ -129,7 +129,7 @@ impl Users {
         group: Option<u32>,
     ) -> Handled {
         let Some(path) = paths::real_path(thread.id, file) else {
-            // The conductor cannot follow a link such as /dev/stdout.
+            // The tracer cannot follow a link such as /dev/stdout.
             let is_of_kernel = |path: &Path| path.starts_with("/proc") || path.starts_with("/dev");
             let exists = paths::absolute(thread.id, file.path).as_deref().is_some_and(is_of_kernel);
             return thread.fail(if exists { 0 } else { libc::ENOENT });

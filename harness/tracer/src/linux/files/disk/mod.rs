@@ -55,7 +55,7 @@ pub(crate) struct Disk {
     pub(crate) spent_failure: Option<u64>,
     /// True if a program has a shared mapping of a file that it could make writable.
     pub(super) has_protected_mapping: bool,
-    /// The path by which the conductor reaches the files that no power loss spares.
+    /// The path by which the tracer reaches the files that no power loss spares.
     stage: PathBuf,
     /// The bytes that programs have written since the free room was looked at.
     unmeasured_bytes: u64,
@@ -67,7 +67,7 @@ pub(crate) struct Disk {
 #[derive(Debug)]
 pub(super) struct Located {
     pub(super) metadata: Metadata,
-    /// The path by which the conductor reaches the file while it has the program's open.
+    /// The path by which the tracer reaches the file while it has the program's open.
     pub(super) path: PathBuf,
     /// True if the program sees it through an overlay.
     pub(super) is_covered: bool,

@@ -1,4 +1,4 @@
-//! The root directory of a sealed machine, as the steps that build it.
+//! The root directory of a sandbox, as the steps that build it.
 //!
 //! Whatever a program can write lies on one of two file systems in memory. The *disk* outlasts a power loss. The *stage* does not:
 //! it has `/run`, `/dev/shm`, and the files of Squall itself.

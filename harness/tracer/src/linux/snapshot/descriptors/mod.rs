@@ -1,5 +1,5 @@
-//! Everything that programs and their conductor have open. Descriptors that share an open file, with its position and its flags, do
-//! so again: the conductor makes each open file once, and passes it into the [`table`] of every process that had it.
+//! Everything that programs and their tracer have open. Descriptors that share an open file, with its position and its flags, do
+//! so again: the tracer makes each open file once, and passes it into the [`table`] of every process that had it.
 
 mod epoll;
 mod pipe;
@@ -39,11 +39,11 @@ pub(super) type Opened = BTreeMap<FileIndex, File>;
 pub(super) struct Collector {
     found: Vec<Found>,
     by_inode: BTreeMap<FileId, Vec<FileIndex>>,
-    /// The files that the conductor has open. It has just looked at the epolls among them.
+    /// The files that the tracer has open. It has just looked at the epolls among them.
     watched: Vec<FileIndex>,
 }
 
-/// An open file, with the first program and process that have it. Only the conductor has one without a process.
+/// An open file, with the first program and process that have it. Only the tracer has one without a process.
 pub(super) struct Found {
     pub(super) file: File,
     pub(super) seat: Seat,
@@ -59,7 +59,7 @@ impl Collector {
         Ok(tables)
     }
 
-    /// Adds a descriptor that the conductor has for a program.
+    /// Adds a descriptor that the tracer has for a program.
     pub(super) fn add_own(&mut self, file: &File, seat: Seat) -> io::Result<FileIndex> {
         self.add(Found { file: file.try_clone()?, seat, process: None })
             .inspect(|index| self.watched.push(*index))
@@ -195,7 +195,7 @@ enum Counter {
     Signals {
         mask: u64,
     },
-    /// Its deadline belongs to the conductor.
+    /// Its deadline belongs to the tracer.
     Timer {
         clock: c_int,
         expirations: u64,
@@ -244,7 +244,7 @@ impl Counter {
     }
 }
 
-/// Returns what `/proc` says about a descriptor of the conductor.
+/// Returns what `/proc` says about a descriptor of the tracer.
 fn details_of(file: &File) -> io::Result<String> {
     read_text(format!("/proc/thread-self/fdinfo/{}", file.as_raw_fd()))
 }

@@ -169,7 +169,7 @@ impl Lock {
     }
 }
 
-/// A pair of sockets: the conductor's end, and the number of the other one in a process.
+/// A pair of sockets: the tracer's end, and the number of the other one in a process.
 pub(in crate::linux::snapshot) struct Chute {
     socket: File,
     number: u64,

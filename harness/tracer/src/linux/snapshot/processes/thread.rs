@@ -8,7 +8,7 @@ use crate::linux::snapshot::kernel::{field, read_text};
 use crate::linux::snapshot::remote::Remote;
 use crate::linux::tracing::ptrace::{self, SignalDetails, Stop};
 
-/// The way in which a thread has stopped. Calls for the conductor change just this.
+/// The way in which a thread has stopped. Calls for the tracer change just this.
 pub(super) struct Halt {
     registers: user_regs_struct,
     blocked: u64,
@@ -52,7 +52,7 @@ impl Halt {
 }
 
 pub(super) struct ThreadImage {
-    /// Its number for the conductor, and that on its machine.
+    /// Its number for the tracer, and that on its machine.
     pub(super) id: pid_t,
     pub(super) number: pid_t,
     halt: Halt,
