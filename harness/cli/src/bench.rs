@@ -22,17 +22,18 @@ use super::progress::ProgressMeter;
 pub(super) struct BenchCommand {
     #[command(flatten)]
     experiment: ExperimentFlags,
-    /// The seeds from A to B, without B
+    /// The range of seeds to run, from A up to but not including B
     #[arg(long, value_name = "A..B", value_parser = flags::seeds, default_value = "0..20")]
     seeds: Range<u64>,
-    /// Measure the servers of this cluster file instead: their seeds and effective faults per CPU minute, with and without snapshots
+    /// Benchmark the servers in this cluster file instead: seeds and effective faults per CPU minute, with and without
+    /// snapshots
     #[arg(long, value_name = "FILE")]
     servers: Option<PathBuf>,
     #[command(flatten)]
     output: OutputFlags,
 }
 
-/// A simulator in the JSON output. The order of the fields is the order of the keys.
+/// One simulator's speed in the JSON output. Keys are serialized in field order.
 #[derive(serde::Serialize)]
 struct SpeedJson {
     simulator: Simulator,
@@ -94,7 +95,7 @@ impl BenchCommand {
     }
 }
 
-/// Returns the CPU time of turmoil divided by the one of the event loop.
+/// Returns the ratio of turmoil's CPU time to the event loop's.
 fn ratio(speeds: &[SimulatorSpeed]) -> f64 {
     let seconds = |simulator: Simulator| {
         let found = speeds.iter().find(|speed| speed.simulator == simulator);
@@ -104,7 +105,7 @@ fn ratio(speeds: &[SimulatorSpeed]) -> f64 {
     if event_loop > 0.0 { seconds(Simulator::Turmoil) / event_loop } else { 0.0 }
 }
 
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "rates for people")]
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "rates are only displayed")]
 fn speed_json(speed: &SimulatorSpeed) -> SpeedJson {
     SpeedJson {
         simulator: speed.simulator,

@@ -1,4 +1,4 @@
-//! `squall bench --servers`: the seeds and faults that a minute of CPU time buys, with and without snapshots.
+//! `squall bench --servers`: measures seeds and faults per CPU minute, with and without snapshots.
 
 use std::ops::Range;
 
@@ -24,17 +24,17 @@ pub(super) fn execute(
 ) -> anyhow::Result<Exit> {
     let console = output.console();
     let mut progress = ProgressMeter::new(&console, "seeds", seeds.end - seeds.start);
-    let throughput = measure_throughput(experiment, seeds, &mut || progress.step(|| "in both ways".into()));
+    let throughput = measure_throughput(experiment, seeds, &mut || progress.step(|| "with and without snapshots".into()));
     progress.finish();
 
     let Throughput { all, lean, resumed, differing, .. } = &throughput;
     let rows = [
         ("all, with snapshots", all.with_snapshots),
         ("all, without", all.without_snapshots),
-        ("lean, with snapshots", lean.with_snapshots),
-        ("lean, without", lean.without_snapshots),
+        ("light-load, with snapshots", lean.with_snapshots),
+        ("light-load, without", lean.without_snapshots),
     ];
-    let header = ["kinds of seeds", "seeds", "CPU s", "seeds per CPU min", "effective faults per CPU min"];
+    let header = ["seed profiles", "seeds", "CPU s", "seeds per CPU min", "effective faults per CPU min"];
     console.say(table(&header, &mut rows.into_iter().filter(|(_, runs)| runs.seeds > 0).map(row)).trim_end());
     console.say(format!("{resumed} of {} seeds resumed a snapshot", all.with_snapshots.seeds));
     if output.json {
@@ -42,9 +42,10 @@ pub(super) fn execute(
     }
     anyhow::ensure!(
         differing.is_empty(),
-        "the seeds {differing:?} gave two different runs; if `squall run --check-determinism --seed SEED` finds no difference, write `snapshots_mib = 0` in [limits]"
+        "seeds {differing:?} produced two different runs; if `squall run --check-determinism --seed \
+         SEED` finds no difference, set `snapshots_mib = 0` in [limits]"
     );
-    console.say("each seed gave the same digest in both ways");
+    console.say("each seed produced the same digest with and without snapshots");
     Ok(Exit::Valid)
 }
 

@@ -1,5 +1,5 @@
-//! `squall binding`: answers one request of the module for Python or Go. The request comes on stdin, and each message to the module is
-//! a line on stdout. See [`squall_checker::binding`].
+//! `squall binding`: serves one request from the Python or Go bindings. The request is read from stdin, and each
+//! message to the caller is written as one line on stdout. See [`squall_checker::binding`].
 
 use std::io::{self, Read, Write};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::console::error_text;
 use crate::exit::Exit;
 use crate::flags::JobsFlag;
 
-/// Answer a request of the module for Python or Go
+/// Serve one request from the Python or Go bindings
 #[derive(Args, Debug)]
 pub(crate) struct BindingCommand {
     #[command(flatten)]
@@ -33,7 +33,7 @@ impl BindingCommand {
         Ok(exit)
     }
 
-    /// Reads the request, and returns its answer as JSON.
+    /// Reads the request and returns the response as JSON.
     fn answer(&self) -> anyhow::Result<String> {
         let (stopwatch, mut line, mut operations) = (Stopwatch::start(), String::new(), Vec::new());
         let parent = parent();
@@ -70,7 +70,7 @@ impl BindingCommand {
             should_stop: &should_stop,
             ..usual
         };
-        // If this message is lost, so is the answer, which reports it.
+        // If this write fails, writing the final response fails too, and reports the error.
         let on_violation = || drop(send(r#"{"violated":true}"#));
         let caller = Caller { ask: Box::new(ask), on_violation: &on_violation };
         Ok(binding::check(task, operations, &bounds, caller)?.to_json())
@@ -83,7 +83,7 @@ fn send(message: &str) -> io::Result<()> {
     stdout.flush()
 }
 
-/// Asks the module's model. The module bounds the time of its answers.
+/// Sends a query to the model defined in Python or Go and returns its reply. The bindings enforce the timeout.
 fn ask(question: &str) -> Result<String, String> {
     let mut answer = String::new();
     match send(question).and_then(|()| io::stdin().read_line(&mut answer)) {
@@ -92,7 +92,7 @@ fn ask(question: &str) -> Result<String, String> {
     }
 }
 
-/// Returns the id of the parent process. It changes when the parent ends.
+/// Returns the parent process ID, which changes when the parent exits.
 #[cfg(unix)]
 fn parent() -> u32 {
     std::os::unix::process::parent_id()

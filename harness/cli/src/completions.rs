@@ -9,7 +9,7 @@ use super::exit::Exit;
 /// Print a completion script for a shell
 #[derive(Args, Debug)]
 pub(super) struct CompletionsCommand {
-    /// The shell
+    /// The shell to generate completions for
     shell: Shell,
 }
 

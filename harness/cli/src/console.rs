@@ -1,9 +1,9 @@
-//! Prints the output of the command: data to stdout, text for people to stderr.
+//! Console output: data goes to stdout and human-readable messages go to stderr.
 //!
-//! Data is written unchanged. Text may quote foreign files, so its control characters are escaped: a terminal would execute
-//! them. So are the marks by which the runner of a CI system recognizes its commands. Colours appear only on terminals that support them, and never if `NO_COLOR` is set. If the reader of stdout goes
-//! away, as with `| head`, the output ends silently and the work continues, because its results are also files and an exit
-//! code.
+//! Data is written unchanged. Messages may quote untrusted files, so terminal control characters and CI workflow
+//! command markers are escaped. Colours are used only on terminals that support them, and never if `NO_COLOR` is set.
+//! If stdout is closed, as with `| head`, output stops silently but the command continues, because it also produces
+//! files and an exit code.
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
@@ -18,7 +18,7 @@ const YELLOW: &str = "\x1b[1;33m";
 const BOLD: &str = "\x1b[1m";
 const RESET: &str = "\x1b[0m";
 
-/// The output of one command, which is quiet, normal or verbose.
+/// Prints a command's output at the selected verbosity: quiet, normal or verbose.
 #[derive(Debug)]
 pub(crate) struct Console {
     is_quiet: bool,
@@ -31,21 +31,21 @@ impl Console {
         Self { is_quiet, is_verbose, is_stdout_closed: AtomicBool::new(false) }
     }
 
-    /// Prints a line for people, unless the output is quiet.
+    /// Prints a message to stderr, except in quiet mode.
     pub(crate) fn say(&self, text: impl AsRef<str>) {
         if !self.is_quiet {
             print_line(text.as_ref());
         }
     }
 
-    /// Prints a line for people if the output is verbose.
+    /// Prints a message to stderr in verbose mode only.
     pub(crate) fn detail(&self, text: impl AsRef<str>) {
         if self.is_verbose {
             print_line(text.as_ref());
         }
     }
 
-    /// Prints a text that begins with its verdict, which gets a colour. A quiet output omits only valid verdicts.
+    /// Prints a message that starts with a verdict, and colours the verdict. Quiet mode suppresses only valid verdicts.
     pub(crate) fn verdict(&self, verdict: Verdict, text: &str) {
         let colour = match verdict {
             Verdict::Valid => GREEN,
@@ -77,7 +77,7 @@ impl Console {
         self.is_quiet
     }
 
-    /// Returns true if the user asked for details.
+    /// Returns true in verbose mode.
     pub(crate) fn is_verbose(&self) -> bool {
         self.is_verbose
     }
@@ -101,7 +101,7 @@ impl Console {
         }
     }
 
-    /// Writes a text for people to stdout, because it is the result of the command. Control characters are escaped.
+    /// Writes a command's human-readable result to stdout, escaping control characters.
     ///
     /// # Errors
     ///
@@ -119,7 +119,8 @@ impl Console {
         self.json_line(&serde_json::to_string(value).context("cannot write JSON")?)
     }
 
-    /// Writes a text of JSON to stdout as a line. A mark of a CI command in a string gets an escape, which leaves its value as it is.
+    /// Writes serialized JSON to stdout as one line. CI command markers in strings are escaped without changing their
+    /// value.
     ///
     /// # Errors
     ///
@@ -134,7 +135,7 @@ pub(crate) fn print_line(text: &str) {
     print_coloured("", "", text);
 }
 
-/// Prints a line to stderr that begins with a coloured text.
+/// Prints a line with a coloured prefix to stderr.
 fn print_coloured(colour: &str, coloured: &str, rest: &str) {
     let reset = if colour.is_empty() { "" } else { RESET };
     let (coloured, rest) = (plain_text(coloured), plain_text(rest));
@@ -142,12 +143,12 @@ fn print_coloured(colour: &str, coloured: &str, rest: &str) {
     let _ = writeln!(anstream::stderr().lock(), "{colour}{coloured}{reset}{rest}");
 }
 
-/// Prints a command for the runner of GitHub Actions, whose message the caller has escaped.
+/// Prints a GitHub Actions workflow command. The caller must have escaped its message.
 pub(crate) fn print_workflow_command(line: &str) {
     let _ = writeln!(anstream::stderr().lock(), "{}", escape_controls(line));
 }
 
-/// Escapes everything in a text that a terminal or the runner of a CI system would execute.
+/// Escapes any sequence that a terminal or CI runner would interpret as a command.
 fn plain_text(text: &str) -> String {
     let text = escape_controls(text);
     let text = with_marks_replaced(&text, "\\[");
@@ -159,7 +160,7 @@ fn plain_text(text: &str) -> String {
     text.split_inclusive('\n').map(escaped).collect()
 }
 
-/// Replaces the bracket of the marks that the runners of GitHub and Azure recognize anywhere in a line.
+/// Replaces the bracket in `##[` and `##vso[`, which GitHub and Azure runners treat as commands anywhere in a line.
 fn with_marks_replaced<'a>(text: &'a str, bracket: &str) -> Cow<'a, str> {
     if !text.contains("##") {
         return Cow::Borrowed(text);

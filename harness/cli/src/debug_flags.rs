@@ -1,4 +1,4 @@
-//! `squall replay --debug`: stops a run of programs at a time, and starts a debugger on the process of a node.
+//! `squall replay --debug`: stops a replay at a given simulated time and attaches a debugger to a node's process.
 
 use std::process::Command;
 use std::sync::mpsc;
@@ -15,26 +15,27 @@ use super::console::print_line;
 use super::exit::Exit;
 use super::flags;
 
-/// The programs see the files of the host at their own paths, so gdb need not read them through the process.
+/// The default debugger command. Tested programs see host files at the same paths, so gdb can read them directly.
 const GDB: &str = "gdb -q -iex 'set sysroot /'";
 
 /// The flags that stop a replay for a debugger.
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Debugger")]
 pub(super) struct DebugFlags {
-    /// Stop the run, and open the program of this node in gdb, to look at its stacks and variables
+    /// Stop the run and attach gdb to this node's program to inspect its stacks and variables
     #[arg(long, value_name = "NODE", requires = "at", conflicts_with_all = ["build", "save", "real_time"])]
     debug: Option<String>,
-    /// The simulated time at which --debug stops, as the explanation and the log show it, such as 1.25s or 1250ms
+    /// The simulated time at which --debug stops the run, as shown in the explanation and the log, such as 1.25s or
+    /// 1250ms
     #[arg(long, value_name = "TIME", requires = "debug", value_parser = flags::duration)]
     at: Option<Duration>,
-    /// The command of another debugger; it gets -p and the number of the process
+    /// The debugger to use instead of gdb; it is started with -p PID
     #[arg(long, value_name = "COMMAND", requires = "debug")]
     debugger: Option<String>,
 }
 
 impl DebugFlags {
-    /// Runs a plan until the debugger has ended. Returns `None` if none was requested.
+    /// Replays a plan under the debugger and waits for the debugger to exit. Returns `None` without `--debug`.
     pub(super) fn execute(&self, stored: &LoadedPlan) -> anyhow::Result<Option<Exit>> {
         let (Some(name), Some(at)) = (self.debug.clone(), self.at) else { return Ok(None) };
         let (mode, nodes) = (&stored.plan.config.mode, u64::from(stored.plan.config.nodes));
@@ -43,7 +44,7 @@ impl DebugFlags {
             "--debug is for programs, and this run is of mode {mode}; start the whole replay in a debugger instead"
         );
         let number = name.strip_prefix('n').and_then(|number| number.parse().ok());
-        // Maelstrom's first node is the last one of the simulated world.
+        // Maelstrom's `n0` maps to the highest node number in the simulation.
         let number =
             number.map(|number| if number == 0 && *mode == SystemMode::Maelstrom { nodes } else { number });
         let number = number.filter(|number| (1..=nodes).contains(number));

@@ -1,6 +1,6 @@
-//! `squall` without a subcommand: a demonstration of less than a minute.
+//! `squall` without a subcommand: runs a demo that takes less than a minute.
 //!
-//! It finds a planted bug and tells its explanation. Without the bug, the same cluster survives a soak under all faults.
+//! The demo finds and explains a planted bug, then shows that the cluster passes a soak under all faults without it.
 
 use std::path::PathBuf;
 
@@ -23,9 +23,9 @@ use super::soak::{SoakJob, exit_code};
 const SEEDS: u64 = 40;
 /// The number of seeds within which the planted bug must be found.
 const BUG_SEEDS: u64 = 200;
-/// The planted bug: a common mistake of real systems, which only clients can notice.
+/// The planted bug for the demo. It is common in real systems, and only clients can observe it.
 const BUG: &str = "local-reads";
-/// The tolerated share of vacuous seeds in the demonstration, in percent.
+/// The maximum percentage of vacuous seeds allowed in the demo.
 const VACUOUS_PERCENT_MAX: f64 = 5.0;
 
 const NEXT_STEPS: &str = "  \
@@ -59,12 +59,12 @@ pub(super) fn run_demo() -> anyhow::Result<Exit> {
     Ok(if exit_code(&summary) == Exit::Valid && is_found { Exit::Valid } else { Exit::Invalid })
 }
 
-/// Returns the usual configuration of the built-in cluster, inside turmoil.
+/// Returns the default configuration of the built-in cluster, using turmoil as the simulator.
 fn in_turmoil() -> ExperimentConfig {
     ExperimentConfig { simulator: Some(Simulator::Turmoil.name().into()), ..ExperimentConfig::default() }
 }
 
-/// Runs seeds of the cluster without bugs under all faults. Prints only failures.
+/// Soaks the bug-free cluster under all faults. Prints only failures.
 fn soak(store: &Store) -> anyhow::Result<SoakSummary> {
     let job = SoakJob {
         console: &Console::new(true, false),
@@ -94,7 +94,7 @@ fn find_bug(console: &Console, store: &Store) -> anyhow::Result<bool> {
     console.heading(&format!("1. Find a planted bug, {BUG}: {}", parse_bug(BUG)?.summary()));
     for seed in 0..BUG_SEEDS {
         let run = FinishedRun::execute(&experiment, experiment.spec(seed), false);
-        // Monitors inside the cluster name no operations. The demonstration shows a violation that clients notice.
+        // Violations from internal monitors list no operations. The demo needs a client-visible violation.
         if run.outcome.first_violation().is_none_or(|first| first.operations.is_empty()) {
             continue;
         }
@@ -103,7 +103,7 @@ fn find_bug(console: &Console, store: &Store) -> anyhow::Result<bool> {
         return Ok(print_not_deterministic(&run).is_none());
     }
     print_error(&format!(
-        "the demonstration has not found its deliberate bug in {BUG_SEEDS} seeds. This is a bug of squall; please report it"
+        "the demo did not find its planted bug in {BUG_SEEDS} seeds. This is a bug in squall; please report it"
     ));
     Ok(false)
 }

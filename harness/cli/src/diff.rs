@@ -1,4 +1,4 @@
-//! `squall diff`: says where two runs part, and which events differ after that.
+//! `squall diff`: shows where two runs diverge and which later events differ.
 
 use std::path::PathBuf;
 
@@ -12,16 +12,16 @@ use super::flags::OutputFlags;
 use super::program_flag::ProgramFlag;
 use super::shown_run::ShownRun;
 
-/// Compare two stored runs: the first event that differs, and the ones after it
+/// Compare two stored runs and show where their events diverge
 #[derive(Args, Debug)]
 #[command(after_help = "Exits with 0 if the runs have the same events, and with 1 if they differ.\n\n\
     Example:\n  squall diff results/latest/shrunk results/latest/shrunk/without-1.json")]
 pub(super) struct DiffCommand {
-    /// The first run: its directory of results, or its plan.json; events that only it has are marked with -
+    /// The first run, as a result directory or plan.json; events unique to it are marked with -
     first: PathBuf,
-    /// The other run; events that only it has are marked with +
+    /// The second run; events unique to it are marked with +
     second: PathBuf,
-    /// The largest number of different events to show
+    /// The maximum number of differing events to show
     #[arg(long, value_name = "N", default_value = "40")]
     events: usize,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `squall doctor`: says whether this machine can test programs.
+//! `squall doctor`: checks whether this machine can test unmodified programs.
 
 use clap::Args;
 
@@ -7,10 +7,10 @@ use squall_pipeline::programs::{check_snapshots, examine_machine};
 use super::console::Console;
 use super::exit::Exit;
 
-/// The settings that let a machine run programs in simulated time.
+/// Advice on configuring the host so that it can run programs in simulated time.
 const ADVICE: &str = "\
 Programs need Linux 5.12 on x86-64, with ptrace, seccomp and user namespaces.
-In Docker, the default profiles refuse them. Start the container with:
+In Docker, the default security profiles block them. Start the container with:
   --cap-add SYS_PTRACE --cap-add SYS_ADMIN --security-opt seccomp=unconfined --security-opt apparmor=unconfined
     --security-opt systempaths=unconfined
 On Ubuntu 24.04 and later, and on GitHub's runners, allow user namespaces:
@@ -19,16 +19,16 @@ Elsewhere, check that user.max_user_namespaces is above 0 and kernel.yama.ptrace
 Without them, --real-time runs the programs under the same faults, but a failure may not be reproducible.
 ";
 
-/// Say whether this machine can test unmodified programs and servers
+/// Check whether this machine can test unmodified programs and servers
 #[derive(Args, Debug)]
 pub(super) struct DoctorCommand {}
 
 impl DoctorCommand {
     pub(super) fn execute(self) -> anyhow::Result<Exit> {
         let findings = examine_machine();
-        // Without these, tests only take longer.
+        // Snapshots are optional: without them, tests are just slower.
         let snapshots = (
-            "snapshots, which spare servers their boot (optional): checkpoint and restore",
+            "snapshots, which skip server startup (optional): checkpoint and restore",
             check_snapshots(),
         );
         let lines = findings.iter().chain([&snapshots]).map(|(ability, result)| match result {

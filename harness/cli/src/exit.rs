@@ -18,11 +18,11 @@ pub enum Exit {
     Usage = 2,
     /// The checker reached a limit before it could decide.
     Unknown = 3,
-    /// Too little happened to judge.
+    /// The run had too little activity for a meaningful verdict.
     Vacuous = 4,
-    /// The same plan and build gave another digest.
+    /// Two runs of the same plan with the same build produced different digests.
     NotDeterministic = 5,
-    /// Another build gave another digest or verdict than the stored one.
+    /// A replay with a different build did not match the stored digest or verdict.
     OtherBuild = 6,
     /// Squall itself failed.
     Internal = 70,

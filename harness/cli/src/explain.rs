@@ -1,4 +1,4 @@
-//! `squall explain`: says how a failing run came about.
+//! `squall explain`: explains why a run failed.
 
 use std::path::PathBuf;
 
@@ -17,11 +17,10 @@ use super::shown_run::ShownRun;
 /// Explain a failing run: the violation, its cause, and the events that led to it
 #[derive(Args, Debug)]
 #[command(
-    after_help = "If the run was shrunk, the explanation is that of the shrunk run, which fails in the same way.\n\n\
-    Example:\n  squall explain results/latest"
+    after_help = "If the run was shrunk, this explains the shrunk run, which fails in the same way.\n\nExample:\n  squall explain results/latest"
 )]
 pub(super) struct ExplainCommand {
-    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
+    /// The run's result directory, or its plan.json (which records its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
     #[command(flatten)]
@@ -35,7 +34,7 @@ impl ExplainCommand {
         let console = self.output.console();
         let path = shrunk_or_original(&self.path)?;
         let run = ShownRun::new(system, &self.program, &path)?;
-        // The explanation of a failure that repeats is worth reading even if bytes differ.
+        // If the failure reproduces, its explanation is useful even when the replay is not byte-identical.
         let differs = run.print_difference();
         let still_fails =
             |exit: &Exit| *exit == Exit::NotDeterministic && run.outcome.verdict() == Verdict::Invalid;

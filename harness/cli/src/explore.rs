@@ -1,4 +1,4 @@
-//! `squall explore`: tries every schedule of a small cluster.
+//! `squall explore`: model-checks a small cluster by trying every interleaving.
 
 use std::num::NonZero;
 use std::path::PathBuf;
@@ -34,10 +34,10 @@ use super::signals;
 
 /// Model checking: try every interleaving of a small cluster
 ///
-/// `squall run` tries one interleaving of events for each seed. This command tries all of them for a few servers and operations:
-/// messages arrive in any order, late, twice or never; timers fire at any time; servers crash and restart. It ends with
-/// the number of faults up to which nothing can go wrong, with the few steps that break an invariant, or with the limit that it
-/// reached.
+/// `squall run` tries one interleaving of events per seed. This command tries all of them for a few servers and
+/// operations: messages are reordered, delayed, duplicated or lost; timers fire at any time; servers crash and restart.
+/// It reports how many faults the cluster is verified to tolerate, a short counterexample that violates an invariant,
+/// or the limit that stopped the search.
 #[derive(Args, Debug)]
 pub(super) struct ExploreCommand {
     /// The kind of cluster: single, paxos, primary-backup or sharded
@@ -50,15 +50,14 @@ pub(super) struct ExploreCommand {
     /// between clients [default: 'append; read'; with --from, the next operations of the run]
     #[arg(long, value_name = "OPERATIONS")]
     ops: Option<String>,
-    /// A deliberate bug of the built-in cluster to switch on, to see it found; repeat the flag for several; `squall list bugs`
-    /// shows all bugs
+    /// Enable a planted bug in the built-in cluster; can be repeated; `squall list bugs` shows all bugs
     #[arg(long = "bug", value_name = "NAME")]
     bugs: Vec<String>,
     /// How the built-in Paxos serves reads: log or read-index
     #[arg(long, value_name = "NAME")]
     reads: Option<String>,
-    /// Search for the shortest interleaving in which an event happens, such as 'snapshot-installed of n3', instead of one with
-    /// a bug; docs/plans.md lists the events
+    /// Instead of looking for bugs, find the shortest interleaving that leads to this event, such as
+    /// 'snapshot-installed of n3'; docs/plans.md lists the events
     #[arg(long, value_name = "EVENT", value_parser = goal)]
     goal: Option<Goal>,
     /// The number of log slots after which replicas take a snapshot [default: 1000]
@@ -67,15 +66,15 @@ pub(super) struct ExploreCommand {
     /// With --mode sharded, give each replica group one server instead of three, which makes the search smaller
     #[arg(long)]
     unreplicated: bool,
-    /// Start the search from a moment (--at) of a stored run, to see what else could have happened from there
+    /// Start the search from a point (--at) in a stored run, to see what else could have happened from there
     #[arg(long, value_name = "RUN", conflicts_with_all = ["mode", "nodes", "bugs", "reads", "compaction", "unreplicated"])]
     from: Option<PathBuf>,
-    /// With --from, the moment of that run at which the search starts: a time such as 1.2s, or an event such as 'leader-elected
-    /// of n2' [default: the first moment near a fault that leads to a failure]
-    #[arg(long, value_name = "MOMENT", requires = "from", value_parser = moment)]
+    /// With --from, where in the run to start: a time such as 1.2s, or an event such as 'leader-elected of n2'
+    /// [default: the earliest point near a fault that leads to a failure]
+    #[arg(long, value_name = "TIME|EVENT", requires = "from", value_parser = moment)]
     at: Option<RunMoment>,
-    /// The largest number of faults (crashes, timeouts, duplicated messages) in one interleaving. Each further fault takes
-    /// many times as long
+    /// The maximum number of faults (crashes, timeouts, duplicated messages) per interleaving. Each additional fault
+    /// multiplies the search time
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Faults")]
     faults: u8,
     /// Do not duplicate messages
@@ -84,7 +83,8 @@ pub(super) struct ExploreCommand {
     /// Let servers also restart with an empty or corrupted disk
     #[arg(long, help_heading = "Faults")]
     lose_disks: bool,
-    /// How often each client may connect, one connection after the other; with 2, it may give up a request once, reconnect and go on
+    /// The number of successive connections per client; with 2, a client may abandon one request, reconnect and
+    /// continue
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = "Faults")]
     connections: u32,
     /// The number of random interleavings to try before the exhaustive search; 0 for none
@@ -93,11 +93,11 @@ pub(super) struct ExploreCommand {
     /// Try only random interleavings, and skip the exhaustive search
     #[arg(long, help_heading = "Search")]
     random_only: bool,
-    /// Also search exhaustively for interleavings in which a client never gets an answer; by default only random ones are
-    /// checked for that. This takes much longer
+    /// Also search exhaustively for liveness violations, in which a client never gets a response; by default only
+    /// random interleavings are checked for them. This is much slower
     #[arg(long, help_heading = "Search")]
     hangs: bool,
-    /// Do not merge equivalent states of the cluster during the search. This is slower, and must give the same verdict
+    /// Do not merge equivalent cluster states during the search. This is slower and must produce the same verdict
     #[arg(long, help_heading = "Search")]
     no_reductions: bool,
     /// The time limit of the search
@@ -123,14 +123,16 @@ enum Limit {
 }
 
 impl ExploreCommand {
-    /// Returns the moment at which the search begins. A search for the failure of a run also gets its kinds of faults.
+    /// Returns the starting point of the search. When looking for a stored run's failure, also enables that run's fault
+    /// kinds.
     fn origin(&self, settings: &mut ExploreSettings, stopwatch: &Stopwatch) -> anyhow::Result<Origin> {
         let clients = self.ops.iter().flat_map(|operations| operations.split(';'));
         let open: usize =
             clients.map(|client| client.split(',').count().min(self.connections as usize)).sum();
         anyhow::ensure!(
             open <= OPEN_OPERATIONS_MAX,
-            "{open} operations could be open at once, and {OPEN_OPERATIONS_MAX} can be judged; use fewer clients or --connections"
+            "{open} operations could be in flight at once, but at most {OPEN_OPERATIONS_MAX} can be \
+             checked; use fewer clients or --connections"
         );
         if let Some(path) = &self.from {
             let run = RecordedRun::from_spec(
@@ -183,7 +185,7 @@ impl ExploreCommand {
         let result = explore(&origin, &settings, &mut |now| {
             match now {
                 ExploreProgress::Walks(schedules) => {
-                    progress.advance_to(0, || format!("{schedules} random orders"));
+                    progress.advance_to(0, || format!("{schedules} random interleavings"));
                 }
                 ExploreProgress::Search(now) => {
                     let faults = pluralize(now.faults.into(), "fault");
@@ -200,13 +202,13 @@ impl ExploreCommand {
             limit.is_none()
         });
         progress.finish();
-        // The search also ends by itself when it cannot number any more situations.
+        // The search also stops when it runs out of state IDs.
         let limit =
             limit.or(result.search.as_ref().filter(|search| search.end == End::Bound).map(|_| Limit::Memory));
         let is_goal = result.found.as_ref().is_some_and(|story| story.rule() == Goal::RULE);
         let verdict = match (is_goal, verdict(&result, limit)) {
             (true, _) => Verdict::Valid,
-            // A goal that no order of events reaches is a finding about the search, not about the cluster.
+            // An unreachable goal says nothing about the cluster's correctness, so the result is vacuous.
             (false, Verdict::Valid) if self.goal.is_some() => Verdict::Vacuous,
             (false, verdict) => verdict,
         };
@@ -231,7 +233,7 @@ impl ExploreCommand {
         Ok(verdict.into())
     }
 
-    /// Repeats the steps that break a rule in a simulated run, and stores it. Returns the directory of the run.
+    /// Replays a counterexample in the simulator and stores the run. Returns its result directory.
     fn store_found(
         &self,
         console: &Console,
@@ -241,7 +243,7 @@ impl ExploreCommand {
         let stopwatch = Stopwatch::start();
         let Some(confirmed) = confirm(origin, story) else {
             console.say(
-                "  unconfirmed: the model checker has found a violation, but replaying its interleaving in the simulator shows none. This is a bug of `squall explore`; please report it.",
+                "  unconfirmed: the model checker found a violation, but its interleaving does not reproduce it in the simulator. This is a bug in `squall explore`; please report it.",
             );
             return Ok(None);
         };
@@ -287,7 +289,7 @@ fn cluster(origin: &Origin) -> String {
     format!("{}, {}; {}", config.mode, pluralize(config.nodes.into(), "server"), parts.join("; "))
 }
 
-/// Returns the number with a comma after each group of three digits.
+/// Formats a number with commas as thousands separators.
 fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let group = |(index, digit): (usize, char)| {
@@ -316,7 +318,7 @@ fn print_result(console: &Console, settings: &ExploreSettings, result: &Explorat
             console.verdict(Verdict::Vacuous, &text);
         }
         (Verdict::Vacuous, _) => {
-            console.verdict(Verdict::Vacuous, "vacuous: no client got an answer in any interleaving");
+            console.verdict(Verdict::Vacuous, "vacuous: no client got a response in any interleaving");
         }
         (_, Some(limit)) => {
             let limit = match limit {
@@ -351,13 +353,13 @@ fn print_result(console: &Console, settings: &ExploreSettings, result: &Explorat
     }
 }
 
-/// Returns a power of ten, at most a billion, such that two of so many worlds share a fingerprint less than once in as many
-/// searches.
+/// Returns N such that the probability of a fingerprint collision among the visited states is below 1 in N. N is a
+/// power of ten, at most one billion.
 fn odds_of_a_miss(worlds: u64) -> u64 {
     10_u64.pow(((1_u128 << 65) / u128::from(worlds.max(1)).pow(2)).max(1).ilog10().min(9))
 }
 
-/// Draws numbers as a row of at most 24 bars.
+/// Renders numbers as a sparkline of at most 24 bars.
 fn bars(numbers: &[usize]) -> String {
     const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
     let highest = numbers.iter().copied().fold(1, usize::max);
@@ -392,7 +394,7 @@ fn print_counts(console: &Console, result: &Exploration, levels: &[FaultLevel], 
     console.say(table(&[], &mut rows.into_iter()).trim_end());
 }
 
-/// Prints the steps that lead to the event that was searched for.
+/// Prints the steps that lead to the `--goal` event.
 fn print_way(console: &Console, story: &Story) {
     let steps = pluralize(story.steps.len() as u64, "step");
     console.verdict(Verdict::Valid, &format!("valid: the event is possible after {steps}"));
@@ -405,7 +407,7 @@ fn print_steps(console: &Console, story: &Story) {
     }
 }
 
-/// Parses an event with or without its server: `snapshot-installed of n3`.
+/// Parses an event name with an optional server, such as `snapshot-installed of n3`.
 fn goal(text: &str) -> Result<Goal, String> {
     let (event, node) = text.split_once(" of ").map_or((text, None), |(event, node)| (event, Some(node)));
     if !Event::KINDS.contains(&event) {
@@ -417,7 +419,7 @@ fn goal(text: &str) -> Result<Goal, String> {
     Ok(Goal { event: event.to_owned(), node: node.transpose()?.map(NodeId) })
 }
 
-/// Parses a moment of a run: a time or an event.
+/// Parses the `--at` argument: a time or an event.
 fn moment(text: &str) -> Result<RunMoment, String> {
     if text.starts_with(|letter: char| letter.is_ascii_digit()) {
         duration(text).map(RunMoment::Time)
@@ -426,7 +428,7 @@ fn moment(text: &str) -> Result<RunMoment, String> {
     }
 }
 
-/// Prints the steps that break a rule.
+/// Prints the counterexample for an invariant violation.
 fn print_story(console: &Console, story: &Story) {
     let when = match story.steps.len() {
         0 => "from the start".into(),
@@ -439,7 +441,7 @@ fn print_story(console: &Console, story: &Story) {
     print_steps(console, story);
 }
 
-/// The result in the JSON output. The order of the fields is the order of the keys.
+/// The JSON output of `squall explore`. Keys are serialized in field order.
 #[derive(Serialize)]
 struct ExploreJson<'a> {
     schema: u32,
@@ -457,11 +459,11 @@ struct ExploreJson<'a> {
     reached: Vec<&'static str>,
     breach: Option<&'a str>,
     steps: Vec<String>,
-    /// The directory of the simulated run that shows the same.
+    /// The result directory of the simulated run that reproduces the counterexample.
     replay: Option<String>,
 }
 
-/// The situations that need a number of faults.
+/// Statistics for the states that take a given number of faults to reach.
 #[derive(Serialize)]
 struct LevelJson {
     faults: u8,

@@ -17,7 +17,7 @@ use super::shown_run::ShownRun;
 #[derive(Args, Debug)]
 #[command(after_help = "Example:\n  squall export results/latest/shrunk --to perfetto -o trace.json")]
 pub(super) struct ExportCommand {
-    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
+    /// The run's result directory, or its plan.json (which records its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
     /// The format to write
@@ -32,9 +32,9 @@ pub(super) struct ExportCommand {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum ExportFormat {
-    /// The JSON trace that Perfetto opens: a track per node, an arrow per message
+    /// A Perfetto JSON trace, with a track per node and an arrow per message
     Perfetto,
-    /// One JSON object per event and line
+    /// JSON Lines, with one object per event
     Jsonl,
 }
 
@@ -45,7 +45,7 @@ impl ExportCommand {
             return Ok(exit);
         }
         let (console, events) = (Console::new(false, false), run.events());
-        // These say if the trace has reached its bound.
+        // The notes report whether the trace was truncated.
         run.outcome.findings.remarks().iter().for_each(|remark| console.say(remark));
         let text = match self.to {
             ExportFormat::Perfetto => perfetto(&events),

@@ -14,30 +14,31 @@ use squall_pipeline::store::Store;
 
 use super::console::Console;
 
-/// The heading of the flags that are only for the built-in cluster.
+/// The help heading for flags that apply only to the built-in cluster.
 const BUILT_IN: &str = "The built-in cluster";
 
-/// The flags that select an experiment. Together the defaults make a good run.
+/// The flags that configure an experiment. All of them have sensible defaults.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "What to run, on any system")]
 pub(crate) struct ExperimentFlags {
     /// The kind of cluster, such as paxos or sharded; `squall list modes` shows all modes [default: paxos]
     #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
     mode: Option<String>,
-    /// The operations that clients issue; `squall list workloads` shows all workloads [default: append; for servers, that of their file]
+    /// The operations that clients issue; `squall list workloads` shows all workloads [default: append; for servers, as
+    /// set in the cluster file]
     #[arg(long, value_name = "NAME")]
     pub(super) workload: Option<String>,
     /// The faults to inject: all, none, or a list such as partition,kill,latency; `squall list faults` shows all names [default: all]
     #[arg(long, value_name = "FAULTS")]
     pub(super) nemesis: Option<String>,
-    /// A prepared sequence of faults, instead of --nemesis; `squall list scenarios` shows all scenarios
+    /// A predefined fault sequence, instead of --nemesis; `squall list scenarios` shows all scenarios
     #[arg(long, value_name = "NAME", conflicts_with = "nemesis", help_heading = BUILT_IN)]
     scenario: Option<String>,
-    /// A fixed schedule of faults instead of --nemesis: a file with lines such as `at 1s: crash n1 for 300ms`. `squall run`
-    /// also takes the plan.json of a stored run, which replaces all other flags of this section
+    /// A fixed fault schedule, instead of --nemesis: a file with lines such as `at 1s: crash n1 for 300ms`.
+    /// `squall run` also accepts a stored run's plan.json, which replaces all other flags in this section
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nemesis", "scenario"], value_parser = plan_text)]
     plan: Option<PlanText>,
-    /// The number of servers [default: 5; 1 in mode single, 7 in mode sharded; for servers, that of their file]
+    /// The number of servers [default: 5; 1 in mode single, 7 in mode sharded; for servers, as set in the cluster file]
     #[arg(long, value_name = "N")]
     pub(super) nodes: Option<u32>,
     /// The number of concurrent clients [default: 10]
@@ -46,27 +47,26 @@ pub(crate) struct ExperimentFlags {
     /// The number of keys in use at the same time [default: 5]
     #[arg(long, value_name = "N", help_heading = BUILT_IN)]
     keys: Option<u32>,
-    /// The number of operations of all clients together, instead of --duration
+    /// The total number of operations across all clients, instead of --duration
     #[arg(long, value_name = "N")]
     ops: Option<u64>,
-    /// The time during which clients and faults are active, in simulated time [default: 10s]
+    /// How long clients and faults are active, in simulated time [default: 10s]
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     pub(super) duration: Option<u64>,
     /// How the built-in Paxos serves reads: through the log, by read-index, or by lease [default: log]
     #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
     reads: Option<String>,
-    /// The time within which the cluster must serve again after all faults have ended; a run that takes longer is invalid
+    /// How soon the cluster must serve requests again after all faults end; taking longer is a liveness violation
     /// [default: 2s; 5s in mode sharded; 10s for programs and servers]
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     recovery: Option<u64>,
-    /// A deliberate bug of the built-in cluster to switch on, to see it found; repeat the flag for several; `squall list bugs`
-    /// shows all bugs
+    /// Enable a planted bug in the built-in cluster; can be repeated; `squall list bugs` shows all bugs
     #[arg(long = "bug", value_name = "NAME", help_heading = BUILT_IN)]
     bugs: Vec<String>,
     #[command(flatten)]
     simulator: SimulatorFlag,
-    /// End each run as soon as an internal invariant of the built-in cluster is broken; faster, but the history ends before
-    /// clients see the effect
+    /// Stop each run as soon as the built-in cluster violates an internal invariant; faster, but the history ends
+    /// before clients see the effect
     #[arg(long, help_heading = BUILT_IN)]
     until_breach: bool,
 }
@@ -103,7 +103,7 @@ impl ExperimentFlags {
 /// The flag that selects the simulator.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SimulatorFlag {
-    /// The simulator: the crate turmoil, or Squall's own event-loop, which gives the same runs faster [default: turmoil for
+    /// The simulator: turmoil, or Squall's own event-loop, which produces identical runs faster [default: turmoil for
     /// `squall run`; otherwise event-loop]
     #[arg(long, value_name = "NAME", help_heading = BUILT_IN)]
     simulator: Option<String>,
@@ -116,11 +116,11 @@ impl SimulatorFlag {
     }
 }
 
-/// The flags that select many seeds.
+/// The flags that select a range of seeds.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Seeds")]
 pub(crate) struct SeedsFlags {
-    /// The seeds from A to B, without B
+    /// The range of seeds to run, from A up to but not including B [default: 0..100; unlimited with --budget]
     #[arg(long, value_name = "A..B", env = "SQUALL_SEEDS", hide_env_values = true, value_parser = seeds)]
     pub(crate) seeds: Option<Range<u64>>,
     /// A single seed, instead of --seeds
@@ -131,7 +131,7 @@ pub(crate) struct SeedsFlags {
 }
 
 impl SeedsFlags {
-    /// Requests these seeds instead.
+    /// Overrides the seeds given on the command line.
     pub(super) fn select(&mut self, seeds: Range<u64>) {
         (self.seeds, self.seed) = (Some(seeds), None);
     }
@@ -158,7 +158,7 @@ impl JobsFlag {
     }
 }
 
-/// The flag that sets the directory of the results.
+/// The `--results` flag, which sets the results directory.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Output")]
 pub(crate) struct ResultsFlag {
@@ -174,13 +174,13 @@ pub(crate) struct ResultsFlag {
 }
 
 impl ResultsFlag {
-    /// Opens the store in the directory.
+    /// Opens the result store in the selected directory.
     pub(crate) fn store(&self) -> anyhow::Result<Store> {
         Ok(Store::open(&self.results)?)
     }
 }
 
-/// The flags that set the amount and format of the output.
+/// The flags that set verbosity and output format.
 #[derive(Args, Clone, Copy, Debug)]
 #[command(next_help_heading = "Output")]
 pub(crate) struct OutputFlags {
@@ -196,7 +196,7 @@ pub(crate) struct OutputFlags {
 }
 
 impl OutputFlags {
-    /// Returns a console with this amount of output.
+    /// Returns a console with the selected verbosity.
     pub(crate) fn console(self) -> Console {
         Console::new(self.quiet, self.verbose)
     }
@@ -232,14 +232,14 @@ fn jobs(text: &str) -> Result<usize, String> {
     if (1..=JOBS_MAX).contains(&jobs) { Ok(jobs) } else { Err(format!("expected 1 to {JOBS_MAX} threads")) }
 }
 
-/// Parses a time such as `10s` or `500ms` to milliseconds.
+/// Parses a duration such as `10s` or `500ms` into milliseconds.
 fn duration_ms(text: &str) -> Result<u64, String> {
     let duration = duration(text)?;
     let ms = u64::try_from(duration.as_millis()).map_err(|_| "the time is too long".to_owned())?;
     if ms == 0 { Err("the time must be at least 1ms".into()) } else { Ok(ms) }
 }
 
-/// Parses a time such as `10s` or `500ms`.
+/// Parses a duration such as `10s` or `500ms`.
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text).map_err(|error| format!("{error}; expected a time such as 10s or 500ms"))
 }

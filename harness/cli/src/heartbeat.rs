@@ -1,4 +1,5 @@
-//! Says now and then where the programs under test stand. Their setup, their start and a single run can each take minutes.
+//! Periodically prints the progress of the programs under test, since setup, startup and a single run can each take
+//! minutes.
 
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::{self, JoinHandle};
@@ -10,24 +11,25 @@ use squall_pipeline::programs::{interrupt_programs, standings};
 use super::console::{Console, print_line};
 use super::signals;
 
-/// The time before the first line. Each pause is twice as long as the one before, up to the second time.
+/// The delay before the first progress line. The interval then doubles, up to `PAUSE_MAX`.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// The time between two looks for a signal.
+/// The interval at which to poll for a caught signal.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// Prints lines for as long as it lives. Meanwhile a signal that is [caught](signals::catch) ends the runs of programs.
+/// Prints progress lines until dropped. While it is active, a [caught](signals::catch) signal interrupts running
+/// programs.
 #[derive(Debug)]
 pub(super) struct Heartbeat(Option<(Sender<()>, JoinHandle<()>)>);
 
 impl Heartbeat {
-    /// Starts the lines of a command that makes one run at a time.
+    /// Starts progress output for a command that executes one run at a time.
     pub(super) fn of_run(console: &Console) -> Self {
         Self::start(console, true)
     }
 
-    /// Starts the lines of a soak, which a signal ends in a way of its own.
+    /// Starts progress output for a soak, which handles signals itself.
     pub(super) fn of_soak(console: &Console) -> Self {
         Self::start(console, false)
     }

@@ -1,11 +1,12 @@
-//! The command line, with one module per subcommand. No other crate prints.
+//! The command-line interface, with one module per subcommand. No other crate prints.
 //!
-//! Text for people goes to stderr and data to stdout; the command never asks questions. A panic of Squall is caught here,
-//! so that it has its own exit code and is never taken for a verdict.
+//! Human-readable messages go to stderr and data goes to stdout. The CLI never prompts for input. Panics in Squall are
+//! caught here and get their own exit code, so they cannot be mistaken for a verdict.
 //!
-//! A new subcommand is a module with a struct of flags and `execute`, and a line each in `Command` and `main`.
+//! To add a subcommand, create a module with a flags struct and an `execute` method, and register it in `Command` and
+//! `main_for`.
 //!
-//! This is an internal crate of Squall. Depend on `squall`, which offers it as `squall::cli`.
+//! This crate is internal to Squall. Depend on `squall`, which re-exports it as `squall::cli`.
 
 mod bench;
 mod bench_check;
@@ -60,8 +61,8 @@ pub use exit::Exit;
 
 /// Fault injection, deterministic simulation and linearizability checking for distributed systems.
 ///
-/// Without a command, squall runs a demonstration of less than a minute: it finds and explains a bug that is planted in the
-/// built-in cluster, and tests the cluster without the bug under all faults.
+/// Without a command, squall runs a demo that takes less than a minute: it finds and explains a planted bug in the
+/// built-in cluster, then tests the bug-free cluster under all faults.
 #[derive(Debug, Parser)]
 #[command(name = "squall", version, max_term_width = 100, subcommand_help_heading = "Commands")]
 #[command(after_help = "Examples:\n  \
@@ -74,8 +75,8 @@ pub use exit::Exit;
     1   invalid: a violation was found\n  \
     2   the command line is wrong, or a file cannot be read or written\n  \
     3   unknown: squall could not decide, for example at a time or memory limit\n  \
-    4   vacuous: too little happened to judge\n  \
-    5   not deterministic: the same plan gave two different runs\n  \
+    4   vacuous: too little activity for a meaningful verdict\n  \
+    5   not deterministic: the same plan produced two different runs\n  \
     6   a replay with another build differs from the stored run\n  \
     70  squall itself failed\n  \
     130 SIGINT ended a soak; the same command resumes it\n  \
@@ -121,7 +122,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
     main_for(&TestedSystem::implied(), arguments)
 }
 
-/// Runs the command on a system, unless the arguments name programs to test.
+/// Runs the CLI against `system`, unless the arguments specify programs to test.
 #[doc(hidden)]
 pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsString>) -> Exit {
     let line: Vec<OsString> = arguments.into_iter().collect();
@@ -162,7 +163,7 @@ pub fn main_for(system: &TestedSystem, arguments: impl IntoIterator<Item = OsStr
     })
 }
 
-/// Runs a subcommand. Prints its error or panic, and returns an exit code that no verdict has.
+/// Runs a subcommand. If it fails or panics, prints the error and returns an exit code distinct from any verdict's.
 fn exit_code(execute: impl FnOnce() -> anyhow::Result<Exit>) -> Exit {
     let message = match catch_unwind(AssertUnwindSafe(execute)) {
         Ok(Ok(exit)) => return exit,
@@ -177,8 +178,8 @@ fn exit_code(execute: impl FnOnce() -> anyhow::Result<Exit>) -> Exit {
         Err(panic) => panic_message(&*panic),
     };
     console::print_error(&format!(
-        "squall itself failed: {message}. This is a bug of squall, not of the tested system; please report it with the \
-         command and the seed"
+        "squall itself failed: {message}. This is a bug in squall, not in the tested system; please \
+         report it with the command and the seed"
     ));
     Exit::Internal
 }

@@ -23,15 +23,15 @@ use squall_pipeline::store::write_file;
 use super::console::{Console, table};
 use super::exit::Exit;
 
-/// List the names that options take, such as workloads, faults and history formats
+/// List the available workloads, faults, history formats and other option values
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:\n  squall list bugs local-reads\n  squall list bugs --report bugs.html")]
 pub(super) struct ListCommand {
-    /// The category: kinds of clusters (modes), client workloads, faults, deliberate bugs, data types to check (models),
-    /// history formats, consistency levels, or prepared fault sequences (scenarios) [default: all]
+    /// What to list: cluster types (modes), client workloads, faults, planted bugs, data types to check (models),
+    /// history formats, consistency levels, or predefined fault sequences (scenarios) [default: all]
     #[arg(value_enum, value_name = "KIND")]
     topic: Option<Topic>,
-    /// The name of a planted bug: show the mistake, a command that finds it, and how the failure comes about
+    /// A planted bug to describe: shows the mistake, a command that finds it, and how it leads to a failure
     #[arg(value_name = "NAME")]
     bug: Option<String>,
     /// Write an HTML page that explains every planted bug of the built-in cluster
@@ -42,7 +42,7 @@ pub(super) struct ListCommand {
     json: bool,
 }
 
-/// A kind of names.
+/// A category that `squall list` can print.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Topic {
     Modes,
@@ -78,8 +78,8 @@ impl Topic {
         }
     }
 
-    /// Returns the entries that are only for programs and servers, with their key in JSON. They have a key of their own, because
-    /// scripts run each of the others on the built-in cluster.
+    /// Returns the entries that apply only to programs and servers, with their JSON key. The key is separate because
+    /// scripts run every entry under the main key against the built-in cluster.
     fn entries_of_programs(self) -> Option<(&'static str, Vec<(&'static str, String)>)> {
         let of_servers =
             |fault: ServerFault| (fault.name(), format!("for a cluster file: {}", fault.summary()));
@@ -133,7 +133,7 @@ fn program_workloads() -> Vec<(&'static str, String)> {
         let (operations, promise) = workload.summary();
         (workload.name(), format!("for -- PROGRAM: {operations}; {promise}"))
     };
-    let commands = ("commands", "for a cluster file: the test commands of a project; none fails".to_owned());
+    let commands = ("commands", "for a cluster file: a project's test commands; none may fail".to_owned());
     let health = (
         "health",
         "for roles and Compose files: no operations; nothing crashes, and health checks pass".to_owned(),
@@ -143,7 +143,7 @@ fn program_workloads() -> Vec<(&'static str, String)> {
     MaelstromWorkload::ALL.into_iter().map(of_maelstrom).chain([commands, health]).chain(promises).collect()
 }
 
-/// A planted bug in the JSON output. The order of the fields is the order of the keys.
+/// A planted bug in the JSON output. Keys are serialized in field order.
 #[derive(serde::Serialize)]
 struct BugJson {
     name: &'static str,

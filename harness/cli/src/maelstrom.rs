@@ -1,6 +1,7 @@
-//! `squall maelstrom`: tests programs that speak Maelstrom's protocol, by `squall run` or `squall soak`.
+//! `squall maelstrom`: tests programs that speak the Maelstrom protocol, by delegating to `squall run` or
+//! `squall soak`.
 //!
-//! The word `test`, or any flag that only Maelstrom has, selects Maelstrom's defaults and waiting times.
+//! The `test` argument, or any Maelstrom-specific flag, selects Maelstrom's defaults and timeouts.
 
 mod flags;
 
@@ -33,7 +34,7 @@ use squall_engine::trial::{RunResult, RunSpec};
     mut_args(for_maelstrom)
 )]
 pub(super) struct MaelstromCommand {
-    /// `test` with the arguments of the program, or `serve`, which shows the latest report
+    /// `test`, followed by any arguments for the program, or `serve` to show the latest report
     #[arg(value_name = "COMMAND")]
     words: Vec<String>,
     /// List Maelstrom's exercises, each with a command to copy; the default if no workload is given
@@ -77,23 +78,26 @@ impl MaelstromCommand {
     }
 }
 
-/// Adapts a flag of `squall soak` to Maelstrom nodes: it gets their defaults, or is hidden if it is for other systems.
+/// Adapts a `squall soak` flag for `squall maelstrom`: documents Maelstrom's defaults, or hides the flag if it does not
+/// apply.
 fn for_maelstrom(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
         "workload" => flag.short('w').help("The exercise, such as broadcast or lin-kv; --tutorial shows all"),
         "nemesis" => flag.help("The faults to inject: all, none, or a list such as partition,pause [default: all; none with Maelstrom's flags]"),
+        "seeds" => flag.help("The range of seeds to run, from A up to but not including B [default: one seed; unlimited with --budget; 0..100 with --fail-fast, --known or --require-assertions]"),
         "nodes" => flag.value_parser(flags::nodes).help("The number of nodes [default: 5; 1 for echo without Maelstrom's flags]"),
         "clients" => flag.help("The number of concurrent clients [default: 10; one per node with Maelstrom's flags]"),
-        "duration" => flag.help("The time during which clients and faults are active, in simulated time [default: 10s; 60s with Maelstrom's flags]"),
-        "recovery" => flag.help("The time within which the nodes must serve again after all faults have ended [default: 10s; a minute with Maelstrom's flags]"),
+        "duration" => flag.help("How long clients and faults are active, in simulated time [default: 10s; 60s with Maelstrom's flags]"),
+        "recovery" => flag.help("How soon the nodes must serve requests again after all faults end [default: 10s; a minute \
+         with Maelstrom's flags]"),
         "mode" | "scenario" | "keys" | "reads" | "bugs" | "simulator" | "until_breach" | "programs" | "model_command" => flag.hide(true),
-        // The words without a flag are those of Maelstrom's own command line.
+        // Positional arguments are reserved for Maelstrom's own command-line syntax.
         "cluster" => flag.long("cluster").hide(true),
         _ => flag,
     }
 }
 
-/// Returns the flags with which an exercise is tested.
+/// Returns the suggested command-line flags for a Maelstrom exercise.
 fn flags_of(workload: MaelstromWorkload) -> &'static str {
     use MaelstromWorkload as W;
     match workload {
@@ -114,18 +118,18 @@ fn flags_of(workload: MaelstromWorkload) -> &'static str {
 /// Lists the exercises, each with a command.
 fn exercises() -> String {
     let mut text =
-        String::from("The exercises, each with its command. Replace ./node by the file of your program.\n");
+        String::from("The exercises, each with its command. Replace ./node with the path to your program.\n");
     for workload in MaelstromWorkload::ALL {
         let ((operations, promise), name, flags) = (workload.summary(), workload.name(), flags_of(workload));
         write!(text, "\n{name}: clients {operations}; {promise}.\n  squall maelstrom test -w {name} --bin ./node {flags}\n")
-            .expect("writing to a text does not fail");
+            .expect("writing to a string cannot fail");
     }
     text + "\nIf a run is valid, try many seeds under all faults: --nemesis all --seeds 0..100\n"
 }
 
-/// Prints what the nodes of a run have logged, if the user has asked for that.
+/// Prints the nodes' log output, if the user requested it.
 pub(super) fn print_log(console: &Console, plan: &RunSpec, outcome: &RunResult) {
-    // Verbose output has the whole log of the run.
+    // Verbose output already includes the full log.
     if !plan.config.mode.traits().is_graded || console.is_verbose() {
         return;
     }
@@ -139,7 +143,7 @@ pub(super) fn print_log(console: &Console, plan: &RunSpec, outcome: &RunResult) 
     }
 }
 
-/// Prints the figures by which Maelstrom's exercises are graded, if the run has them.
+/// Prints the metrics used to grade Maelstrom exercises, if the run has any.
 pub(super) fn print_figures(console: &Console, plan: &RunSpec, outcome: &RunResult) {
     let Some(figures) = figures(&plan.config, outcome) else { return };
     let Figures { messages_per_operation, server_messages, operations, .. } = figures;
@@ -156,7 +160,7 @@ pub(super) fn print_figures(console: &Console, plan: &RunSpec, outcome: &RunResu
     ));
 }
 
-/// The JSON of a run, with its figures if it has any.
+/// A run's JSON output, plus its Maelstrom grading metrics, if any.
 #[derive(serde::Serialize)]
 pub(super) struct GradedLine<'a> {
     #[serde(flatten)]

@@ -1,4 +1,4 @@
-//! `squall manual`: prints the man page, which is made from the help texts.
+//! `squall manual`: prints the man page, generated from the `--help` text.
 
 use clap::{Args, CommandFactory};
 use clap_mangen::Man;
@@ -28,7 +28,7 @@ impl ManualCommand {
     }
 }
 
-/// Returns the sections that describe one command.
+/// Renders the man page sections for one command.
 fn sections(command: &clap::Command) -> anyhow::Result<String> {
     let (man, mut text) = (Man::new(command.clone()), Vec::new());
     man.render_synopsis_section(&mut text)?;

@@ -1,4 +1,4 @@
-//! `squall merge`: combines the results of several soaks, or of the shares of one, in a new directory.
+//! `squall merge`: combines the results of several soaks, or the shards of one soak, into a new directory.
 
 use std::path::PathBuf;
 
@@ -15,21 +15,21 @@ use super::flags::{OutputFlags, ResultsFlag};
 use super::soak::output::{pages, print_summary, publish};
 use super::soak::{exit_code, guided, known_causes};
 
-/// Merge results of `squall soak`, such as those of several CI machines
+/// Merge results of `squall soak`, for example from several CI machines
 #[derive(Args, Debug)]
 pub(super) struct MergeCommand {
-    /// Directories that `squall soak` or `squall merge` wrote, or addresses that `squall soak --upload` wrote to
+    /// Result directories of `squall soak` or `squall merge`, or URLs that `squall soak --upload` wrote to
     #[arg(value_name = "DIR", required = true)]
     folders: Vec<PathBuf>,
-    /// The directory for the merged results; earlier results of `squall soak` or `squall merge` there are replaced [default: a
-    /// new directory below --results]
+    /// The directory for the merged results; replaces any earlier soak or merge results in it [default: a new directory
+    /// under --results]
     #[arg(long, value_name = "DIR")]
     into: Option<PathBuf>,
-    /// A file of known failures, which then do not change the exit code; each line is a cause as the summary prints it, such as
-    /// `paxos missed-write`
+    /// A file of known failures that should not affect the exit code; one cause per line, as printed in the summary,
+    /// such as `paxos missed-write`
     #[arg(long, value_name = "FILE", value_parser = known_causes)]
     known: Option<KnownCauses>,
-    /// Fail if no seed satisfies one of the programs' Antithesis assertions of the kinds "sometimes" and "reachable"
+    /// Fail if an Antithesis "sometimes" or "reachable" assertion is not satisfied by any seed
     #[arg(long)]
     require_assertions: bool,
     #[command(flatten)]
@@ -66,7 +66,7 @@ impl MergeCommand {
         if config.guided {
             anyhow::ensure!(
                 self.known.is_none() && !self.require_assertions,
-                "guided soaks know neither --known nor --require-assertions; remove the flag"
+                "guided soaks support neither --known nor --require-assertions; remove the flag"
             );
             return guided::merge((&console, self.output.json), system, &sources, &config, (folder, &into));
         }

@@ -13,10 +13,11 @@ use super::exit::Exit;
 /// Show the HTML report of `squall run` or `squall soak` in the browser
 #[derive(Args, Debug, Default)]
 #[command(
-    after_help = "If the run was shrunk, the report of the shrunk run opens. The variable BROWSER chooses the browser."
+    after_help = "If the run was shrunk, this opens the shrunk run's report. Set the BROWSER environment variable \
+     to choose the browser."
 )]
 pub(super) struct OpenCommand {
-    /// The directory of results that `squall run` or `squall soak` wrote [default: the latest one]
+    /// A result directory of `squall run` or `squall soak` [default: the latest one]
     #[arg(value_name = "PATH")]
     path: Option<PathBuf>,
 }
@@ -29,7 +30,7 @@ impl OpenCommand {
     }
 }
 
-/// The flag that shows the report at the end of a command.
+/// The `--open` flag, which opens the report when a command finishes.
 #[derive(Args, Clone, Copy, Debug)]
 pub(super) struct OpenFlag {
     /// Show the report in the browser
@@ -38,7 +39,8 @@ pub(super) struct OpenFlag {
 }
 
 impl OpenFlag {
-    /// Shows a page, or the report in a directory, if the flag is set. An error is only printed, so that the verdict stays.
+    /// Opens an HTML page or a directory's report if `--open` is set. Errors are printed but do not change the exit
+    /// code.
     pub(super) fn show(self, path: impl AsRef<Path>) {
         if self.open
             && let Err(error) = show(path.as_ref())
@@ -48,7 +50,7 @@ impl OpenFlag {
     }
 }
 
-/// Returns the directory of the shrunk run in the directory of a run; the path itself if there is none.
+/// Returns the `shrunk` subdirectory of a result directory, or `path` itself if there is none.
 pub(super) fn shrunk_or_original(path: &Path) -> anyhow::Result<PathBuf> {
     let shrunk = path.is_dir().then(|| below(path, "shrunk")).transpose()?;
     Ok(shrunk.filter(|shrunk| shrunk.is_dir()).unwrap_or_else(|| path.to_owned()))

@@ -1,4 +1,4 @@
-//! The software under test: a cluster file, or a program after `--`.
+//! Arguments that select the software under test: a cluster file, or a program after `--`.
 
 use std::path::{Path, PathBuf};
 
@@ -11,11 +11,12 @@ use squall_pipeline::programs::{Programs, gain_rights, tested_system};
 use squall_pipeline::replay;
 use squall_workloads::choice::WorkloadChoice;
 
-/// The program under test, if it is none of squall's own clusters.
+/// The arguments that select the user's program or servers instead of the built-in cluster.
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Your programs or servers")]
 pub(super) struct ProgramFlag {
-    /// A Compose file, or a cluster file that says how to start your servers and how clients talk to them; `squall init` writes one
+    /// A Compose file, or a cluster file that describes how to start your servers and how clients talk to them;
+    /// `squall init` creates one
     #[arg(value_name = "CLUSTER", group = "servers", conflicts_with = "program")]
     cluster: Option<PathBuf>,
     /// A program that speaks Maelstrom's protocol, with its arguments; every node runs it
@@ -27,7 +28,7 @@ pub(super) struct ProgramFlag {
     /// Run the programs in real time, if this machine cannot simulate time; failures may not be reproducible
     #[arg(long)]
     real_time: bool,
-    /// With a cluster file: check the history against a model of your own, such as 'python3 model.py'
+    /// With a cluster file, check the history against a custom model program, such as 'python3 model.py'
     #[arg(long, value_name = "COMMAND", requires = "servers")]
     model_command: Option<ModelCommand>,
 }
@@ -42,12 +43,12 @@ impl ProgramFlag {
         self.cluster.as_deref().or(self.programs.as_deref())
     }
 
-    /// Puts words before those of the program.
+    /// Prepends arguments to the program's command line.
     pub(super) fn prepend(&mut self, words: impl Iterator<Item = String>) {
         self.program.splice(..0, words);
     }
 
-    /// Returns the given programs under a workload, or else the `default` system.
+    /// Returns the system under test for the given programs and workload, or `default` if no programs were given.
     pub(super) fn system(
         &self,
         default: &TestedSystem,
@@ -81,7 +82,8 @@ impl ProgramFlag {
         Ok(tested_system(Programs::Maelstrom(&self.program), Some(workload), None, self.real_time)?)
     }
 
-    /// Returns the given programs under the workload of a stored run, or else the `default` system.
+    /// Returns the system under test for the given programs and a stored run's workload, or `default` if none were
+    /// given.
     pub(super) fn system_of(&self, default: &TestedSystem, path: &Path) -> anyhow::Result<TestedSystem> {
         let config = replay::read_files(path)?.1.config;
         self.check_fits(&config, path)?;
@@ -99,7 +101,8 @@ impl ProgramFlag {
         self.system_under(default, Some(&config.workload_choice()))
     }
 
-    /// Returns true if programs were given, and then gives this process the rights for them. This comes before its first thread.
+    /// Acquires the privileges needed to run programs, and returns true if any were given. Call before spawning
+    /// threads.
     pub(super) fn prepare_process(&self) -> bool {
         if self.names_programs() && !self.real_time {
             gain_rights();
@@ -112,7 +115,7 @@ impl ProgramFlag {
         self.is_given() || self.cluster_file().is_some()
     }
 
-    /// Checks that the given programs are of the kind that a stored run has tested.
+    /// Checks that the given program or cluster file matches the kind of system that the stored run tested.
     pub(super) fn check_fits(&self, config: &RunSettings, path: &Path) -> anyhow::Result<()> {
         let (mode, path) = (&config.mode, path.display());
         if (*mode != SystemMode::Maelstrom && self.is_given())

@@ -1,4 +1,4 @@
-//! Shows the progress of long work: a bar on a terminal, and now and then a line elsewhere.
+//! Progress reporting for long tasks: a progress bar on a terminal, and periodic log lines otherwise.
 
 use std::time::Duration;
 
@@ -13,14 +13,14 @@ const LINES: u64 = 10;
 /// The longest time between two progress lines, if there is no terminal.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
-/// Counts the finished steps of long work, and shows them as a bar or in lines.
+/// Counts the completed steps of a long task, and reports them with a progress bar or log lines.
 pub(crate) struct ProgressMeter<'a> {
     console: &'a Console,
     bar: Option<ProgressBar>,
     noun: &'static str,
     total: u64,
     done: u64,
-    /// The last tenth of the total for which a line was printed.
+    /// The progress when the last line was printed, in tenths of the total.
     tenths_printed: u64,
     since_line: Stopwatch,
 }

@@ -28,14 +28,14 @@ use super::run_output::print_run;
 /// Reproduce a stored run, and compare the result with the stored one
 #[derive(Args, Debug)]
 pub(super) struct ReplayCommand {
-    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
+    /// The run's result directory, or its plan.json (which records its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
     /// Save the run's plan (its faults and operations) in this directory, so that a regression test can replay it
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
-    /// Replay with another build, to see whether it fails in the same way: the command of a program, or a cluster file. Can
-    /// be repeated
+    /// Replay against another build, given as a program command or a cluster file, to see whether it fails in the same
+    /// way. Can be repeated
     #[arg(id = "build", long = "program", value_name = "BUILD", conflicts_with_all = ["program", "servers", "save"])]
     builds: Vec<String>,
     #[command(flatten)]
@@ -59,7 +59,7 @@ impl ReplayCommand {
 
         let heartbeat = self.program.prepare_process().then(|| Heartbeat::of_run(&console));
         let system = self.program.system_of(system, &self.path)?;
-        // A debugger has the terminal to itself.
+        // Stop progress output, because the debugger needs the terminal.
         drop(heartbeat);
         let simulator = self.simulator.simulator()?;
         let stored = replay::read_for(&system, &self.path)?;
@@ -118,7 +118,7 @@ impl ReplayCommand {
         Ok(exit)
     }
 
-    /// Returns the line of the run. A plan without stored results gets its own directory.
+    /// Returns the run's summary record. Creates a result directory if the plan has none.
     fn line(&self, stored: &LoadedPlan, run: &FinishedRun) -> anyhow::Result<RunLine> {
         if let Some(folder) = &stored.folder {
             let folder = folder.display().to_string();
@@ -141,14 +141,14 @@ pub(super) fn print_difference(comparison: Comparison) -> Option<Exit> {
     Some(exit)
 }
 
-/// Saves the plan without its minimum of operations and faults, which only serve to judge drawn plans.
+/// Saves the plan without its minimum operation and fault counts, which apply only to generated plans.
 fn save(console: &Console, folder: &Path, stored: &LoadedPlan, outcome: &RunResult) -> anyhow::Result<()> {
     let mut plan = stored.plan.clone();
     plan.minima = None;
     let check = outcome.first_violation().map_or(String::new(), |first| format!("-{}", first.check));
     let name = format!("{}{check}-{}-{:#x}", plan.config.workload, plan.config.mode, plan.seed);
     let path = Store::save_plan(folder, &name, &spec_text(&plan))
-        .context("cannot save the run's plan in the directory of --save")?;
+        .context("cannot save the run's plan in the --save directory")?;
     console.say(format!("  saved as   {}", path.display()));
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `squall report`: writes the report of a stored run again.
+//! `squall report`: regenerates the report of a stored run.
 
 use std::path::{Path, PathBuf};
 
@@ -15,13 +15,13 @@ use super::open::OpenFlag;
 use super::program_flag::ProgramFlag;
 use super::shown_run::ShownRun;
 
-/// Write the HTML report of a stored run again
+/// Regenerate the HTML report of a stored run
 #[derive(Args, Debug)]
 pub(super) struct ReportCommand {
-    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
+    /// The run's result directory, or its plan.json (which records its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
-    /// The file to write [default: report.html in the directory of the run]
+    /// The file to write [default: report.html in the run's result directory]
     #[arg(long, short, value_name = "FILE")]
     output_file: Option<PathBuf>,
     #[command(flatten)]
@@ -38,7 +38,7 @@ impl ReportCommand {
         let run = ShownRun::new(system, &self.program, &self.path)?;
 
         let folder = run.path.parent().unwrap_or(Path::new(""));
-        // The report that the run itself has written shows more than its other files hold.
+        // Do not overwrite the original report, which has more detail than the partial stored files.
         let name = if run.is_partial && below(folder, "report.html")?.exists() {
             "report-partial.html"
         } else {

@@ -31,7 +31,7 @@ use super::signals;
 pub(super) struct RunCommand {
     #[command(flatten)]
     experiment: ExperimentFlags,
-    /// The seed that decides the run, decimal or hexadecimal, such as 7 or 0x3f2a
+    /// The seed that determines the run, in decimal or hexadecimal, such as 7 or 0x3f2a
     #[arg(
         long,
         value_name = "SEED",
@@ -68,7 +68,7 @@ impl RunCommand {
         Self { experiment, seed, check_determinism, shrink, results, output, open, program }
     }
 
-    /// Returns the plan of the seed, or the plan that `--plan` gives completely.
+    /// Generates the plan from the seed, unless `--plan` specifies a complete plan.
     fn plan(&self, system: &TestedSystem) -> anyhow::Result<(Experiment, RunSpec)> {
         let requested = self.experiment.requested();
         if let Some(plan) = requested.plan.clone().filter(PlanText::is_whole) {

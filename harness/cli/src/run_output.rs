@@ -1,4 +1,4 @@
-//! Prints the result of a run for people: the verdict, the stored files and, in verbose output, all details.
+//! Prints a run's human-readable result: the verdict, the stored files and, in verbose mode, all details.
 
 use squall_checker::{Verdict, Violation};
 
@@ -12,13 +12,13 @@ use super::console::Console;
 use super::maelstrom::{print_figures, print_log};
 use super::shrunk_run::{print_not_stored, print_shrunk_run};
 
-/// Prints the result of a run that is stored in the results.
+/// Prints the result of a run that was saved to the results directory.
 pub(super) fn print_kept_run(console: &Console, run: &FinishedRun, kept: &KeptRun) {
     kept.shrunk.as_ref().err().into_iter().for_each(print_not_stored);
     print_run(console, run, Some(kept.shown_folder()), kept.shrunk());
 }
 
-/// Prints the result of a run, and the shrunk run if there is one. `results` is the directory to look at.
+/// Prints the result of a run, and its shrunk run if any. `results` is the directory to point the user to.
 pub(super) fn print_run(
     console: &Console,
     run: &FinishedRun,

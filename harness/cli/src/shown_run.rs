@@ -1,4 +1,4 @@
-//! The run that `report`, `explain`, `export` and `diff` show. A failure is read from its files; other plans are run.
+//! Loads a run for `report`, `explain`, `export` and `diff`. Failures are read from disk, and other plans are replayed.
 
 use std::path::{Path, PathBuf};
 
@@ -14,22 +14,22 @@ use super::exit::Exit;
 use super::program_flag::ProgramFlag;
 use super::replay::print_difference;
 
-/// A plan, and its run with every message and event that is known.
+/// A plan and its result, including all available messages and events.
 pub(super) struct ShownRun {
     /// The file that holds the plan.
     pub(super) path: PathBuf,
     pub(super) plan: RunSpec,
     pub(super) record: Option<RunRecord>,
     pub(super) outcome: RunResult,
-    /// The command that repeats the run.
+    /// The command that replays the run.
     pub(super) replay: String,
-    /// True if the run was read from files that hold only a part of it.
+    /// True if the stored files contain only part of the run.
     pub(super) is_partial: bool,
     comparison: Comparison,
 }
 
 impl ShownRun {
-    /// Reads the run at a path. It is run again only if its files do not hold all of it, and its system is at hand.
+    /// Loads the run at `path`. Replays it only if the stored files are incomplete and the tested system is available.
     pub(super) fn new(default: &TestedSystem, program: &ProgramFlag, path: &Path) -> anyhow::Result<Self> {
         let (file, plan, record) = replay::read_files(path)?;
         program.check_fits(&plan.config, path)?;
@@ -44,10 +44,10 @@ impl ShownRun {
             match Self::run_again(default, program, path) {
                 Ok(run) if run.comparison == Comparison::Same => return Ok(run),
                 Ok(_) => print_line(&format!(
-                    "{}: this build gives another run, so the stored one is read from its files",
+                    "{}: this build produces a different run, so the stored run is read from its files",
                     path.display()
                 )),
-                // Only its test can run a Rust system.
+                // A user's Rust system can be run only from its own test binary.
                 Err(_) if plan.config.mode.traits().is_of_a_test => {}
                 Err(error) => return Err(error),
             }
@@ -55,7 +55,7 @@ impl ShownRun {
         let Recording { result, is_complete, lacking } = read_recording(&folder, &plan, &record)?;
         if !lacking.is_empty() {
             print_line(&format!(
-                "{}: the files of this run lack {}",
+                "{}: the files of this run are missing {}",
                 path.display(),
                 lacking.join(", and also ")
             ));
@@ -95,7 +95,7 @@ impl ShownRun {
         print_difference(self.comparison.clone())
     }
 
-    /// Returns the explanation of the failure. A stored explanation also says what the failure needs.
+    /// Returns the failure explanation. Prefers the stored one, which also lists the conditions needed for the failure.
     pub(super) fn story(&self) -> Option<Story> {
         let recorded = self.record.as_ref().and_then(|record| record.story.clone());
         recorded.or_else(|| find_story(&self.plan.config, &self.outcome))

@@ -23,11 +23,11 @@ use super::shrunk_run::with_shrink_budget;
 /// Minimize a failing run: remove faults and operations while it still fails
 #[derive(Args, Debug)]
 pub(super) struct ShrinkCommand {
-    /// The run: its directory of results, or its plan.json (the file with its seed, faults and operations)
+    /// The run's result directory, or its plan.json (which records its seed, faults and operations)
     #[arg(value_name = "PATH")]
     path: PathBuf,
-    /// The limit: a time such as 5m, CPU time such as 5m-cpu, or runs such as 500runs; the smallest failing run found until then
-    /// is stored
+    /// The shrinking budget: wall-clock time such as 5m, CPU time such as 5m-cpu, or a run count such as 500runs; the
+    /// smallest failing run found within it is stored
     #[arg(long, value_name = "LIMIT", default_value = "5m")]
     budget: ShrinkLimit,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! Shrinks failures with a progress bar, until a limit or a signal, and prints the shrunk run.
+//! Shrinks failures until the budget runs out or a signal arrives, with a progress bar, and prints the shrunk run.
 
 use std::cell::RefCell;
 
@@ -13,8 +13,8 @@ use super::signals;
 /// The flag that limits automatic shrinking.
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub(super) struct ShrinkFlag {
-    /// The limit for shrinking (minimizing) failures: a time such as 20s, CPU time such as 40s-cpu, or runs such as 100runs; 0s
-    /// switches it off [default: 20s; for programs, 40s-cpu]
+    /// The budget for shrinking (minimizing) failures: wall-clock time such as 20s, CPU time such as 40s-cpu, or a run
+    /// count such as 100runs; 0s disables shrinking [default: 20s; for programs, 40s-cpu]
     #[arg(long, value_name = "LIMIT")]
     pub(super) shrink: Option<ShrinkLimit>,
 }
@@ -34,7 +34,7 @@ pub(super) fn with_shrink_budget<T>(
         on_progress: &|size, runs, percent| {
             let mut progress = progress.borrow_mut();
             let progress = progress
-                .get_or_insert_with(|| ProgressMeter::new(console, "% of the limit for shrinking", 100));
+                .get_or_insert_with(|| ProgressMeter::new(console, "% of the shrinking budget", 100));
             progress.advance_to(percent, || format!("{size} after {runs} runs"));
         },
     });
@@ -42,12 +42,12 @@ pub(super) fn with_shrink_budget<T>(
     result
 }
 
-/// Prints why a shrunk run is not stored. The verdict of the original run stays.
+/// Prints why a shrunk run could not be stored. This does not affect the original run's verdict.
 pub(super) fn print_not_stored(error: &StoreError) {
     print_error(&format!("cannot store the shrunk failure: {error}"));
 }
 
-/// Says if a limit ended the shrinking; in verbose output also prints the test, the faults and the history.
+/// Reports whether shrinking ran out of budget. In verbose mode, also prints the test path, faults and history.
 pub(super) fn print_shrunk_run(console: &Console, run: &ShrunkRun) {
     let runs = run.shrunk.runs;
     if !run.shrunk.is_minimal {

@@ -1,4 +1,5 @@
-//! The signals SIGINT and SIGTERM: the first one asks a soak or a run of programs to end early, the second one ends the process at once.
+//! Handles SIGINT and SIGTERM. The first signal stops a soak or program run gracefully, and the second exits
+//! immediately.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -11,17 +12,17 @@ use signal_hook::flag;
 
 use super::exit::Exit;
 
-/// The exit code for the first signal; 0 if there was none. Signals concern the whole process, and so does this number.
+/// The exit code for the first signal caught, or 0 if none. This is global because signals are process-wide.
 static CAUGHT: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
 
-/// The time in which a further signal counts as the same one. `timeout` sends one to its command and one to its group.
+/// Signals within this window count as one, because `timeout` signals both its child and the process group.
 const ECHO: Duration = Duration::from_millis(50);
 
-/// Catches the first SIGINT or SIGTERM from now on. Without this call, the first one already ends the process.
+/// Installs handlers that catch the first SIGINT or SIGTERM, which would otherwise terminate the process.
 ///
 /// # Errors
 ///
-/// Returns an error if the operating system refuses.
+/// Returns an error if a signal handler cannot be installed.
 pub(super) fn catch() -> io::Result<()> {
     let is_second = Arc::new(AtomicBool::new(false));
     for (signal, exit) in [(SIGINT, Exit::Interrupted), (SIGTERM, Exit::Terminated)] {

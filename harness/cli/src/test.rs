@@ -1,4 +1,4 @@
-//! `squall test`: runs `cargo test` with a tokio that can be simulated completely.
+//! `squall test`: runs `cargo test` with a patched tokio that is fully simulatable.
 
 use std::ffi::OsString;
 use std::process::{Command, Stdio};
@@ -12,15 +12,18 @@ use crate::patched_tokio::Project;
 
 use super::exit::Exit;
 
-/// Run `cargo test` with simulated tokio::net and tokio::fs
+/// Run `cargo test` with deterministic tokio::select! and working block_in_place
 #[derive(Args, Debug)]
 #[command(
-    after_help = "Run it in the directory of your project, where it replaces `cargo test`. Outside Linux, select \
-    only the trials. Your code, Cargo.toml and Cargo.lock stay as they are. The build goes to target/simulation.\n\n\
+    after_help = "On Linux, plain `cargo test` already simulates tokio::net and tokio::fs in a trial. Use this command \
+    if your code also uses block_in_place or an unbiased select!. On other platforms, it also replaces tokio::net and \
+    tokio::fs with simulated versions in every test, so run only your trials there.\n\n\
+    Run it in your project directory. It builds in target/simulation with a patched copy of your tokio, and does not \
+    modify your code, Cargo.toml or Cargo.lock.\n\n\
     Example:\n  squall test --test simulation"
 )]
 pub(super) struct TestCommand {
-    /// The arguments of `cargo test`
+    /// Arguments to pass to `cargo test`
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     arguments: Vec<OsString>,
 }
@@ -41,7 +44,7 @@ impl TestCommand {
         anyhow::ensure!(metadata.status.success(), "cargo cannot read the project in this directory");
         let project: Project =
             serde_json::from_slice(&metadata.stdout).context("cannot read the output of `cargo metadata`")?;
-        // A list of strings in JSON is one in TOML, too.
+        // A JSON array of strings is also valid TOML.
         let paths = format!("paths={}", serde_json::to_string(&[project.patch()?])?);
         let mut tests = cargo();
         tests.args(["test", "--config", &paths]).args(arguments);

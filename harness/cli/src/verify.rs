@@ -1,4 +1,4 @@
-//! `squall verify`: verifies the proof of a verdict on a recorded history, without judging the history again.
+//! `squall verify`: verifies the proof of a verdict on a recorded history, without rerunning the checker.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,28 +17,27 @@ use super::console::print_line;
 use super::exit::Exit;
 use super::flags::{self, OutputFlags};
 
-/// Verify the proof of a verdict, which `squall check --certificate` wrote
+/// Verify a proof written by `squall check --certificate`
 ///
-/// The proof is checked by independent code that does not judge the history again. The exit code is 0 if the verdict is
-/// proven, whichever it is, 1 if it is not, and 3 if the proof is missing or too large.
+/// An independent verifier checks the proof without rerunning the checker. The exit code is 0 if the verdict is proven
+/// (whatever the verdict), 1 if it is not, and 3 if the proof is missing or too large.
 #[derive(Args, Debug)]
 pub(super) struct VerifyCommand {
-    /// The history: a file, also compressed (.gz, .zst); the directory of a Jepsen test; or - for stdin
+    /// The history: a file (optionally .gz or .zst), a Jepsen test directory, or - for stdin
     #[arg(value_name = "HISTORY")]
     history: PathBuf,
     /// The file that `squall check --certificate` wrote
     #[arg(value_name = "CERTIFICATE")]
     certificate: PathBuf,
-    /// The consistency level with which the history was checked; needed only for a proof file of an early release, which does
-    /// not record it
-    /// [default: strict-serializable]
+    /// The consistency level that the history was checked at; needed only for certificates from early releases, which
+    /// do not record it [default: strict-serializable]
     #[arg(long, value_name = "NAME")]
     level: Option<String>,
-    /// How failed compare-and-sets were treated when the history was checked (see `squall check --help`); needed only for a
-    /// proof file of an early release, which does not record it [default: evidence]
+    /// How the check treated failed compare-and-sets (see `squall check --help`); needed only for certificates from
+    /// early releases, which do not record it [default: evidence]
     #[arg(long, value_name = "NAME")]
     failed_cas: Option<String>,
-    /// The time limit for verifying; if it is reached, the verdict counts as not proven
+    /// The time limit for verification; if it is exceeded, the verdict counts as not proven
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     timeout: Option<Duration>,
     #[command(flatten)]
@@ -68,7 +67,7 @@ impl VerifyCommand {
         let names_settings = fields.contains_key("format");
         if names_settings {
             let has_flags = self.level.is_some() || self.failed_cas.is_some();
-            anyhow::ensure!(!has_flags, "{certificate} names its settings; remove --level and --failed-cas");
+            anyhow::ensure!(!has_flags, "{certificate} records its own settings; remove --level and --failed-cas");
         } else {
             self.add_settings(&mut fields, read(&name, &bytes, None, Limits::default())?.format());
         }
@@ -90,7 +89,7 @@ impl VerifyCommand {
         }
         if exit == Exit::Invalid && !names_settings {
             print_line(
-                "  it does not name the --level and --failed-cas of its check; if these were given, repeat them",
+                "  it does not record the --level and --failed-cas of its check; if you used them, pass them again",
             );
         }
         if self.output.json {
@@ -106,7 +105,7 @@ impl VerifyCommand {
         Ok(exit)
     }
 
-    /// Adds the fields that the certificates of the first release lack.
+    /// Fills in the settings that are missing from certificates written by the first release.
     fn add_settings(&self, fields: &mut Map<String, Value>, format: Format) {
         let level = self.level.as_deref().unwrap_or("strict-serializable");
         let failed_cas = self.failed_cas.as_deref().unwrap_or("evidence");

@@ -1,11 +1,10 @@
-//! Tests unmodified programs: those that speak Maelstrom's protocol, which are JSON messages on standard input and output, and
-//! servers that speak TCP.
+//! Tests unmodified programs: Maelstrom nodes, which exchange JSON messages over stdin and stdout, and TCP servers.
 //!
-//! Each node of the simulated world is a program in simulated time, so that it suffers the same network and the same faults as
-//! every other node, and a failing run repeats. Where that is not possible, the programs run in real time, and the simulated world
-//! waits for it. This crate knows nothing of commands and files.
+//! Each node is a program running in simulated time, so it sees the same network and faults as any other simulated
+//! node, and failures are reproducible. If time cannot be simulated, the programs run in real time and the simulation
+//! is paced to match. This crate is independent of the CLI and of result files.
 //!
-//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
+//! This crate is internal to Squall. Depend on `squall`, which re-exports its public API.
 
 mod clients;
 mod cluster;
@@ -87,13 +86,13 @@ impl fmt::Debug for MaelstromSystem {
 }
 
 impl MaelstromSystem {
-    /// Creates a cluster of `nodes` programs, which this command starts.
+    /// Creates a cluster of `nodes` nodes, each started with `command`.
     pub fn new(command: Command, nodes: u32) -> Self {
         assert!(nodes > 0, "a cluster has nodes");
         Self { command: Arc::new(command), nodes, is_in_real_time: false }
     }
 
-    /// Lets the programs run in real time. Their runs are not repeatable.
+    /// Runs the programs in real time. Such runs are not reproducible.
     #[must_use]
     pub fn in_real_time(self) -> Self {
         Self { is_in_real_time: true, ..self }
@@ -130,17 +129,17 @@ impl SystemUnderTest<MaelstromWorkload> for MaelstromSystem {
     }
 }
 
-/// Returns the context of a run of programs, after checking that this machine can have such a run.
+/// Returns the run context for testing programs. Panics if the host does not support the run.
 fn program_context(context: &RunContext, is_in_real_time: bool) -> RunContext {
     static IS_ABLE: OnceLock<Result<(), String>> = OnceLock::new();
     if !is_in_real_time {
         let is_able = IS_ABLE.get_or_init(|| self_check().map_err(|error| error.to_string()));
         is_able
             .as_ref()
-            .unwrap_or_else(|error| panic!("{error}; `in_real_time` needs nothing of the machine"));
+            .unwrap_or_else(|error| panic!("{error}; `in_real_time` has no such requirements"));
     }
-    // A run ends when a program fails: later errors of clients would only follow from that. A run that cannot be repeated must be
-    // recorded at once.
+    // Stop when a program fails, since later client errors would only be consequences. Real-time runs cannot be
+    // replayed, so trace them up front.
     let options =
         RunOptions { until_breach: true, trace: context.options.trace || is_in_real_time, ..context.options };
     RunContext { options, ..context.clone() }
@@ -171,13 +170,13 @@ impl ServerSystem {
         }
     }
 
-    /// Lets the servers run in real time. Their runs are not repeatable, and a crash loses no files.
+    /// Runs the servers in real time. Such runs are not reproducible, and crashes do not lose file data.
     #[must_use]
     pub fn in_real_time(self) -> Self {
         Self { is_in_real_time: true, ..self }
     }
 
-    /// Returns the damage to disks that the servers promise to survive.
+    /// Returns the kinds of disk corruption that the servers claim to survive.
     pub fn survives(&self) -> squall_engine::nemesis::SurvivedDamage {
         self.cluster.survives
     }
@@ -187,55 +186,57 @@ impl ServerSystem {
         self.cluster.nodes
     }
 
-    /// Returns the names of the servers, unless they have the usual ones.
+    /// Returns the custom server names, or an empty list if the servers have their default names.
     #[doc(hidden)]
     pub fn names(&self) -> squall_engine::nemesis::ServerNames {
         self.cluster.names()
     }
 
-    /// Returns the time in which the servers must serve again after faults, in milliseconds, if their file names one.
+    /// Returns how soon the servers must serve requests again after faults end, in milliseconds, if configured.
     #[doc(hidden)]
     pub fn recovery_ms(&self) -> Option<u64> {
         self.cluster.recovery_ms
     }
 
-    /// Returns the time after which a client gives up on an operation, in milliseconds, if the file names one.
+    /// Returns the client operation timeout in milliseconds, if configured.
     #[doc(hidden)]
     pub fn timeout_ms(&self) -> Option<u64> {
         self.cluster.timeout_ms
     }
 
-    /// Returns true if the clients can call a function such as `cas`. That of a client program is known only when it runs.
+    /// Returns true if the clients support a function such as `cas`. For a client program, this is certain only at run
+    /// time.
     #[doc(hidden)]
     pub fn has_function(&self, function: &str) -> bool {
         self.cluster.has_function(function)
     }
 
-    /// Returns the actions for which the file has the commands of an operator, and the number of nodes that serve clients.
+    /// Returns the operator actions configured in the cluster file, and the number of nodes that serve clients.
     #[doc(hidden)]
     pub fn actions(&self) -> (Vec<squall_engine::nemesis::Action>, u32) {
         let actions = self.cluster.life_cycle.operator.actions();
         (actions.into_iter().filter(|_| !self.is_in_real_time).collect(), self.cluster.servers)
     }
 
-    /// Returns the indexes of the servers that a fault may strike in their first boot. The one with `after_start` is spared.
+    /// Returns the indexes of the servers that faults may target during first boot. Excludes the one that runs
+    /// `after_start`.
     #[doc(hidden)]
     pub fn boot_targets(&self) -> std::ops::Range<u32> {
         let first = u32::from(self.cluster.life_cycle.after_start.is_some());
         if self.cluster.has_boot_faults { first..self.cluster.servers } else { 0..0 }
     }
 
-    /// Returns the tasks of maintenance for which the file has commands.
+    /// Returns the maintenance tasks defined in the cluster file.
     #[doc(hidden)]
     pub fn maintenance(&self) -> Vec<String> {
         if self.is_in_real_time { Vec::new() } else { self.cluster.life_cycle.maintenance.tasks() }
     }
 
-    /// Runs the setup of the cluster, which the first run would do otherwise.
+    /// Runs the cluster's setup now instead of during the first run.
     ///
     /// # Errors
     ///
-    /// If the setup fails, or if the cluster cannot run in its time or on this machine.
+    /// Returns an error if setup fails, or if the cluster cannot run on this host or in the selected time mode.
     #[doc(hidden)]
     pub fn prepare(&self) -> Result<(), ClusterFileError> {
         let has_own_addresses = self.cluster.simulated_ports().has_own_addresses();
@@ -251,31 +252,31 @@ impl ServerSystem {
         prepared.map_err(|reason| self.cluster.error(reason))
     }
 
-    /// Returns true if the servers have simulated time and addresses of their own, which snapshots need.
+    /// Returns true if snapshots are possible, which requires simulated time and an IP address per server.
     #[doc(hidden)]
     pub fn can_have_snapshots(&self) -> bool {
         !self.is_in_real_time && self.cluster.simulated_ports().has_own_addresses()
     }
 
-    /// Returns true if the command of the servers starts a JVM.
+    /// Returns true if the server command starts a JVM.
     #[doc(hidden)]
     pub fn is_in_java(&self) -> bool {
         ClassArchive::command_of(&self.cluster).is_some()
     }
 
-    /// Returns true if the command of the servers starts the host's Erlang.
+    /// Returns true if the server command starts the host's Erlang VM.
     #[doc(hidden)]
     pub fn is_in_erlang(&self) -> bool {
         servers::erlang::is_used_by(&self.cluster)
     }
 
-    /// Lets all further runs boot the servers, for this reason.
+    /// Disables snapshots and records `reason`. All later runs boot the servers from scratch.
     #[doc(hidden)]
     pub fn give_up_snapshots(&self, reason: &str) {
         self.shelf.close(reason.into());
     }
 
-    /// Makes the run of a plan by one attempt or more, with the snapshots that its context allows.
+    /// Runs a plan, using snapshots if the context allows them. This may take more than one attempt.
     fn make<T>(
         &self,
         plan: &RunSpec<T>,
@@ -301,7 +302,7 @@ impl ServerSystem {
     ) -> RunResult {
         let clients =
             move |programs: &Arc<ProgramRun>| -> Box<dyn AnyClients> { Box::new(clients(programs)) };
-        // A plan counts only the machines that faults reach.
+        // A plan's node count excludes machines that are exempt from faults.
         let mut plan = plan.clone();
         (plan.config.nodes, plan.config.names) = (plan.config.nodes.max(self.cluster.seats()), self.names());
         self.run_servers(programs, &plan.without_script(), context, Box::new(clients), &|system, context| {
@@ -309,8 +310,8 @@ impl ServerSystem {
         })
     }
 
-    /// Sets up the servers of a plan, lets `simulate` run them, and adds what they have shown. It knows no workload, so that the
-    /// simulation of servers is compiled once.
+    /// Sets up the servers for a plan, runs them with `simulate`, and adds their findings to the result. This function
+    /// is not generic over the workload, so the server simulation is compiled only once.
     fn run_servers(
         &self,
         programs: &Arc<ProgramRun>,
@@ -367,7 +368,7 @@ impl ServerSystem {
 }
 
 impl ServerSystem {
-    /// Runs a plan with the clients of the table `[client]`.
+    /// Runs a plan with the clients configured in the `[client]` table.
     fn run_calls<W: ServedWorkload>(
         &self,
         workload: &W,
@@ -383,7 +384,7 @@ impl ServerSystem {
     }
 }
 
-/// An attempt at a run of servers, on its thread.
+/// A guard that keeps the snapshot session active on the current thread for one run attempt.
 struct Attempt(Option<Arc<Mutex<Session>>>);
 
 impl Attempt {
@@ -401,7 +402,7 @@ impl Drop for Attempt {
     }
 }
 
-/// Lets servers be tested under each of these workloads, whose plans the named method runs.
+/// Implements `SystemUnderTest` for each listed workload by delegating to the given method.
 macro_rules! test_servers {
     ($($workload:ty: $run:ident),*) => {$(
         impl SystemUnderTest<$workload> for ServerSystem {

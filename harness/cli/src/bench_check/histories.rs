@@ -40,7 +40,7 @@ fn count(operations: u64) -> String {
     }
 }
 
-/// Returns all simulated histories, grouped by kind, in growing size.
+/// Returns all simulated histories, grouped by kind and in order of increasing size.
 pub(super) fn histories() -> Vec<BenchHistory> {
     let row = |name: &str, shape: SimulatedHistory| {
         let name = format!("{name}, {}", count(shape.operations));

@@ -1,8 +1,7 @@
 //! `squall bench-check`: measures the time and memory that the checker needs.
 //!
-//! Each value is measured in its own process, from its start until all memory is freed: CPU time including the
-//! operating system's share, and peak memory. The best of several rounds counts, because other work on the machine only
-//! makes a value worse.
+//! Each measurement runs in its own process and lasts until all memory is freed. It records CPU time (user plus system)
+//! and peak memory. The best of several rounds is reported, because background load can only make a result worse.
 
 mod histories;
 mod table;
@@ -28,33 +27,33 @@ use table::{Measured, MeasuredRow, table};
 /// Measure the speed and memory of the checker
 #[derive(Args, Debug)]
 pub(crate) struct BenchCheckCommand {
-    /// Measure only those of the benchmark's histories whose names contain this text
+    /// Measure only the benchmark histories whose names contain this string
     #[arg(long, value_name = "TEXT", default_value = "")]
     only: String,
-    /// How often each history is checked; the fastest time is reported
+    /// How many times to check each history; the fastest time is reported
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// A directory with recorded histories; the etcd logs of Jepsen in its subdirectory porcupine/jepsen are measured besides
-    /// the generated histories
+    /// A directory of recorded histories; the Jepsen etcd logs in its porcupine/jepsen subdirectory are measured in
+    /// addition to the generated histories
     #[arg(long, value_name = "DIR", env = "SQUALL_HISTORIES", hide_env_values = true)]
     histories: Option<PathBuf>,
     /// The stage that a measured process runs; set by the parent process
     #[arg(long, hide = true, requires = "files")]
     stage: Option<BenchStage>,
-    /// The number of threads of the measured process
+    /// The number of threads that the measured process uses
     #[arg(long, hide = true, default_value_t = 1)]
     threads: usize,
-    /// The histories of the measured process
+    /// The history files that the measured process reads
     #[arg(hide = true)]
     files: Vec<PathBuf>,
 }
 
-/// The work of a measured process.
+/// The work that a benchmark subprocess performs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum BenchStage {
     /// Reads all operations.
     Read,
-    /// Reads all operations and sorts the time stamps of their events.
+    /// Reads all operations and sorts their event timestamps.
     Sort,
     /// Reads and checks the history.
     Judge,
@@ -107,7 +106,7 @@ impl BenchCheckCommand {
         let mut files: Vec<PathBuf> = entries.into_iter().map(|entry| entry.path()).collect();
         files.retain(|file| file.extension().is_some_and(|extension| extension == "log"));
         files.sort();
-        self.row(format!("{} logs of etcd", files.len()), &files)
+        self.row(format!("{} etcd logs", files.len()), &files)
     }
 
     fn row(&self, name: String, files: &[PathBuf]) -> anyhow::Result<MeasuredRow> {
@@ -161,7 +160,7 @@ fn measured(stage: BenchStage, threads: usize, files: &[PathBuf]) -> anyhow::Res
     Ok(Measured { cpu_us, wall_us, peak_kb: peak_kb(), operations, verdict })
 }
 
-/// Runs a stage on one file. Returns the number of operations, and the verdict if the stage gives one.
+/// Runs a stage on one file. Returns the number of operations, and the verdict if the stage produces one.
 fn run_stage(stage: BenchStage, threads: usize, file: &Path) -> anyhow::Result<(usize, Option<Verdict>)> {
     let name = file.display().to_string();
     let bytes = fs::read(file).with_context(|| format!("cannot read {name}"))?;

@@ -19,7 +19,7 @@ pub(super) struct Measured {
 }
 
 impl Measured {
-    /// Returns the smaller of both times and of both amounts of memory.
+    /// Combines two measurements, keeping the minimum CPU time, wall-clock time and peak memory.
     pub(super) fn best(self, other: Self) -> Self {
         Self {
             cpu_us: self.cpu_us.min(other.cpu_us),
@@ -34,13 +34,13 @@ impl Measured {
 #[derive(Clone, Debug)]
 pub(super) struct MeasuredRow {
     pub(super) name: String,
-    /// The process that only reads the history.
+    /// Time and memory to read the history without checking it.
     pub(super) read: Measured,
-    /// Time and memory of a process that only reads the history and sorts its time stamps, for comparison.
+    /// Time and memory to read the history and sort its timestamps, as a baseline.
     pub(super) sort: Measured,
-    /// The process that reads and checks the history on one thread.
+    /// Time and memory to read and check the history on one thread.
     pub(super) one: Measured,
-    /// The process that reads and checks the history on two threads.
+    /// Time and memory to read and check the history on two threads.
     pub(super) two: Measured,
 }
 

@@ -1,6 +1,6 @@
-//! Formats the account of appends: their number by status, then the appends that did not take effect exactly once.
+//! Formats the append summary: counts by status, followed by the appends that did not take effect exactly once.
 //!
-//! The checker computes the account. It is not part of the verdict.
+//! The checker computes this summary, but it does not affect the verdict.
 
 use std::fmt::Write as _;
 
@@ -8,10 +8,11 @@ use squall_checker::OpId;
 use squall_checker::exactly_once::{Ledger, LedgerEntry};
 use squall_checker::format::Recording;
 
-/// The largest number of appends, and of elements without an append, that are listed.
+/// The maximum number of anomalous appends to list. Also limits the elements that were read but never appended.
 const LISTED_MAX: usize = 5;
 
-/// Returns the account of a history, each line after a line break, or an empty text if the history has no appends.
+/// Formats a history's append summary, with a newline before each line. Returns an empty string if there are no
+/// appends.
 pub(super) fn text(recorded: &Recording<'_>) -> String {
     let Ok(history) = recorded.key_value() else { return String::new() };
     let ledger = Ledger::new(&history);

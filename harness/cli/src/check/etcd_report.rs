@@ -1,13 +1,14 @@
 //! Finds the reports of etcd's robustness tests: directories with a file `client-N/operations.json` for each client.
 //!
-//! All files of a report are one history. They are joined in the order of their names, so lines count through all of them.
+//! The files in a report form a single history. They are concatenated in name order, so line numbers continue across
+//! files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
-/// Returns the files of the clients in a directory. Links are not followed.
+/// Returns the per-client operation files in a directory. Symlinks are not followed.
 fn client_files(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let clients = entries.filter(|entry| {
@@ -21,12 +22,13 @@ fn client_files(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Returns true if a path is the directory of a report.
+/// Returns true if `path` is an etcd robustness report directory.
 pub(super) fn is_report(path: &Path) -> bool {
     !client_files(path).is_empty()
 }
 
-/// Returns an error for the file of one client among several. Alone, it would show the writes of the others as phantoms.
+/// Returns an error if `file` is one client's part of a multi-client report. Checked on its own, it would appear to
+/// read values that were never written.
 pub(super) fn ensure_whole(file: &Path) -> anyhow::Result<()> {
     let absolute = fs::canonicalize(file).ok().filter(|_| file.ends_with("operations.json"));
     let Some((file, report)) = absolute.as_deref().and_then(|file| Some((file, file.parent()?.parent()?)))
@@ -36,7 +38,7 @@ pub(super) fn ensure_whole(file: &Path) -> anyhow::Result<()> {
     let files = client_files(report);
     anyhow::ensure!(
         files.len() < 2 || !files.iter().any(|client| client == file),
-        "{} has the requests of one client of {}; give the directory of the whole report, {}",
+        "{} contains the requests of only one client of {}; pass the whole report directory, {}",
         file.display(),
         files.len(),
         report.display()
@@ -44,7 +46,7 @@ pub(super) fn ensure_whole(file: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the operations of all clients of a report.
+/// Reads and concatenates the operation files of all clients in a report.
 pub(super) fn read(report: &Path) -> anyhow::Result<Vec<u8>> {
     let mut joined = Vec::new();
     for file in client_files(report) {

@@ -1,10 +1,10 @@
-//! Parses the values of registers before the first operation: one value, or a value for each key.
+//! Parses initial register values: either one value for all keys, or one value per key.
 
 use squall_checker::Value;
 use squall_checker::kv::InitialValues;
 
-/// Parses the value of `--initial`: JSON, a text without quotes, or `@` and the file that has the JSON. An object has a value
-/// for each key; other keys are nil.
+/// Parses the `--initial` argument: JSON, an unquoted string, or `@FILE` to read JSON from a file. A JSON object maps
+/// keys to values, and unlisted keys are nil.
 pub(super) fn parse(text: &str) -> Result<InitialValues, String> {
     let Some(file) = text.strip_prefix('@') else { return parse_json(text) };
     let json = std::fs::read_to_string(file).map_err(|error| format!("cannot read {file}: {error}"))?;

@@ -1,7 +1,7 @@
-//! Finds and reads the histories that the command line names: files, directories, or stdin, compressed or not.
+//! Finds and reads the histories given on the command line: files, directories or stdin, optionally compressed.
 //!
-//! A directory is searched for files that may be histories, in the order of their names. If it is the result directory of a test
-//! (of Jepsen, Maelstrom or Squall), only its history is used. Links are followed only if the command line names them.
+//! Directories are searched in name order for files that look like histories. In a Jepsen, Maelstrom or Squall result
+//! directory, only the history file is used. Symlinks are followed only when passed on the command line.
 
 use std::fs;
 use std::io::{self, Read};
@@ -12,16 +12,16 @@ use squall_checker::format::{cobra_to_text, is_cobra_log, to_utf8};
 
 use super::etcd_report;
 
-/// The possible names of the history in the result directory of a test, the best first.
+/// History file names to look for in a test's result directory, in order of preference.
 const HISTORY_NAMES: [&str; 5] =
     ["history.jsonl", "history.edn", "history.json", "history.txt", "jepsen.log"];
-/// The extensions by which a directory is searched for histories; `.gz` or `.zst` may follow.
+/// File extensions that identify histories in a directory, optionally followed by `.gz` or `.zst`.
 const EXTENSIONS: [&str; 8] = ["jsonl", "ndjson", "json", "edn", "log", "txt", "tsv", "csv"];
-/// The largest number of histories that are found in one directory.
+/// The maximum number of histories to collect from one directory.
 const FILES_MAX: usize = 100_000;
-/// The largest depth of nested directories that are searched.
+/// The maximum directory depth to search.
 const DEPTH_MAX: usize = 64;
-/// The largest size of a decompressed history. A small compressed file could otherwise fill the memory.
+/// The maximum size of a decompressed history, in bytes. Guards against decompression bombs.
 pub(super) const BYTES_MAX: u64 = 2 << 30;
 
 /// The format in which a history is compressed.
@@ -34,7 +34,7 @@ pub(crate) enum Compression {
 }
 
 impl Compression {
-    /// Detects the format by the first bytes; `None` if they are not compressed.
+    /// Detects the compression format from its magic bytes. Returns `None` for uncompressed data.
     fn detect(bytes: &[u8]) -> Option<Self> {
         match bytes {
             [0x1f, 0x8b, ..] => Some(Self::Gzip),
@@ -52,14 +52,14 @@ impl Compression {
     }
 }
 
-/// The place from which a history is read.
+/// Where a history is read from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum HistorySource {
     /// The standard input of the command.
     Stdin,
     /// A file with this path.
     File(PathBuf),
-    /// A directory with the logs of Cobra, one for each client.
+    /// A directory of Cobra logs, one per client.
     Cobra(PathBuf),
 }
 
@@ -83,7 +83,7 @@ impl HistorySource {
             }
             Self::File(path) if etcd_report::is_report(path) => etcd_report::read(path)?,
             Self::File(path) => fs::read(path)
-                .with_context(|| format!("cannot read {name}; give the file of a recorded history"))?,
+                .with_context(|| format!("cannot read {name}; pass the path of a recorded history"))?,
             Self::Cobra(folder) => read_cobra(folder)?.into_bytes(),
         };
         let compression = Compression::detect(&bytes);
@@ -95,7 +95,7 @@ impl HistorySource {
     }
 }
 
-/// Returns the files in a directory that end in `.log`, in the order of their names.
+/// Returns the `.log` files in a directory, sorted by name.
 fn logs(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
@@ -105,7 +105,7 @@ fn logs(folder: &Path) -> Vec<PathBuf> {
     logs
 }
 
-/// Returns true if a directory has logs, and all are those of Cobra.
+/// Returns true if the directory contains `.log` files and all of them are Cobra logs.
 fn has_cobra_logs(folder: &Path) -> bool {
     let is_log = |path: &PathBuf| {
         let mut head = [0; 18];
@@ -115,12 +115,12 @@ fn has_cobra_logs(folder: &Path) -> bool {
     !logs.is_empty() && logs.iter().all(is_log)
 }
 
-/// Returns the transactions of Cobra's logs in a directory as text.
+/// Reads the Cobra logs in a directory and converts their transactions to text.
 fn read_cobra(folder: &Path) -> anyhow::Result<String> {
     let paths = logs(folder);
     let read = |path: &PathBuf| fs::read(path).with_context(|| format!("cannot read {}", path.display()));
     cobra_to_text(&paths.iter().map(read).collect::<anyhow::Result<Vec<_>>>()?).map_err(|error| {
-        let context = format!("{} is not a log of Cobra, or it is incomplete", paths[error.log].display());
+        let context = format!("{} is not a Cobra log, or it is incomplete", paths[error.log].display());
         anyhow::Error::new(error).context(context)
     })
 }
@@ -159,7 +159,7 @@ fn decompress_frames(mut bytes: &[u8], bytes_max: u64, history: &mut Vec<u8>) ->
     Ok(history.len())
 }
 
-/// Finds the histories that a command-line argument names: a file, all in a directory, or stdin.
+/// Resolves a command-line argument to histories: a single file, all histories in a directory, or stdin.
 pub(crate) fn find_histories(argument: &Path) -> anyhow::Result<Vec<HistorySource>> {
     if argument == Path::new("-") {
         return Ok(vec![HistorySource::Stdin]);
@@ -220,7 +220,7 @@ fn collect(folder: &Path, depth: usize, found: &mut Vec<PathBuf>) -> anyhow::Res
     Ok(())
 }
 
-/// Returns the name of a file without the extension of its compression.
+/// Returns the file name without its `.gz` or `.zst` suffix.
 fn name_without_compression(path: &Path) -> Option<&str> {
     let name = path.file_name()?.to_str()?;
     Some(name.strip_suffix(".gz").or_else(|| name.strip_suffix(".zst")).unwrap_or(name))

@@ -1,4 +1,4 @@
-//! `squall check`: checks or converts recorded histories of Squall and of other programs, without a simulation.
+//! `squall check`: checks or converts histories recorded by Squall or other tools, without running a simulation.
 
 mod appends;
 mod etcd_report;
@@ -39,52 +39,53 @@ use output::{CheckedHistory, UndecidedJson, UnreadableJson};
 use progress::CheckProgress;
 use watchdog::{CheckState, Watchdog};
 
-/// The share of `--memory` that the search in a history may take. The rest is for the history itself.
+/// The search may use `--memory` divided by this value. The remaining memory is for the history itself.
 const SEARCH_SHARE: usize = 4;
 
 /// Check recorded histories, without a simulation
 #[derive(Args, Debug)]
 pub(crate) struct CheckCommand {
-    /// The histories: files, also compressed (.gz, .zst); directories, such as those of Jepsen tests; or - for stdin
+    /// The histories to check: files (optionally .gz or .zst), directories such as Jepsen test results, or - for stdin
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<PathBuf>,
     /// The format of the histories, or auto; `squall list formats` shows all formats
     #[arg(long, value_name = "NAME", default_value = "auto", value_parser = format)]
     format: OrAuto<Format>,
-    /// Say which field of a CSV, JSON or EDN file holds which part of an operation, such as process=client,f=op,start=t0; parts: process, type, status, f, key, value,
-    /// expected, new, output, actual, error, success, found, unknown, version, id, time, start, end, duration. Also write=1 for an
-    /// operation with another name, absent=TEXT, failed=TEXT or indeterminate=TEXT for the meaning of an error, and ignore=FIELD
+    /// Map the parts of an operation to the fields of a CSV, JSON or EDN file, such as process=client,f=op,start=t0;
+    /// parts: process, type, status, f, key, value, expected, new, output, actual, error, success, found, unknown,
+    /// version, id, time, start, end, duration. Use write=1 if the file calls an operation by another name;
+    /// absent=TEXT, failed=TEXT or indeterminate=TEXT to classify an error; and ignore=FIELD to skip a field
     #[arg(long, value_name = "PART=COLUMN,…", value_parser = columns)]
     map: Option<Columns>,
     /// The data type to check against, such as register or queue, or auto; `squall list models` shows all models
     #[arg(long, value_name = "NAME", default_value = "auto", value_parser = model)]
     model: OrAuto<Model>,
-    /// A model of your own, written as a program, such as 'python3 model.py'; docs/models.md describes the protocol
+    /// Check against a custom model program, such as 'python3 model.py'; docs/models.md describes the protocol
     #[arg(long, value_name = "COMMAND")]
     #[arg(conflicts_with_all = ["model", "initial", "failed_cas", "level", "certificate", "convert"])]
     model_command: Option<ModelCommand>,
-    /// The value of every register before the first operation, such as 0, or {"x":1,"y":2}, or @FILE with such JSON [default:
-    /// nil, unless the first reads show another value]
+    /// The initial value of the registers, such as 0 or {"x":1,"y":2}, or @FILE to read the JSON from a file [default:
+    /// nil, unless the first reads return another value]
     #[arg(long, value_name = "VALUE", value_parser = initial::parse)]
     initial: Option<InitialValues>,
-    /// When a failed compare-and-set proves that the key had another value: only if its error says so (evidence), always, or
-    /// never (ignore)
+    /// When to treat a failed compare-and-set as proof that the key held a different value: only if its error says so
+    /// (evidence), always, or never (ignore)
     #[arg(long, default_value = "evidence", value_parser = failed_cas())]
     failed_cas: FailedCas,
     /// The consistency or isolation level to check, such as causal or serializable; `squall list levels` shows all levels
     #[arg(long, value_name = "NAME", default_value = "strict-serializable", value_parser = level)]
     level: ConsistencyLevel,
-    /// The time limit per history; a history that needs longer gets the verdict unknown
+    /// The time limit per history; if it is exceeded, the verdict is unknown
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     timeout: Option<Duration>,
-    /// The memory limit of the command, of which the search for a linearization gets a quarter; a history that needs more gets
-    /// the verdict unknown
+    /// The total memory limit, a quarter of which is for the linearization search; if it is exceeded, the verdict is
+    /// unknown
     #[arg(long, value_name = "SIZE", default_value = "4G", value_parser = bytes)]
     memory: usize,
     /// Draw the operations of each violation and explain it step by step
     #[arg(long)]
     explain: bool,
-    /// Have each verdict's proof, such as its linearization, checked again by separate, simpler code
+    /// Verify the proof of each verdict, such as its linearization, with a simpler, independent verifier
     #[arg(long)]
     verify: bool,
     /// Write the proofs of the verdicts as JSON; only for a single history
@@ -96,13 +97,13 @@ pub(crate) struct CheckCommand {
     /// Show the report in the browser
     #[arg(long, requires = "report")]
     open: bool,
-    /// Write the precedence graph of the first violation in DOT, which Graphviz draws; only for a single history
+    /// Write the precedence graph of the first violation in Graphviz DOT format; only for a single history
     #[arg(long, value_name = "FILE")]
     dot: Option<PathBuf>,
     /// Convert a single history instead of checking it: jsonl, edn or tsv, or a file with one of these extensions
     #[arg(long, value_name = "FORMAT", conflicts_with_all = ["report", "dot", "certificate", "verify"])]
     convert: Option<PathBuf>,
-    /// With --convert, the file to which the history is written in the new format [default: stdout]
+    /// With --convert, the file to write the converted history to [default: stdout]
     #[arg(long = "output", short, value_name = "FILE", requires = "convert")]
     output_file: Option<PathBuf>,
     #[command(flatten)]
@@ -120,7 +121,7 @@ fn failed_cas() -> impl TypedValueParser<Value = FailedCas> {
     })
 }
 
-/// A named value, or `None` for `auto`.
+/// A flag value that is either explicit or `auto` (`None`).
 #[derive(Clone, Copy, Debug)]
 struct OrAuto<T>(Option<T>);
 
@@ -166,8 +167,8 @@ pub(crate) fn bytes(text: &str) -> Result<usize, String> {
     number.checked_mul(1 << shift).ok_or_else(expected)
 }
 
-/// Returns the more severe of two exit codes. A smaller number is more severe, except for 0, and for an error of Squall
-/// itself, which makes all other results doubtful.
+/// Returns the more severe of two exit codes. Lower codes are more severe, except that 0 is the least severe and an
+/// internal error is the most severe, because it makes all other results unreliable.
 fn most_severe(one: Exit, other: Exit) -> Exit {
     let rank = |exit: &Exit| match exit {
         Exit::Internal => 0,
@@ -177,7 +178,7 @@ fn most_severe(one: Exit, other: Exit) -> Exit {
     std::cmp::min_by_key(one, other, rank)
 }
 
-/// Returns an error if an output would replace the history.
+/// Returns an error if writing `output` would overwrite the input history.
 fn ensure_kept(source: &HistorySource, output: &Path) -> Result<(), StoreError> {
     ensure_different(
         output,
@@ -188,7 +189,8 @@ fn ensure_kept(source: &HistorySource, output: &Path) -> Result<(), StoreError> 
     )
 }
 
-/// Writes the precedence graph of the first violation. Without a violation the graph is empty, so that no old one stays.
+/// Writes the precedence graph of the first violation. If there is none, writes an empty graph to replace any stale
+/// file.
 fn write_graph(console: &Console, path: &Path, judged: &RecordingVerdict<'_>) -> anyhow::Result<()> {
     let (graph, remark) = match judged.outcome.violations.first() {
         Some(violation) => (PrecedenceGraph::new(violation, &|id| judged.history.lane(id)), ""),
@@ -208,7 +210,7 @@ impl CheckCommand {
         for path in &self.paths {
             match find_histories(path) {
                 Ok(found) => sources.extend(found),
-                // The first process has printed the error.
+                // The error was already printed before the watchdog re-executed the process.
                 Err(_) if limit.is_some() => {}
                 Err(error) => {
                     print_error(&error_text(&error));
@@ -275,7 +277,7 @@ impl CheckCommand {
         Ok(())
     }
 
-    /// Prints the verdict of the history whose check ended the last process at a limit.
+    /// Prints the verdict of the history that hit a resource limit and made the watchdog re-execute the process.
     fn report_limit(&self, console: &Console, state: &mut CheckState, limit: &str) -> anyhow::Result<()> {
         progress::clear_line(console);
         let Some(current) = state.current.take() else { return Ok(()) };
@@ -294,7 +296,7 @@ impl CheckCommand {
         Ok(())
     }
 
-    /// Checks a history, prints its verdict and counts it.
+    /// Checks a history, prints its verdict and adds it to the totals.
     fn check(&self, console: &Console, source: &HistorySource, watchdog: &Watchdog) -> anyhow::Result<()> {
         let name = source.name();
         let progress = CheckProgress::start(console, watchdog, &name);
@@ -397,7 +399,7 @@ impl CheckCommand {
         Ok(())
     }
 
-    /// Returns the format that `--convert` names directly or by the extension of a file, and the file if there is one.
+    /// Parses the `--convert` argument, a format name or a file name. Returns the format and the output file, if any.
     fn target<'a>(&'a self, target: &'a Path) -> anyhow::Result<(Format, Option<&'a Path>)> {
         let text = target.to_string_lossy();
         if let Ok(format) = text.parse() {

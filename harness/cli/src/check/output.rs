@@ -1,4 +1,4 @@
-//! Formats the verdict of a recorded history: lines and a table for people, or one JSON object.
+//! Formats the verdict of a recorded history as human-readable text or as one JSON object.
 
 use std::time::Duration;
 
@@ -15,17 +15,17 @@ use squall_pipeline::story::capitalized;
 
 use super::inputs::Compression;
 
-/// The largest number of violations that are printed.
+/// The maximum number of violations to print.
 const VIOLATIONS_MAX: usize = 5;
-/// The largest number of keys that the table lists.
+/// The maximum number of keys in the per-key verdict table.
 const KEYS_MAX: usize = 10;
-/// The largest number of keys that the table lists in verbose output.
+/// The maximum number of keys in the per-key verdict table with `--verbose`.
 const KEYS_VERBOSE_MAX: usize = 100;
-/// The largest number of unused fields that are printed.
+/// The maximum number of unused fields to print.
 const FIELDS_MAX: usize = 20;
-/// The largest number of errors, statuses and flags that are printed.
+/// The maximum number of distinct outcome strings (errors, statuses and flags) to print.
 const OUTCOMES_MAX: usize = 20;
-/// The largest number of characters of a key that are printed.
+/// The maximum printed length of a key, in characters.
 const KEY_CHARS_MAX: usize = 40;
 
 /// A checked history with its verdict, to be printed.
@@ -38,8 +38,8 @@ pub(super) struct CheckedHistory<'a> {
 }
 
 impl CheckedHistory<'_> {
-    /// Returns the text for people. Its first word is the verdict. `explain` adds the operations of each violation, and
-    /// `verbose` the keys that are valid.
+    /// Returns the human-readable result, starting with the verdict. `explain` adds the operations involved in each
+    /// violation, and `verbose` also lists valid keys.
     pub(super) fn text(&self, explain: bool, verbose: bool) -> String {
         let (recorded, judged) = (self.recorded, self.judged);
         let outcome = &judged.outcome;
@@ -59,7 +59,7 @@ impl CheckedHistory<'_> {
         let name = recorded.name();
         let mut text = format!("{}: {}{check}, {name} ({})", outcome.verdict, judged.model, sizes.join(", "));
         if recorded.ends_at_lines() {
-            text += "\n  assumed: operations ended in the order of their lines, and each began after the one before of its process, because no invocation is recorded";
+            text += "\n  assumed: operations ended in the order of their lines, and each began after its process's previous operation, because no invocation is recorded";
         }
         if recorded.lacks_times() {
             text += "\n  assumed: only the order of each session counts, because no times are recorded";
@@ -76,7 +76,7 @@ impl CheckedHistory<'_> {
         }
         for violation in outcome.violations.iter().take(VIOLATIONS_MAX) {
             let sentence = format!("{}{}", violation.message, self.line_numbers(&violation.operations));
-            // A key with a capital letter would be another key.
+            // Keys are case-sensitive, so do not capitalize a sentence that starts with one.
             let begins_with_key =
                 violation.key.as_ref().is_some_and(|key| sentence.starts_with(&format!("{key} ")));
             text += &format!("\n  {}", if begins_with_key { sentence + "." } else { capitalized(&sentence) });
@@ -133,7 +133,7 @@ impl CheckedHistory<'_> {
     }
 }
 
-/// Returns the lines about what the reader has assumed and has not used, each after a line break.
+/// Formats the parser's assumptions and the fields it did not use, with a newline before each line.
 pub(super) fn remarks(recorded: &Recording<'_>) -> String {
     let mut text: String =
         recorded.assumptions().iter().flat_map(|assumption| ["\n  assumed: ", assumption]).collect();
@@ -154,19 +154,19 @@ pub(super) fn remarks(recorded: &Recording<'_>) -> String {
     text
 }
 
-/// Returns the line about the initial value that the first reads show, after a line break.
+/// Formats a note about the initial value inferred from the first reads, preceded by a newline.
 fn initial_value(LikelyInitial { value, is_assumed }: &LikelyInitial) -> String {
     if *is_assumed {
         format!(
-            "\n  assumed: every register held {value} at first, because the first reads returned it; --initial nil decides otherwise"
+            "\n  assumed: every register held {value} at first, because the first reads returned it; use --initial nil to override"
         )
     } else {
         format!("\n  if the register held {value} before the first operation, add --initial '{value}'")
     }
 }
 
-/// Returns a table of the keys that are not valid, the worst first, and counts the others. It is empty if there is only one
-/// key. A verbose table also lists valid keys.
+/// Formats a table of the keys whose verdict is not valid, worst first, with a count of the remaining keys. `verbose`
+/// also lists valid keys. Returns an empty string if there is only one key.
 fn table(partitions: &[PartitionOutcome], verbose: bool) -> String {
     let worth_telling = |partition: &&PartitionOutcome| verbose || partition.verdict != Verdict::Valid;
     if partitions.len() < 2 || !partitions.iter().any(|partition| worth_telling(&partition)) {
@@ -201,7 +201,7 @@ fn table(partitions: &[PartitionOutcome], verbose: bool) -> String {
     text
 }
 
-/// The JSON output for a history. The order of the fields is the order of the keys.
+/// The JSON output for a history. Keys are serialized in field order.
 #[derive(Serialize)]
 pub(super) struct CheckJson<'a> {
     schema: u32,
@@ -219,19 +219,19 @@ pub(super) struct CheckJson<'a> {
     fault_events: usize,
     log_messages: usize,
     reason: Option<&'a str>,
-    /// The initial value of all registers, if it was not given but assumed.
+    /// The initial value of all registers, if it was inferred rather than specified.
     #[serde(skip_serializing_if = "Option::is_none")]
     assumed_initial: Option<&'a Value>,
-    /// What the reader has assumed about the file.
+    /// The assumptions that the parser made about the file.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     assumptions: &'a [String],
     /// The fields of the file that the verdict does not cover.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     unused_fields: &'a [String],
-    /// The errors, statuses and flags of the file, and how each was read.
+    /// The errors, statuses and flags found in the file, and how each was interpreted.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     outcome_texts: &'a [OutcomeCount],
-    /// What the file leaves open.
+    /// Unresolved ambiguities in the history file.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     open_questions: Vec<&'a str>,
 }
@@ -257,7 +257,7 @@ struct OutcomesJson {
     info: usize,
 }
 
-/// The JSON output for a history whose check ended at a limit.
+/// The JSON output for a history whose check hit a time or memory limit.
 #[derive(Serialize)]
 pub(super) struct UndecidedJson<'a> {
     pub(super) schema: u32,
@@ -266,7 +266,7 @@ pub(super) struct UndecidedJson<'a> {
     pub(super) reason: &'a str,
 }
 
-/// The JSON output for an unreadable history among several.
+/// The JSON output for an unreadable history when several histories are checked.
 #[derive(Serialize)]
 pub(super) struct UnreadableJson<'a> {
     pub(super) schema: u32,

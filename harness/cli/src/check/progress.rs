@@ -1,4 +1,4 @@
-//! Ends a check at its limits, and shows the progress of a long check on a terminal.
+//! Stops a check at its time or memory limit, and displays the progress of long checks on a terminal.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use squall_pipeline::clocks::Stopwatch;
 
 use super::watchdog::Watchdog;
 
-/// The time after which the progress of a check is shown.
+/// How long a check must run before its progress is displayed.
 const SHOWN_AFTER: Duration = Duration::from_secs(1);
 
-/// The time and progress of one check, from reading to the verdict.
+/// Tracks the elapsed time and progress of one check, from parsing to the verdict.
 pub(super) struct CheckProgress<'a> {
     stopwatch: Stopwatch,
     watchdog: &'a Watchdog,
@@ -24,7 +24,7 @@ pub(super) struct CheckProgress<'a> {
     line: Option<ProgressBar>,
 }
 
-/// Removes the progress line that the last process has left on the terminal.
+/// Clears the progress line left on the terminal before the process was re-executed.
 pub(super) fn clear_line(console: &Console) {
     if console.has_progress_bar() {
         let _ = write!(anstream::stderr(), "\r\x1b[2K");

@@ -7,8 +7,8 @@ use crate::console::{Console, print_error, print_line};
 use crate::exit::Exit;
 use squall_engine::trial::run_summary::pluralize;
 
-/// Checks the proofs of all verdicts of a history. Returns the exit code for a verdict that is not proven: one of a bound if
-/// its proof is missing or too large for the verifier, and one of a bug of Squall if its proof is wrong.
+/// Verifies the proofs of a history's verdicts. If verification fails, returns the exit code: unknown if a proof is
+/// missing or too large to verify, and internal error if a proof is wrong.
 pub(super) fn verify(
     console: &Console,
     name: &str,
@@ -26,14 +26,15 @@ pub(super) fn verify(
         }
         Err(error) => {
             print_error(&format!(
-                "the proof for {name} is wrong: {error}. This is a bug of squall; please report it with the history"
+                "the proof for {name} is wrong: {error}. This is a bug in squall; please report it \
+                 with the history"
             ));
             Some(Exit::Internal)
         }
     }
 }
 
-/// Describes the proofs of a history: their number, and how large a single one is.
+/// Summarizes a history's proofs: their count and, if there is only one, its size.
 pub(super) fn describe(judged: &RecordingVerdict<'_>) -> String {
     let partitions = &judged.outcome.partitions;
     let proofs: Vec<&Proof> =

@@ -1,8 +1,8 @@
-//! Ends the check of a history at its time or memory limit, whatever the process is doing.
+//! Enforces the time and memory limits of `squall check`, even if the checker does not cooperate.
 //!
-//! The checker asks for the limits by itself and then keeps what it has decided. Where it does not ask in time, a thread
-//! replaces the process by a new one. That one prints the verdict of the history under way and goes on with the next, so
-//! nothing depends on the state of the other threads or on memory that they hold.
+//! The checker normally polls the limits and stops with its partial results. If it does not stop in time, a watchdog
+//! thread re-executes the process. The new process prints the verdict of the interrupted history and continues with the
+//! next one, so recovery does not depend on the state of other threads or on the memory they hold.
 
 use std::process::exit;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,20 +19,20 @@ use squall_pipeline::clocks::Stopwatch;
 
 use super::output::CheckTotals;
 
-/// The environment variable that holds the [`CheckState`] for the next process.
+/// The environment variable that passes the [`CheckState`] to the re-executed process.
 const STATE_VARIABLE: &str = "SQUALL_CHECK_STATE";
-/// The memory in bytes that a process can fill in a millisecond. It decides how often the resident size is read.
+/// The assumed maximum memory growth, in bytes per millisecond. Determines how often the RSS is polled.
 const GROWTH_PER_MS: usize = 4 << 20;
-/// The longest time between two readings of the resident size.
+/// The maximum interval between polls of the resident set size.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// The least time that the checker has after the time limit to end by itself. A twelfth of the limit may be longer.
+/// The minimum grace period for the checker to stop after the timeout. A twelfth of the timeout is used if longer.
 const GRACE_MIN: Duration = Duration::from_millis(70);
 
-/// True after a request for memory has failed.
+/// Set when a memory allocation fails.
 static IS_MEMORY_REFUSED: AtomicBool = AtomicBool::new(false);
 
-/// The results of a command so far. A new process inherits them after a limit was reached.
+/// The results of `squall check` so far, which survive when the watchdog re-executes the process.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct CheckState {
     /// The number of histories that are done.
@@ -42,18 +42,18 @@ pub(super) struct CheckState {
     pub(super) totals: CheckTotals,
     /// The history that is being checked.
     pub(super) current: Option<CurrentHistory>,
-    /// The limit that ended the last process, in words.
+    /// A description of the limit that caused the process to be re-executed.
     pub(super) limit: Option<String>,
 }
 
 impl CheckState {
-    /// Counts the verdict of the current history, which has just been printed.
+    /// Adds the current history's verdict to the totals, after it has been printed.
     pub(super) fn count(&mut self, verdict: Verdict, operations: usize) {
         self.totals.count(Some((verdict, operations)));
         self.current.iter_mut().for_each(|current| current.is_counted = true);
     }
 
-    /// Ends the current history with an exit code.
+    /// Marks the current history as done and records its exit code.
     pub(super) fn finish(&mut self, exit: Exit) {
         self.exit = super::most_severe(self.exit, exit);
         self.current = None;
@@ -75,7 +75,7 @@ pub(super) struct CurrentHistory {
     progress: Arc<Progress>,
 }
 
-/// The limits of each history, and the state that the thread of the watchdog shares with the check.
+/// Enforces per-history time and memory limits from a background thread that shares state with the check.
 #[derive(Clone, Debug)]
 pub(super) struct Watchdog {
     timeout: Option<Duration>,
@@ -87,17 +87,17 @@ pub(super) struct Watchdog {
 /// True once this process has a watchdog.
 static IS_WATCHING: AtomicBool = AtomicBool::new(false);
 
-/// Lets a running `squall check` give its verdict before the process ends. An allocator calls this when a request fails.
+/// Gives a running `squall check` time to report a verdict before aborting. The allocator calls this on failure.
 pub fn report_refused_memory() {
     if IS_WATCHING.load(Ordering::Relaxed) {
         IS_MEMORY_REFUSED.store(true, Ordering::Relaxed);
-        // The watchdog ends the process in the meantime.
+        // The watchdog replaces the process during this sleep.
         thread::sleep(PAUSE_MAX * 20);
     }
 }
 
 impl Watchdog {
-    /// Starts to watch this process. Continues with the results of the last process if a limit has ended it.
+    /// Starts the watchdog. If the process was re-executed after hitting a limit, restores the earlier results.
     pub(super) fn start(timeout: Option<Duration>, memory_bytes_max: usize) -> Self {
         let state = std::env::var(STATE_VARIABLE).map_or_else(
             |_| CheckState {
@@ -114,12 +114,12 @@ impl Watchdog {
         watchdog
     }
 
-    /// Returns the results so far. While they are held, the process is not replaced, so that no output is cut off.
+    /// Locks and returns the results so far. Holding the lock blocks re-execution, so output is never truncated.
     pub(super) fn state(&self) -> MutexGuard<'_, CheckState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins the check of the next history. Returns its progress, for the checker.
+    /// Starts tracking the next history. Returns the progress counters for the checker to update.
     pub(super) fn begin(&self, name: &str) -> Arc<Progress> {
         let progress = Arc::new(Progress::default());
         self.state().current = Some(CurrentHistory {
@@ -132,12 +132,12 @@ impl Watchdog {
         progress
     }
 
-    /// Keeps the verdict of the current history, in case that a limit is reached before it is printed.
+    /// Records the current history's verdict, in case a limit is reached before it is printed.
     pub(super) fn set_verdict(&self, verdict: Verdict) {
         self.state().current.iter_mut().for_each(|current| current.verdict = Some(verdict));
     }
 
-    /// Returns the limit that the history has reached or is about to reach, in words.
+    /// Describes the limit that the check has reached or is about to reach, if any.
     pub(super) fn limit(&self, elapsed: Duration) -> Option<String> {
         if self.timeout.is_some_and(|timeout| elapsed >= timeout) {
             let timeout = humantime::format_duration(self.timeout?);
@@ -149,7 +149,7 @@ impl Watchdog {
         }
     }
 
-    /// Compares the time and the memory with their limits until the process ends.
+    /// Polls elapsed time and memory usage against their limits until the process exits.
     fn watch(&self) {
         loop {
             let state = self.state();
@@ -176,21 +176,21 @@ impl Watchdog {
     }
 }
 
-/// Ends this process, and continues the command in a new one that inherits the state.
+/// Re-executes the process, passing on `state` so that the command continues where it stopped.
 fn replace_process(mut state: MutexGuard<'_, CheckState>, limit: String) -> ! {
     state.limit = Some(limit);
     if let Some(current) = state.current.as_mut().filter(|current| current.progress.is_violated()) {
         current.verdict = Some(Verdict::Invalid);
     }
     let error = continue_in_new_process(&state);
-    // Without a new process, the other histories remain unchecked.
+    // Re-executing failed, so the remaining histories cannot be checked.
     let limit = state.limit.as_deref().unwrap_or_default();
     let name = state.current.as_ref().map_or("", |current| &current.name);
     print_error(&format!("{limit} in {name}, and the histories after it cannot be checked: {error}"));
     exit(super::most_severe(state.exit, Exit::Unknown) as i32)
 }
 
-/// Replaces this process by a new one. Returns only if this fails.
+/// Re-executes this process with `exec`. Returns only on failure.
 #[cfg(unix)]
 fn continue_in_new_process(state: &CheckState) -> anyhow::Error {
     use std::os::unix::process::CommandExt;

@@ -1,4 +1,4 @@
-//! `squall init`: writes a first cluster file and a client, with comments that say what to fill in.
+//! `squall init`: writes a starter cluster file and client, with comments that explain what to fill in.
 
 use std::path::Path;
 
@@ -9,13 +9,13 @@ use squall_pipeline::store::write_file;
 use super::console::Console;
 use super::exit::Exit;
 
-/// The names under which Compose looks for its file.
+/// The default Compose file names.
 const COMPOSE_FILES: [&str; 5] =
     ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml", "compose.json"];
-/// The port in the cluster file if no service publishes one.
+/// The port to put in the cluster file if no Compose service publishes one.
 const PORT: u16 = 8080;
 
-/// Write a first cluster.toml and client.py for your own server or Compose file
+/// Create a starter cluster.toml and client.py for your server or Compose file
 #[derive(Args, Debug)]
 pub(super) struct InitCommand {}
 
@@ -43,7 +43,8 @@ impl InitCommand {
     }
 }
 
-/// Returns a cluster file that adds clients to a Compose file. They ask the services with the first port that is published.
+/// Generates a cluster file that adds clients to a Compose file. Clients use the services that have the first published
+/// port.
 fn cluster_of_compose(name: &str) -> anyhow::Result<String> {
     let services = compose_services(Path::new(name)).map_err(|words| anyhow::anyhow!("{name}: {words}"))?;
     let port = services.iter().find_map(|(_, port)| *port);

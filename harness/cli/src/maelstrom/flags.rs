@@ -1,4 +1,4 @@
-//! The flags of `maelstrom test`, and their translation to those of Squall and to the settings of the workload.
+//! The `maelstrom test` flags, and their translation into Squall flags and workload settings.
 
 use std::path::Path;
 
@@ -11,23 +11,23 @@ use squall_engine::trial::limits;
 use squall_pipeline::programs::maelstrom::{NODES, PARTITION, TIME_LIMIT_MS};
 use squall_pipeline::programs::parse_workload;
 
-/// The flags that only Maelstrom has.
+/// The Maelstrom-specific flags.
 #[derive(Args, Clone, Debug, Default, PartialEq)]
 #[command(next_help_heading = "Maelstrom's flags")]
 pub(super) struct MaelstromFlags {
-    /// The file of the program that every node runs
+    /// The executable that every node runs
     #[arg(long, value_name = "FILE")]
     bin: Option<String>,
     /// The number of nodes, which are named n0, n1 and so on [default: 5, named from n1]
     #[arg(long, value_name = "N")]
     node_count: Option<u32>,
-    /// The time during which clients and faults are active, in simulated seconds [default: 60]
+    /// How long clients and faults are active, in simulated seconds [default: 60]
     #[arg(long, value_name = "SECONDS", conflicts_with = "duration")]
     time_limit: Option<u32>,
-    /// The number of clients, or of clients per node as in 2n [default: 1n]
+    /// The number of clients; 2n means two per node [default: 1n]
     #[arg(long, value_name = "N", conflicts_with = "clients")]
     concurrency: Option<String>,
-    /// The number of requests per second, of all clients together [default: 5]
+    /// The total number of requests per second across all clients [default: 5]
     #[arg(long, value_name = "N")]
     rate: Option<String>,
     /// The mean latency between nodes, and to Maelstrom's services such as lin-kv, in milliseconds; a message takes at least 1
@@ -37,11 +37,11 @@ pub(super) struct MaelstromFlags {
     /// The distribution of latencies: constant, uniform or exponential [default: constant]
     #[arg(long, value_name = "NAME")]
     latency_dist: Option<String>,
-    /// With the workload broadcast, the graph of neighbours that each node is given: grid, line, total, tree2, tree3 or tree4
-    /// [default: grid]
+    /// The neighbour graph given to nodes in the broadcast workload: grid, line, total, tree2, tree3 or tree4 [default:
+    /// grid]
     #[arg(long, value_name = "NAME")]
     topology: Option<String>,
-    /// The mean time between two changes of the network under --nemesis partition [default: 10]
+    /// The mean interval between network changes under --nemesis partition [default: 10]
     #[arg(long, value_name = "SECONDS")]
     nemesis_interval: Option<String>,
     /// The isolation levels against which transactions are checked, separated by commas [default: strict-serializable]
@@ -53,13 +53,13 @@ pub(super) struct MaelstromFlags {
     /// The number of keys in use at the same time [default: 10; in lin-kv, one per 10 clients]
     #[arg(long, value_name = "N", conflicts_with = "keys")]
     key_count: Option<String>,
-    /// The largest number of reads and writes in a transaction [default: 4]
+    /// The maximum number of reads and writes in a transaction [default: 4]
     #[arg(long, value_name = "N")]
     max_txn_length: Option<String>,
     /// The number of writes after which a new key replaces an old one [default: 16]
     #[arg(long, value_name = "N")]
     max_writes_per_key: Option<String>,
-    /// The number of runs, each with the next seed [default: 1]
+    /// The number of runs, with consecutive seeds [default: 1]
     #[arg(long, value_name = "N", conflicts_with = "seeds", value_parser = clap::value_parser!(u64).range(1..))]
     test_count: Option<u64>,
     /// Print what nodes write to their standard error
@@ -87,7 +87,7 @@ impl MaelstromFlags {
         *self != Self::default()
     }
 
-    /// Sets the flags of Squall that give this test. `arguments` are those of the program.
+    /// Translates these flags into the equivalent `squall soak` flags. `arguments` are passed to the program.
     pub(super) fn translate(&self, arguments: &[String], soak: &mut SoakCommand) -> anyhow::Result<()> {
         let (experiment, seeds, program) = soak.flags_mut();
         let workload = experiment.workload().map_or(Ok(MaelstromWorkload::LinKv), parse_workload)?;
@@ -116,7 +116,7 @@ impl MaelstromFlags {
             "--rate and --time-limit ask for {operations:.0} operations, but a run has at most {}: lower one of them",
             limits::OPERATIONS_MAX
         );
-        // A single node has no other from which it could be cut off.
+        // A single node cannot be partitioned.
         if requested.plan.is_none() && (nemesis == "none" || (nodes == 1 && nemesis == PARTITION)) {
             experiment.nemesis = Some("none".into());
         }
@@ -131,7 +131,8 @@ impl MaelstromFlags {
         Ok(())
     }
 
-    /// Returns the workload with its settings. `spares_clients` is true if no fault keeps a client from its node.
+    /// Returns the workload and its settings. `spares_clients` is true if no fault can make a node unreachable for its
+    /// clients.
     fn test(
         &self,
         workload: MaelstromWorkload,
@@ -139,7 +140,7 @@ impl MaelstromFlags {
         spares_clients: bool,
     ) -> anyhow::Result<MaelstromTest> {
         let switch = |is_on: bool| is_on.then(|| "1".to_owned());
-        // Maelstrom's check of echo fails for every request without an answer.
+        // Maelstrom's echo checker fails if any request gets no response.
         let of_echo = (workload == MaelstromWorkload::Echo && spares_clients).then(|| "total".to_owned());
         let levels = |text: &String| text.split(',').map(str::trim).collect::<Vec<_>>().join("+");
         let settings = [
@@ -165,7 +166,7 @@ impl MaelstromFlags {
     }
 }
 
-/// Returns the path by which the file of `--bin` is started. As in Maelstrom, a name alone is a file in the current directory.
+/// Resolves `--bin` to an executable path. As in Maelstrom, a bare name refers to a file in the current directory.
 fn path_of(bin: &str) -> anyhow::Result<String> {
     let Ok(file) = Path::new(bin).metadata() else { return Ok(bin.to_owned()) };
     #[cfg(unix)]

@@ -1,5 +1,5 @@
-//! `squall mutants --explore`: how soon random schedules of small clusters find each planted bug, beside the seeds of
-//! simulated runs.
+//! `squall mutants --explore`: compares how quickly each planted bug is found by random interleavings of a small
+//! cluster and by seeded simulation.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,11 +19,11 @@ use super::super::console::{Console, table};
 use super::super::exit::Exit;
 use super::super::progress::ProgressMeter;
 
-/// The CPU time of each hunt.
+/// The CPU time budget for each bug search.
 const BUDGET: Duration = Duration::from_secs(3);
-/// The number of steps of each mode without bugs.
+/// The number of steps in each mode's bug-free control run.
 const CONTROL_STEPS: u64 = 10_000_000;
-/// The same number with `--quick`.
+/// The number of steps in each control run with `--quick`.
 const CONTROL_STEPS_QUICK: u64 = 100_000;
 
 /// The result of the random schedules for a planted bug, or for a control without bugs.
@@ -33,7 +33,7 @@ struct ExploredBug {
     cpu_us: u64,
     steps: u64,
     found: Option<Story>,
-    /// The timers outside their ranges, if both simulators repeat the schedule.
+    /// The timers that fire outside their configured ranges. `None` unless both simulators reproduce the schedule.
     replay: Option<Vec<String>>,
 }
 
@@ -47,7 +47,7 @@ impl ExploredBug {
         Ok(Self { bug, mode, cpu_us, steps, found: found.map(|(_, story)| story), replay })
     }
 
-    /// Returns the row of the table. `by_seeds` is the hunt for the same bug in simulated runs.
+    /// Returns this bug's table row. `by_seeds` is the result of searching for the same bug by seeded simulation.
     fn row(&self, by_seeds: &HuntResult) -> Vec<String> {
         let ms = |us: u64| us.div_ceil(1_000).to_string();
         let [seeds, cpu_us] = cost_per_find(std::slice::from_ref(by_seeds));
@@ -71,7 +71,7 @@ impl ExploredBug {
     }
 }
 
-/// Hunts for all bugs in both ways, runs a control for each of their modes, and prints the results.
+/// Searches for every bug by exploration and by simulation, runs a bug-free control per mode, and prints the results.
 pub(super) fn explore_bugs(
     console: &Console,
     settings: MutantSettings,

@@ -1,6 +1,7 @@
-//! `squall mutants --guided`: compares the guided search with one plan per seed.
+//! `squall mutants --guided`: compares coverage-guided search with random search (one plan per seed).
 //!
-//! Both ways search for each bug several times, from different first seeds. The number of runs is compared, not the time.
+//! Each strategy searches for each bug several times, from different starting seeds. Cost is measured in runs, not
+//! time.
 
 use squall_checker::Verdict;
 
@@ -12,21 +13,21 @@ use squall_pipeline::guided::runs_to_find;
 use squall_pipeline::mutants::{Hunt, MutantSettings};
 use squall_pipeline::soak::map_in_parallel;
 
-/// The number of guided searches for each bug, and of searches with one plan per seed.
+/// How many times each strategy, guided and random, searches for each bug.
 const REPETITIONS: u64 = 15;
-/// A bug that drawn plans find within this median number of runs is easy and not compared.
+/// Bugs that random search finds within this median number of runs count as easy and are not compared.
 const EASY_RUNS_MAX: u64 = 20;
-/// The distance between the first seeds of two repetitions.
+/// The offset between the starting seeds of consecutive repetitions.
 const SEED_DISTANCE: u64 = 1_000_000;
 
-/// The runs that the searches for one bug took. The order of the fields is the order of the JSON keys.
+/// The number of runs that each search needed to find one bug. JSON keys are serialized in field order.
 #[derive(Clone, Debug, serde::Serialize)]
 struct SearchComparison {
     bug: &'static str,
     mode: &'static str,
-    /// The runs of each search with one plan per seed; `null` if the bug was not found within the limit.
+    /// The number of runs that each random search took; `null` if it did not find the bug within the limit.
     drawn: Vec<Option<u64>>,
-    /// The runs that each guided search took.
+    /// The number of runs that each guided search took.
     guided: Vec<Option<u64>>,
     /// The median of `drawn` divided by the median of `guided`; `null` if the bug is easy.
     times_fewer: Option<f64>,
@@ -41,7 +42,7 @@ struct SearchComparisonsJson {
     times_fewer_median: Option<f64>,
 }
 
-/// Compares the guided search with one plan per seed on every hunt, and prints the results.
+/// Compares guided and random search on every selected bug, and prints the results.
 pub(super) fn compare(
     console: &Console,
     system: &TestedSystem,
@@ -63,7 +64,7 @@ pub(super) fn compare(
     Ok(Exit::from(Verdict::Valid))
 }
 
-/// Prints the bugs that are not easy. Returns the median of their ratios.
+/// Prints the comparison, omitting easy bugs. Returns the median speedup of guided over random search.
 fn print_comparisons(console: &Console, bugs: &[SearchComparison]) -> Option<f64> {
     let runs = |all: &[Option<u64>]| {
         let text = |runs: &Option<u64>| runs.map_or("-".to_owned(), |runs| runs.to_string());
@@ -112,7 +113,7 @@ fn median(runs: &[Option<u64>], runs_max: u64) -> u64 {
     runs[runs.len() / 2]
 }
 
-#[expect(clippy::cast_precision_loss, reason = "ratios for people")]
+#[expect(clippy::cast_precision_loss, reason = "ratios are only displayed")]
 fn float(runs: u64) -> f64 {
     runs as f64
 }

@@ -1,4 +1,4 @@
-//! The JSON output of `squall mutants`. The order of the fields is the order of the keys.
+//! The JSON output of `squall mutants`. Keys are serialized in field order.
 
 use serde::Serialize;
 use squall_checker::Verdict;

@@ -1,4 +1,4 @@
-//! `squall mutants`: measures how soon every planted bug is found.
+//! `squall mutants`: measures how quickly each planted bug is found.
 
 mod explored;
 mod guided;
@@ -28,27 +28,30 @@ use super::exit::Exit;
 use super::flags::{ExperimentFlags, OutputFlags, SeedsFlags};
 use super::progress::ProgressMeter;
 
-/// The default seeds of every hunt.
+/// The default seed range for each bug search.
 const SEEDS: Range<u64> = 0..300;
 /// The default seeds with `--quick`.
 const SEEDS_QUICK: Range<u64> = 0..40;
-/// The default number of finds after which a hunt ends.
+/// How many times to find a bug before its search stops, by default.
 const FINDS: usize = 5;
-/// The default number of finds with `--quick`.
+/// How many times to find a bug with `--quick`, by default.
 const FINDS_QUICK: usize = 3;
 
 /// Mutation testing: measure how many seeds it takes to find each planted bug
 #[derive(Args, Debug)]
 #[command(
-    after_help = "Every bug is searched for under the workload that shows it best, in the event loop or in the simulator \
-    given with --simulator; --simulator all uses both."
+    after_help = "Each bug is tested under the workload that exposes it best, in the event loop or in the simulator \
+     given with --simulator; --simulator all uses both.",
+    mut_arg("seeds", |flag| flag.help(
+        "The range of seeds to try, from A up to but not including B [default: 0..300; 0..40 with --quick]"
+    ))
 )]
 pub(crate) struct MutantsCommand {
     #[command(flatten)]
     experiment: ExperimentFlags,
     #[command(flatten)]
     seeds: SeedsFlags,
-    /// Search only for the deliberate bugs that need few seeds, and try fewer seeds
+    /// Search only for the planted bugs that are quick to find, and try fewer seeds
     #[arg(long)]
     quick: bool,
     /// The number of times to find each bug; the table shows the median of the seeds needed [default: 5; 3 with --quick]
@@ -57,10 +60,10 @@ pub(crate) struct MutantsCommand {
     /// Minimize the first failing run of each bug, and print how many operations and faults remain and the CPU time that it took
     #[arg(long, help_heading = "Output")]
     shrink: bool,
-    /// Fail if finding the bugs takes clearly more seeds than in this file, which --save-baseline wrote
+    /// Fail if finding the bugs takes significantly more seeds than in this file from --save-baseline
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     baseline: Option<PathBuf>,
-    /// Write the number of seeds that each bug needed to a file, with which --baseline compares later
+    /// Write the number of seeds that each bug needed to a file, for later use with --baseline
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     save_baseline: Option<PathBuf>,
     /// Minimize the first failing run of each bug, and write these runs to a file as JSON, one per line, for replay; skips the
@@ -73,7 +76,8 @@ pub(crate) struct MutantsCommand {
     /// Compare coverage-guided search (`squall soak --guided`) with random seeds, by the number of runs until each bug is found
     #[arg(long)]
     guided: bool,
-    /// Also measure the model checker (`squall explore`): the CPU time until its random interleavings of a small cluster show each bug
+    /// Also measure the model checker (`squall explore`): the CPU time it needs to find each bug with random
+    /// interleavings of a small cluster
     #[arg(long)]
     explore: bool,
     #[command(flatten)]
@@ -81,7 +85,7 @@ pub(crate) struct MutantsCommand {
 }
 
 impl MutantsCommand {
-    /// Returns the hunts that the flags select.
+    /// Returns the bug searches selected by the flags.
     fn hunts(&self, system: &TestedSystem, requested: &ExperimentConfig) -> anyhow::Result<Vec<Hunt>> {
         if !system.traits().is_in_squall {
             let mut hunts = own_hunts(&system.experiment(requested)?);
@@ -172,7 +176,7 @@ impl MutantsCommand {
     }
 }
 
-/// Writes the shrunk plans of all hunts as JSON Lines.
+/// Writes the shrunk plan from each bug search as JSON Lines.
 fn save_plans(path: &Path, results: &MutantResults) -> anyhow::Result<Exit> {
     let plans = results.bugs.iter().flat_map(|bug| &bug.hunts).filter_map(|hunt| hunt.shrunk_plan.as_ref());
     let lines: String = plans.map(|plan| serde_json::to_string(plan).expect("plain data") + "\n").collect();
@@ -180,7 +184,7 @@ fn save_plans(path: &Path, results: &MutantResults) -> anyhow::Result<Exit> {
     Ok(if results.bugs.iter().all(|bug| bug.is_found()) { Exit::Valid } else { Exit::Invalid })
 }
 
-/// Runs all hunts and the control, and shows the progress.
+/// Runs all bug searches and the bug-free control, showing progress.
 fn run(console: &Console, system: &TestedSystem, settings: &MutantSettings) -> anyhow::Result<MutantResults> {
     let tasks = tasks_on(system, settings)?;
     let mut progress = ProgressMeter::new(console, "searches and control runs", tasks.len() as u64);
@@ -259,7 +263,7 @@ fn print_control(console: &Console, results: &MutantResults) {
     console.say(format!("{found} of {} bugs found", results.bugs.len()));
 }
 
-/// Prints the sizes of the shrunk plans and the cost of shrinking, over all hunts.
+/// Prints the sizes of the shrunk plans and the cost of shrinking, aggregated over all bug searches.
 fn print_shrinking(console: &Console, system: &TestedSystem, results: &MutantResults) {
     let hunts = results.bugs.iter().flat_map(|bug| &bug.hunts);
     let all: Vec<ShrunkFind> = hunts.filter_map(|hunt| hunt.shrunk).collect();

@@ -1,6 +1,7 @@
-//! `block_in_place` for the runtime of a simulated host. This file is compiled as a part of tokio's scheduler with one thread.
+//! Implements `block_in_place` for a simulated host's runtime. This file is compiled into tokio's current-thread
+//! scheduler.
 //!
-//! As in the scheduler with several, another thread runs the other tasks meanwhile.
+//! As in the multi-threaded scheduler, another thread runs the remaining tasks while the caller blocks.
 
 use std::sync::atomic::Ordering;
 use std::sync::mpsc;
@@ -11,7 +12,7 @@ use super::{AtomicCell, Context, Core, CurrentThread, Notify};
 use tokio::runtime::{context, scheduler};
 use tokio::sync::oneshot;
 
-/// The core of a scheduler while another thread has it. Dropping this takes it back.
+/// A guard for a scheduler core that was handed off to another thread. Dropping the guard reclaims the core.
 struct Loan<'a> {
     context: &'a Context,
     stop: Option<oneshot::Sender<()>>,
@@ -23,7 +24,7 @@ impl Drop for Loan<'_> {
         // A wake-up from within the scheduler would not interrupt the wait of the other thread.
         context::without_scheduler(|| self.stop = None);
         *self.context.core.borrow_mut() = self.returned.recv().ok().flatten();
-        // The other thread has taken the wake-ups of the future that this one blocks on.
+        // The other thread consumed any wake-ups for the future that this thread is blocking on.
         self.context.handle.shared.woken.store(true, Ordering::Release);
     }
 }

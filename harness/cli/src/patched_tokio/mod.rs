@@ -1,11 +1,13 @@
-//! A copy of a project's tokio that can be simulated completely, so that the project is tested without a change.
+//! Creates a fully simulatable copy of a project's tokio, so that the project can be tested unmodified.
 //!
-//! In the copy, an unbiased `select!` is reproducible and `block_in_place` works on a host. On Linux its sockets and files are
-//! tokio's own, which are simulated below it and real outside a trial. On other platforms they are those of `squall-host`.
+//! In the patched copy, an unbiased `select!` is deterministic and `block_in_place` works on simulated hosts. On Linux,
+//! tokio keeps its own sockets and files: they are simulated at a lower layer during a trial, and are real otherwise.
+//! On other platforms, they are replaced with the `squall-host` types.
 //!
-//! The copy is made from the sources that cargo has already fetched. So it has the project's version and features, and needs no
-//! git host. The sources of `squall-host` become a module of the copy, and a second small package exports this module as
-//! `squall-host`. Neither package has a new dependency, so cargo can use them as path overrides, which leave `Cargo.lock` alone.
+//! The copy is built from the sources that cargo has already fetched, so it matches the project's version and features
+//! and needs no git server. The `squall-host` sources become a module of the copy, and a small second package
+//! re-exports that module as `squall-host`. Neither package adds a dependency, so cargo can use them as path overrides,
+//! which leave `Cargo.lock` unchanged.
 
 use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
@@ -16,21 +18,21 @@ use siphasher::sip::SipHasher13;
 
 use squall_pipeline::store::{SourceFiles, StoreError, read_sources, write_sources};
 
-/// The place of `squall-durability` in the copy.
+/// The path of the `squall-durability` source inside the patched tokio.
 const RULES_FILE: &str = "src/squall_durability.rs";
 
-/// A file, a text in it, and the replacement.
+/// A source patch: the file, the string to find, and its replacement.
 type Change = (&'static str, &'static str, &'static str);
 
-/// The changes without which tokio cannot be simulated.
+/// The patches required to simulate tokio.
 const CHANGES: [Change; 3] = [
     ("src/lib.rs", "pub mod net;", "#[path = \"net/mod.rs\"] pub mod squall_net;"),
     ("src/lib.rs", "pub mod fs;", "#[path = \"fs/mod.rs\"] pub mod squall_fs;"),
-    // `select!` and `watch` draw from a seed. Without this counter of the whole process, the seed follows from the run.
+    // `select!` and `watch` use a seeded RNG. Removing this process-wide counter makes the seed deterministic.
     ("src/loom/std/mod.rs", "COUNTER.fetch_add(1, Relaxed)", "0_u32"),
 ];
 
-/// The changes by which idle hosts are skipped. If one of the texts is missing, none of them is made, and runs are only slower.
+/// Optional patches that let the simulator skip idle hosts. If any fails to match, none is applied and runs are slower.
 const SKIPPING: [Change; 3] = [
     (
         "src/runtime/time/source.rs",
@@ -40,7 +42,7 @@ const SKIPPING: [Change; 3] = [
             "crate::squall_host::wakeups::report_deadline(t);"
         ),
     ),
-    // This changes nothing. It requires a function that came with tokio 1.41.
+    // A no-op patch that checks for a function added in tokio 1.41.
     ("src/runtime/metrics/runtime.rs", "pub fn global_queue_depth(", "pub fn global_queue_depth("),
     (
         "src/squall_host/wakeups.rs",
@@ -49,7 +51,8 @@ const SKIPPING: [Change; 3] = [
     ),
 ];
 
-/// The changes by which `block_in_place` works on a host. If one of the texts is missing, none is made, and it panics there.
+/// Optional patches that support `block_in_place` on simulated hosts. If any fails to match, none is applied and
+/// `block_in_place` panics on those hosts.
 const IN_PLACE: [Change; 5] = [
     (
         "src/task/blocking.rs",
@@ -65,7 +68,7 @@ const IN_PLACE: [Change; 5] = [
         "/// Executes tasks on the current thread",
         r#"#[cfg(all(feature = "test-util", feature = "rt-multi-thread"))] pub(crate) mod in_place;"#,
     ),
-    // This changes nothing. It requires the fields that `in_place.rs` fills.
+    // A no-op patch that checks for the fields that `in_place.rs` initializes.
     ("src/runtime/scheduler/current_thread/mod.rs", SCHEDULER_LITERAL, SCHEDULER_LITERAL),
     (
         "src/runtime/context.rs",
@@ -88,12 +91,12 @@ const IN_PLACE: [Change; 5] = [
 const SCHEDULER_LITERAL: &str =
     "CurrentThread {\n            core,\n            notify: Notify::new(),\n        }";
 
-/// The condition under which system calls are simulated, so that tokio's own sockets and files stay.
+/// The `cfg` predicate for platforms with simulated system calls, where tokio keeps its own sockets and files.
 const SYSTEM_IS_SIMULATED: &str = r#"all(target_os = "linux", target_env = "gnu", target_pointer_width = "64",
     any(target_arch = "x86_64", target_arch = "aarch64"), not(target_feature = "crt-static"))"#;
 
-/// The package `squall-host`. Its files and TCP sockets are the same types as tokio's on every platform. Its `UdpSocket` stays, because
-/// `Hosts` outside a trial need a socket.
+/// The source of the replacement `squall-host` package. Its file and TCP types are tokio's on every platform. It keeps
+/// its own `UdpSocket`, because `Hosts` need a socket outside a trial.
 const HOST_EXPORTS: &str = r"pub use tokio::squall_host::*;
 #[cfg(KEEPS_MODULES)] pub use tokio::fs;
 #[cfg(KEEPS_MODULES)] pub mod net {
@@ -102,7 +105,7 @@ const HOST_EXPORTS: &str = r"pub use tokio::squall_host::*;
 }
 ";
 
-/// The new end of tokio's `lib.rs`.
+/// Code appended to tokio's `lib.rs`.
 const EXPORTS: &str = r#"
 #[cfg(feature = "test-util")] pub mod squall_host;
 #[cfg(feature = "test-util")] mod squall_durability;
@@ -151,14 +154,14 @@ struct Dependency {
     req: String,
     features: Vec<String>,
     path: Option<PathBuf>,
-    /// The place from which it comes, such as `git+https://host/squall?tag=v1`.
+    /// The dependency's source, such as `git+https://host/squall?tag=v1`.
     source: Option<String>,
-    /// The index of its registry, unless that is the default one.
+    /// The registry index URL, or `None` for the default registry.
     registry: Option<String>,
 }
 
 impl Dependency {
-    /// Returns its line in a manifest.
+    /// Formats the dependency as a `Cargo.toml` line.
     fn line(&self) -> String {
         let mut keys = vec![("version", json!(self.req)), ("features", json!(self.features))];
         keys.extend(self.path.iter().map(|path| ("path", json!(path))));
@@ -174,7 +177,7 @@ impl Dependency {
     }
 }
 
-/// Decodes a name in the query of a URL: `fix%2Fdisk` is `fix/disk`.
+/// Percent-decodes a URL query value: `fix%2Fdisk` becomes `fix/disk`.
 fn without_escapes(name: &str) -> String {
     let mut parts = name.split('%');
     let mut bytes = Vec::from(parts.next().unwrap_or_default());
@@ -191,7 +194,7 @@ fn without_escapes(name: &str) -> String {
 }
 
 impl Project {
-    /// Returns the directory for builds with the patched tokio. It keeps them apart from programs that may be shipped.
+    /// Returns the target directory for builds with the patched tokio, which is separate from production builds.
     pub(crate) fn build_folder(&self) -> PathBuf {
         self.target_directory.join("simulation")
     }
@@ -243,7 +246,7 @@ impl Package {
     }
 }
 
-/// Returns the files of tokio with the changes, and with those of `squall-host`.
+/// Returns tokio's source files with the patches applied and the `squall-host` sources added.
 fn patched_tokio(
     version: &str,
     mut tokio: SourceFiles,
@@ -278,7 +281,7 @@ fn patched_tokio(
     }
     tokio.insert("src/squall_modules.rs".into(), include_str!("modules.rs").into());
     tokio.insert(RULES_FILE.into(), String::new());
-    // The tokio of a build script lacks the feature.
+    // When tokio is compiled for a build script, the `test-util` feature is off.
     let platforms = if has_threads(host) { SYSTEM_IS_SIMULATED } else { "any()" };
     let exports =
         EXPORTS.replace("KEEPS_MODULES", &format!(r#"any(not(feature = "test-util"), {platforms})"#));
@@ -287,12 +290,12 @@ fn patched_tokio(
     Ok(tokio)
 }
 
-/// Returns false for the sources of an earlier `squall-host`, which has no threads, and whose sockets and files are always needed.
+/// Returns true if this `squall-host` version supports threads. Older versions always need their own sockets and files.
 fn has_threads(host: &SourceFiles) -> bool {
     host.contains_key(Path::new("src/process.rs"))
 }
 
-/// Makes all changes, or none. The error is the first change whose text is missing.
+/// Applies all patches or none. On failure, returns the first patch whose search string was not found.
 fn replace_all(files: &mut SourceFiles, changes: &[Change]) -> Result<(), Change> {
     let is_missing =
         |(file, text, _): &&Change| !files.get(Path::new(file)).is_some_and(|source| source.contains(text));
@@ -309,7 +312,7 @@ fn replace_all(files: &mut SourceFiles, changes: &[Change]) -> Result<(), Change
 mod tests {
     use super::*;
 
-    /// A text that is missing only takes a feature away, so nothing else would show a mistake in one.
+    /// An optional patch that fails to match silently disables its feature, so only this test would catch the mistake.
     #[test]
     fn every_change_fits_the_tokio_of_this_workspace() {
         let mut cargo = std::process::Command::new(env!("CARGO"));

@@ -1,5 +1,5 @@
-//! The modules `net` and `fs` of the patched tokio, on platforms whose C library Squall does not replace. This file is compiled
-//! as a part of tokio, not of Squall.
+//! The patched tokio's `net` and `fs` modules on platforms without the libc shim. This file is compiled into tokio, not
+//! Squall.
 
 /// Simulated TCP and UDP. Unix sockets and pipes stay real.
 pub mod net {
@@ -9,5 +9,5 @@ pub mod net {
     pub use super::super::squall_net::*;
 }
 
-// A function that is not simulated does not compile, so that no file reaches the real disk by accident.
+// Calls to unsimulated functions fail to compile, so nothing is written to the real disk by accident.
 pub use super::squall_host::fs;

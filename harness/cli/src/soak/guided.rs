@@ -1,7 +1,7 @@
-//! `squall soak --guided`: a search that changes plans which reached new coverage.
+//! `squall soak --guided`: a coverage-guided search that mutates the plans that reached new coverage.
 //!
-//! The search is reproduced by its first seed and the number of its runs. One line stores what the search learned from a
-//! run. A resumed search reads these lines instead of running the plans again. Each shard is a search of its own.
+//! A search is reproducible from its first seed and run count. Each run's feedback is stored as one line, and a resumed
+//! search reads those lines instead of rerunning the plans. Each shard is an independent search.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -30,10 +30,10 @@ use crate::run::print_not_deterministic;
 use crate::run_output::print_run;
 use crate::signals;
 
-/// The distance between the first seeds of two shards, which no search covers.
+/// The offset between the starting seeds of consecutive shards, large enough that shards never overlap.
 const SEEDS_PER_SHARD: u64 = 1 << 40;
 
-/// The summary of a guided search. The order of the fields is the order of the JSON keys.
+/// The summary of a guided search. JSON keys are serialized in field order.
 #[derive(Serialize)]
 struct GuidedSummary<'a> {
     schema: u32,
@@ -81,20 +81,20 @@ impl GuidedTally {
         }
     }
 
-    /// Returns the worst verdict. Changed plans are often vacuous, so up to a quarter of all runs may be.
+    /// Returns the worst verdict. Mutated plans are often vacuous, so up to 25% vacuous runs are tolerated.
     fn verdict(&self) -> Verdict {
         let is_vacuous = self.runs == 0 || self.vacuous * 4 > self.runs;
         self.worst.unwrap_or(Verdict::Valid).max(if is_vacuous { Verdict::Vacuous } else { Verdict::Valid })
     }
 }
 
-/// Returns the number that a run of a shard has among the runs of all shards.
+/// Converts a shard-local run number to a number that is unique across all shards.
 fn number_among_all(seeds: &Seeds, number: u64) -> u64 {
     let first = seeds.nth(0).map_or(0, |first| first - seeds.range.start);
     number.saturating_mul(seeds.shard.count).saturating_add(first)
 }
 
-/// Runs the search until it has made as many runs as there are seeds, or its time is over.
+/// Runs the guided search for as many runs as there are seeds, or until the time budget expires.
 pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
     let experiment = job.system.experiment(&job.requested)?;
     let (began, stopwatch) = (Timestamp::now(), Stopwatch::start());
@@ -103,7 +103,8 @@ pub(super) fn run(job: SoakJob<'_>, store: &Store) -> anyhow::Result<Exit> {
     let mut folder = job.open(store, &began, &config, "runs", &mut |text| {
         let run: GuidedRun = serde_json::from_slice(text.as_bytes()).map_err(|error| error.to_string())?;
         elapsed_ms = elapsed_ms.saturating_add(run.elapsed_ms);
-        // A copy in an object store repeats lines that the disk had lost. A repeated run is identical.
+        // The object store may hold duplicates of lines that were lost locally and rerun. Such duplicates are
+        // identical.
         Ok(known.insert(run.number, run).is_none().into())
     })?;
     let mut upload = PeriodicUpload::begin(job.console, job.upload, &folder)?;
@@ -171,7 +172,7 @@ fn finish(
         runs: tally.runs,
         corpus: search.corpus(),
         states: search.states(),
-        // The table has the events of the built-in protocols.
+        // The coverage table lists only events of the built-in protocols.
         covered: job.system.traits().is_in_squall.then(|| search.covered()),
         failures: &tally.failures,
     };
@@ -183,7 +184,7 @@ fn finish(
     Ok(caught.unwrap_or(verdict.into()))
 }
 
-/// Reads a line of a guided soak. Release 9e9413f wrote a whole batch into one.
+/// Parses one result line of a guided soak. In files from release 9e9413f, a line holds a whole batch of runs.
 fn runs_in_line(line: &[u8]) -> serde_json::Result<Vec<GuidedRun>> {
     #[derive(Deserialize)]
     struct Batch {
@@ -200,7 +201,7 @@ fn runs_in_line(line: &[u8]) -> serde_json::Result<Vec<GuidedRun>> {
     (runs_before..=u64::MAX).zip(runs).map(numbered).collect()
 }
 
-/// Combines the shards of a guided search in a directory, which gets this path. `output` has true if the summary is also wanted as JSON.
+/// Merges the shards of a guided search into one directory. If `is_json` is true, also prints the summary as JSON.
 pub(crate) fn merge(
     (console, is_json): (&Console, bool),
     system: &TestedSystem,

@@ -1,6 +1,6 @@
-//! `squall soak`: runs many seeds, stores a line for each and all details of failures, and prints a summary.
+//! `squall soak`: runs many seeds and prints a summary. Stores one result line per seed, and full details for failures.
 //!
-//! A soak that was killed is resumed by the same command. Its seeds can be divided into shares, which `squall merge`
+//! Rerunning the same command resumes an interrupted soak. Seeds can be split into shards, which `squall merge`
 //! combines.
 
 pub(crate) mod guided;
@@ -46,17 +46,20 @@ use output::{JUNIT, pages, print_seed, print_summary, publish};
 use squall_pipeline::programs::standings;
 use upload::{PeriodicUpload, answering_store};
 
-/// The seeds of a soak without a time budget, if the command line names none.
+/// The default seed range for a soak without a time budget.
 const SEEDS: Range<u64> = 0..100;
-/// The environment variable in which Kubernetes numbers the pods of an Indexed Job.
+/// The environment variable that holds a pod's index in a Kubernetes Indexed Job.
 const INDEX_VARIABLE: &str = "JOB_COMPLETION_INDEX";
 
-/// Run many seeds and summarize the results
+/// Test your servers, or the built-in cluster, under faults with many seeds
 #[derive(Args, Debug)]
 #[command(
-    after_help = "With --mode all or --workload all, each seed picks one of them. If a soak is killed, the same command \
-    resumes it.\n\n\
+    after_help = "To test your servers, pass a cluster file or a Compose file; `squall init` creates a cluster file. \
+    Without a file or a program, squall tests its built-in cluster. With --mode all or --workload all, each seed picks \
+    one mode or workload. If a soak is killed, the same command resumes it.\n\n\
     Examples:\n  \
+    squall soak cluster.toml --seeds 0..20 --fail-fast\n  \
+    squall soak cluster.toml --budget 10m\n  \
     squall soak --seeds 0..1000\n  \
     squall soak --mode all --workload all --budget 30m --known known-causes.txt"
 )]
@@ -65,40 +68,40 @@ pub(crate) struct SoakCommand {
     experiment: ExperimentFlags,
     #[command(flatten)]
     seeds: SeedsFlags,
-    /// Start no further seeds after this time; without --seeds, the number of seeds is then unlimited
+    /// Stop starting new seeds after this time; without --seeds, the number of seeds is unlimited
     #[arg(long, value_name = "TIME", value_parser = flags::duration)]
     budget: Option<Duration>,
-    /// Start no further seeds after the first invalid one
+    /// Stop starting new seeds after the first violation
     #[arg(long, conflicts_with_all = ["guided", "known"])]
     fail_fast: bool,
     /// Split the seeds into N shards and run only shard I, counted from 0; with N alone, I is read from JOB_COMPLETION_INDEX
     #[arg(long, value_name = "I/N", value_parser = shard)]
     shard: Option<ShardFlag>,
-    /// Start again with the first seed, even if an interrupted command with the same seeds could be resumed
+    /// Start over from the first seed instead of resuming an interrupted soak
     #[arg(long)]
     anew: bool,
     /// Run every seed twice, and fail if the two runs differ
     #[arg(long)]
     check_determinism: bool,
-    /// Coverage-guided search: mutate the runs that reached new states, instead of drawing each run at random
+    /// Coverage-guided search: mutate the runs that reached new states, instead of generating each run at random
     #[arg(long, conflicts_with = "check_determinism")]
     guided: bool,
-    /// A file of known failures, which then do not change the exit code; each line is a cause as the summary of the seeds
-    /// prints it, such as `paxos missed-write`
+    /// A file of known failures that should not affect the exit code; one cause per line, as printed in the summary,
+    /// such as `paxos missed-write`
     #[arg(long, value_name = "FILE", value_parser = known_causes, conflicts_with = "guided")]
     known: Option<KnownCauses>,
-    /// The percentage of seeds that may be vacuous, which means that too little happened to judge
+    /// The maximum percentage of vacuous seeds, whose runs have too little activity for a meaningful verdict
     #[arg(long, value_name = "PERCENT", default_value_t = squall_pipeline::thin_seeds::PERCENT_MAX, value_parser = percent)]
     vacuous_max: f64,
-    /// Fail if no seed satisfies one of the programs' Antithesis assertions of the kinds "sometimes" and "reachable"
+    /// Fail if an Antithesis "sometimes" or "reachable" assertion is not satisfied by any seed
     #[arg(long, conflicts_with = "guided")]
     require_assertions: bool,
     #[command(flatten)]
     shrink: ShrinkFlag,
     #[command(flatten)]
     results: ResultsFlag,
-    /// While many seeds run, copy their results to an object store, such as s3://bucket/prefix; if the local directory is lost,
-    /// the same command resumes from there
+    /// Upload results to an object store during the soak, such as s3://bucket/prefix; if the local directory is lost,
+    /// the same command resumes from the uploaded copy
     #[arg(long, value_name = "URL")]
     upload: Option<String>,
     #[command(flatten)]
@@ -112,9 +115,9 @@ pub(crate) struct SoakCommand {
 /// The value of `--shard`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ShardFlag {
-    /// A complete share, `I/N`.
+    /// An explicit shard index and count, `I/N`.
     Given(Shard),
-    /// Only the number of shares. The environment gives the index.
+    /// Only the shard count. The index is read from the environment.
     FromEnvironment(u64),
 }
 
@@ -157,7 +160,7 @@ impl SoakCommand {
         self.experiment.workload()
     }
 
-    /// Returns the flags to which those of Maelstrom are translated.
+    /// Returns mutable references to the flags that Maelstrom's flags are translated into.
     pub(crate) fn flags_mut(&mut self) -> (&mut ExperimentFlags, &mut SeedsFlags, &mut ProgramFlag) {
         (&mut self.experiment, &mut self.seeds, &mut self.program)
     }
@@ -167,7 +170,7 @@ impl SoakCommand {
         self.program.is_given()
     }
 
-    /// Returns the command that runs one seed, unless many were requested.
+    /// Converts this into a single-seed `squall run`, or returns `Err(self)` if the flags request a soak.
     pub(crate) fn into_run(self) -> Result<RunCommand, Box<Self>> {
         if self.seeds.seeds.is_some()
             || self.budget.is_some()
@@ -193,7 +196,7 @@ impl SoakCommand {
         drop(heartbeat);
         anyhow::ensure!(
             !self.require_assertions || system.has_programs(),
-            "--require-assertions is for programs and servers, which have the assertions of Antithesis; remove it"
+            "--require-assertions is for programs and servers that use Antithesis assertions; remove it"
         );
         let default = if self.budget.is_some() { 0..u64::MAX } else { SEEDS };
         let shard = self.shard.map(ShardFlag::shard).transpose()?.unwrap_or(Shard::WHOLE);
@@ -229,8 +232,8 @@ impl SoakCommand {
     }
 }
 
-/// Returns the exit code of a soak: a violation comes before a difference between two runs, and both before all others.
-/// Violations with known causes do not count.
+/// Returns a soak's exit code. Violations take precedence, then nondeterminism, then all other results. Violations with
+/// known causes are ignored.
 pub(crate) fn exit_code(summary: &SoakSummary) -> Exit {
     let are_all_known = !summary.groups.is_empty() && summary.groups.iter().all(|group| group.is_known);
     match summary.verdict {
@@ -248,7 +251,7 @@ pub(crate) struct SoakJob<'a> {
     pub(crate) system: &'a TestedSystem,
     pub(crate) requested: ExperimentConfig,
     pub(crate) seeds: Seeds,
-    /// The causes that do not fail the soak.
+    /// Known failure causes, which do not fail the soak.
     pub(crate) known: KnownCauses,
     /// The address of the object store to which results are copied.
     pub(crate) upload: Option<&'a str>,
@@ -259,18 +262,18 @@ pub(crate) struct SoakJob<'a> {
     /// True if the first invalid seed ends the soak.
     pub(crate) fails_fast: bool,
     pub(crate) check_determinism: bool,
-    /// The tolerated share of vacuous seeds, in percent.
+    /// The maximum allowed percentage of vacuous seeds.
     pub(crate) vacuous_max: f64,
     /// True if the soak fails for assertions that no seed has met.
     pub(crate) requires_assertions: bool,
     pub(crate) json: bool,
-    /// The limit for shrinking all failures; `None` for the usual one.
+    /// The total budget for shrinking failures, or `None` for the default.
     pub(crate) shrink: Option<ShrinkLimit>,
 }
 
 impl SoakJob<'_> {
-    /// Runs all seeds that are not finished, shrinks the failures, and stores and prints the results. Returns them with the
-    /// exit code for a signal that ended the soak early.
+    /// Runs the remaining seeds, shrinks the failures, and stores and prints the results. Returns the summary and, if a
+    /// signal interrupted the soak, the exit code for that signal.
     pub(crate) fn run(self, store: &Store) -> anyhow::Result<(SoakSummary, Option<Exit>)> {
         let (campaign, config) = (Campaign::on(self.system, &self.requested)?, self.config());
         let (stopwatch, began) = (Stopwatch::start(), Timestamp::now());
@@ -318,7 +321,7 @@ impl SoakJob<'_> {
             });
             Ok(())
         };
-        // A bar shows by itself that the soak goes on.
+        // A progress bar already shows that the soak is still running.
         let has_lines = self.system.has_programs() && !self.console.has_progress_bar();
         let heartbeat = has_lines.then(|| Heartbeat::of_soak(self.console));
         let result = soak_seeds(settings, is_over, &|| signals::caught().is_some(), &mut take);
@@ -343,7 +346,7 @@ impl SoakJob<'_> {
         Ok((summary, caught))
     }
 
-    /// Returns a function that is true once no further seed may start.
+    /// Returns a predicate that becomes true when the soak should stop starting new seeds.
     fn end<E: Fn() -> Duration>(
         &self,
         elapsed: E,
@@ -356,8 +359,8 @@ impl SoakJob<'_> {
         }
     }
 
-    /// Ends the soak with these pages. After a signal, the soak stays unfinished: prints how to resume it, and returns the exit
-    /// code.
+    /// Finishes the soak and writes its report files. If a signal interrupted the soak, leaves it resumable, prints how
+    /// to resume it, and returns the signal's exit code.
     fn finish(
         &self,
         folder: SoakFolder,
@@ -387,7 +390,7 @@ impl SoakJob<'_> {
         Ok(caught)
     }
 
-    /// Returns the configuration by which the soak is resumed, unless it is guided.
+    /// Returns the configuration that identifies this soak for resuming. Guided soaks override some fields.
     fn config(&self) -> SoakConfig {
         SoakConfig {
             schema: SCHEMA,
@@ -400,10 +403,10 @@ impl SoakJob<'_> {
         }
     }
 
-    /// Opens the unfinished soak with this configuration, here or in the object store, or else a new one.
+    /// Resumes an unfinished soak with this configuration, locally or from the object store, or creates a new soak.
     ///
-    /// The lines of an unfinished soak are passed to `recover`, which returns the number of runs that a line adds. `noun`
-    /// names these runs.
+    /// When resuming, each stored result line is passed to `recover`, which returns how many runs the line adds. `noun`
+    /// is what messages call these runs.
     fn open(
         &self,
         store: &Store,
@@ -435,7 +438,7 @@ impl SoakJob<'_> {
         Ok(folder)
     }
 
-    /// Shrinks the stored failures until the limit. Every cause gets its first turn before any gets a second one.
+    /// Shrinks the stored failures, round-robin across causes, until the budget runs out.
     fn shrink_failures(&self, folder: &SoakFolder) -> Result<(), StoreError> {
         let (stopwatch, before) = (Stopwatch::start(), self.system.usage());
         let limit = self.shrink.unwrap_or_else(|| ShrinkLimit::usual(self.system));
@@ -468,7 +471,8 @@ impl SoakJob<'_> {
     }
 }
 
-/// Takes the failure out of a report if it was recorded in full, stores it, and adds its directory and replay command to the line.
+/// Removes a fully recorded failure from `report` and stores it. Adds its directory and replay command to the result
+/// line.
 fn store_failure(
     system: &TestedSystem,
     report: &mut SeedResult,
@@ -483,7 +487,7 @@ fn store_failure(
     Ok(Some(run))
 }
 
-/// The error of a soak that has found a failure, and cannot store it.
+/// The error returned when a soak finds a failure but cannot store it.
 #[derive(Debug)]
 pub(super) struct UnstoredFailure(StoreError);
 

@@ -15,14 +15,14 @@ use squall_pipeline::report::soak::{
 use squall_pipeline::soak::{CoverageTable, FAILURES_MAX, FAILURES_PER_CAUSE_MAX, SeedLine, SoakSummary};
 use squall_pipeline::store::{SoakPages, append_file};
 
-/// The name of the file for test reporters.
+/// The file name of the JUnit XML report.
 pub(super) const JUNIT: &str = "junit.xml";
-/// The largest number of causes of failure that are printed. The HTML page shows all.
+/// The maximum number of failure causes to print. The HTML report shows all of them.
 const GROUPS_MAX: usize = 10;
-/// The largest number of coverage holes that are printed per mode. The HTML page shows all.
+/// The maximum number of coverage holes to print per mode. The HTML report shows all of them.
 const HOLES_MAX: usize = 6;
 
-/// Prints the result of a seed, unless it is valid and the output is not verbose.
+/// Prints a seed's result. Valid seeds are printed only in verbose mode.
 pub(super) fn print_seed(console: &Console, line: &SeedLine, failure: Option<&FinishedRun>) {
     let run = &line.run;
     let seed = run.seed;
@@ -94,7 +94,7 @@ pub(crate) fn print_summary(console: &Console, summary: &SoakSummary) {
     }
 }
 
-/// Returns the lines that the summary of every soak has, each with its name.
+/// Returns the summary lines common to all soaks, as (label, text) pairs.
 fn summary_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
     let operations = summary.operations;
     let (first, all) = (summary.recovery_first_ms, summary.recovery_all_ms);
@@ -145,7 +145,7 @@ fn summary_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
     lines.extend(summary.common_remarks.iter().map(|remark| ("in all seeds", remark.clone())));
     if summary.outside_model > 0 {
         let seeds = pluralize(summary.outside_model, "seed");
-        lines.push(("fault model", format!("{seeds} had faults that the mode does not promise to survive")));
+        lines.push(("fault model", format!("{seeds} had faults that the mode is not guaranteed to survive")));
     }
     lines
 }
@@ -162,7 +162,7 @@ fn configuration_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
     summary.configurations.iter().map(line).collect()
 }
 
-/// Returns the number of reached pairs of event and fault, and the first holes.
+/// Formats the number of (event, fault family) pairs covered, followed by the first few uncovered pairs.
 fn coverage_text(table: &CoverageTable) -> String {
     let ((reached, possible), holes) = (table.reached_and_possible(), table.holes_summarized());
     let mode = table.mode().name();
@@ -179,7 +179,7 @@ fn coverage_text(table: &CoverageTable) -> String {
     text
 }
 
-/// Returns some lines for each cause of failure: its name, its explanation, and the report of its smallest run.
+/// Returns the summary lines for each failure cause: its name, its explanation, and the report of its smallest run.
 fn failure_lines(summary: &SoakSummary) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
     for group in summary.groups.iter().take(GROUPS_MAX) {

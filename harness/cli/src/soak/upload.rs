@@ -1,7 +1,7 @@
-//! Keeps a copy of a soak in an object store up to date while the soak runs.
+//! Periodically uploads a running soak's results to an object store.
 //!
-//! All requests are made by other threads, so a store that does not answer does not delay the soak: the next update catches up.
-//! Only the final update must succeed.
+//! Requests run on background threads, so an unresponsive store does not delay the soak, and the next upload catches
+//! up. Only the final upload must succeed.
 
 use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -11,42 +11,42 @@ use std::time::Duration;
 use crate::console::Console;
 use squall_pipeline::store::{RemoteError, RemoteStore, SoakFolder, SoakUpload};
 
-/// The time between two updates of the copy in the object store.
+/// The interval between uploads to the object store.
 const INTERVAL: Duration = Duration::from_secs(20);
-/// The time for which the start of a soak waits for the store, and the time for which its end does.
+/// How long to wait for the object store when a soak starts. `END_PATIENCE` applies when it finishes.
 const START_PATIENCE: Duration = Duration::from_secs(3);
 const END_PATIENCE: Duration = Duration::from_secs(20);
 
-/// Returns true if the store answers a small request in time, and its error if it refuses.
+/// Returns whether the store responds to a probe request in time, or an error if it rejects the request.
 fn answers(address: &str, patience: Duration) -> Result<bool, RemoteError> {
     let (address, (sender, receiver)) = (address.to_owned(), channel());
     thread::spawn(move || drop(sender.send(RemoteStore::open(&address).and_then(|store| store.soaks()))));
     Ok(receiver.recv_timeout(patience).ok().transpose()?.is_some())
 }
 
-/// Opens a store to look for a soak to resume. Returns `None`, and says so, if it does not answer.
+/// Opens an object store to look for a soak to resume. Prints a warning and returns `None` if it does not respond.
 pub(super) fn answering_store(console: &Console, address: &str) -> Result<Option<RemoteStore>, RemoteError> {
     if answers(address, START_PATIENCE)? {
         return RemoteStore::open(address).map(Some);
     }
     console
-        .say(format!("the object store {address} does not answer, so earlier results there are not resumed"));
+        .say(format!("the object store {address} does not respond, so earlier results there are not resumed"));
     Ok(None)
 }
 
-/// The result of an update: the address of the copy after the final one.
+/// The result of an upload. The final upload yields the URL of the remote copy.
 type Updated = Result<Option<String>, RemoteError>;
 
-/// The thread that makes the copy.
+/// A handle to the background upload thread.
 struct Uploader {
     address: String,
-    /// Requests an update; true for the final one.
+    /// Sends upload requests to the thread. `true` marks the final upload.
     requests: Sender<bool>,
     results: Receiver<Updated>,
     is_busy: bool,
 }
 
-/// Makes one update. The copy begins with the first that reaches the store.
+/// Performs one upload. The first upload that reaches the store creates the remote copy.
 fn update(copy: &mut Option<SoakUpload>, address: &str, folder: &Path, is_final: bool) -> Updated {
     let upload = copy.take().map_or_else(|| RemoteStore::open(address)?.upload(folder), Ok)?;
     if is_final { upload.finish().map(Some) } else { copy.insert(upload).update().map(|()| None) }
@@ -70,7 +70,7 @@ impl Uploader {
         self.is_busy = true;
     }
 
-    /// Waits for the result of the requested update. `None` if there is none in time.
+    /// Waits for the result of the pending upload. Returns `None` on timeout.
     fn result(&mut self, patience: Duration) -> Option<Updated> {
         let result = self.results.recv_timeout(patience);
         assert!(!matches!(result, Err(RecvTimeoutError::Disconnected)), "the uploads do not panic");
@@ -78,21 +78,21 @@ impl Uploader {
         result.ok()
     }
 
-    /// Waits for the result of the requested update for as long as the store answers other requests.
+    /// Waits for the pending upload for as long as the store keeps responding to probe requests.
     fn awaited_result(&mut self) -> Result<Updated, RemoteError> {
         loop {
             if let Some(result) = self.result(START_PATIENCE) {
                 return Ok(result);
             }
             if !answers(&self.address, END_PATIENCE)? {
-                let message = format!("no answer within {END_PATIENCE:?}");
+                let message = format!("no response within {END_PATIENCE:?}");
                 return Err(RemoteError::Refused { action: "write", place: self.address.clone(), message });
             }
         }
     }
 }
 
-/// The copy of a soak in an object store, if the user asked for one.
+/// Periodically uploads a soak's results to an object store, if `--upload` was given.
 pub(super) struct PeriodicUpload<'a> {
     console: &'a Console,
     uploader: Option<Uploader>,
@@ -100,7 +100,7 @@ pub(super) struct PeriodicUpload<'a> {
 }
 
 impl<'a> PeriodicUpload<'a> {
-    /// Begins or continues the copy at an address. Without an address, all methods do nothing.
+    /// Starts or resumes uploading to `address`. If `address` is `None`, all methods are no-ops.
     pub(super) fn begin(
         console: &'a Console,
         address: Option<&str>,
@@ -108,14 +108,14 @@ impl<'a> PeriodicUpload<'a> {
     ) -> Result<Self, RemoteError> {
         let mut uploader = address.map(|address| Uploader::start(address, folder.path()));
         if let Some(uploader) = &mut uploader {
-            // A wrong address or a refusal ends the soak before its first seed.
+            // A bad URL or a rejected request fails the soak before its first seed.
             uploader.request(false);
             uploader.result(START_PATIENCE).transpose()?;
         }
         Ok(Self { console, uploader, last_update: None })
     }
 
-    /// Begins an update if the interval has passed and the last one has ended. `now` is the time since the start of the soak.
+    /// Starts an upload if the interval has passed and none is in flight. `now` is the time since the soak started.
     pub(super) fn update(&mut self, now: Duration) {
         let is_due = self.last_update.is_none_or(|last| now - last >= INTERVAL);
         let Some(uploader) = self.uploader.as_mut().filter(|_| is_due) else { return };
@@ -128,11 +128,11 @@ impl<'a> PeriodicUpload<'a> {
         }
     }
 
-    /// Uploads everything that is missing after the end of the soak.
+    /// Uploads all remaining results once the soak has finished.
     pub(super) fn finish(self) -> Result<(), RemoteError> {
         let Some(mut uploader) = self.uploader else { return Ok(()) };
         if uploader.is_busy {
-            // The final update repeats what this one could not do.
+            // Ignore an error here, because the final upload retries whatever this one missed.
             drop(uploader.awaited_result()?);
         }
         uploader.request(true);

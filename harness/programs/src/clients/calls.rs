@@ -1,6 +1,6 @@
-//! The calls that clients make to servers, and their replies: the form in which every protocol sees every workload.
+//! Client calls and their replies: the common interface between workloads and client protocols.
 //!
-//! Each function has one meaning and one shape of result, so a client never needs to know the workload.
+//! Each function has fixed semantics and a fixed result type, so a client never needs to know the workload.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use squall_checker::Value;
 use squall_workloads::promises::Request;
 use squall_workloads::transactions::{MicroOp, TransactionOp};
 
-/// The most characters of an answer that an error shows.
+/// The maximum number of characters of a response to quote in an error message.
 const SHOWN_MAX: usize = 120;
 
-/// A function of a server with its arguments.
+/// A client request to a server: a function and its arguments.
 #[derive(Clone, Debug)]
 pub(crate) enum Call {
     Read(Arc<str>),
@@ -30,22 +30,22 @@ pub(crate) enum Call {
     Transfer { from: Value, to: Value, amount: i64, opening_balance: i64 },
     ReadBalances { accounts: u32, opening_balance: i64 },
     Txn(TransactionOp),
-    // Only a client program has these functions.
+    // Only client programs implement these functions.
     OfProgram(Arc<str>, Request),
 }
 
-/// The end of a call.
+/// The outcome of a client call.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Reply {
-    /// The call has returned this value. For `cas` and `transfer`, that is true if the condition held.
+    /// The call returned this value. For `cas` and `transfer`, the value is true if the condition held.
     Ok(Json),
-    /// The call certainly had no effect.
+    /// The call definitely had no effect.
     Fail(String),
-    /// The server has answered, and the call had no effect; that says nothing about the state.
+    /// The server responded but did not apply the call. This reveals nothing about the server's state.
     Declined(String),
     /// The call may have had an effect.
     Info(String),
-    /// The client cannot make the call, or its answer cannot be understood. The text follows "a client that".
+    /// The client cannot make the call, or its response is malformed. The string completes the phrase "a client that".
     Unusable(String),
 }
 
@@ -91,7 +91,7 @@ impl Call {
         }
     }
 
-    /// Returns the arguments besides the key.
+    /// Returns the call's arguments, excluding the key.
     pub(crate) fn value(&self) -> Json {
         let step = |step: &MicroOp| match step {
             MicroOp::Read { key } => json!(["r", key, null]),
@@ -111,7 +111,7 @@ impl Call {
         }
     }
 
-    /// Returns a call that writes a number to the key which this one reads. `None` if this one has no key to itself.
+    /// Returns a call that writes `number` to the key that this call reads, or `None` if it has no dedicated key.
     pub(crate) fn write_beside(&self, number: i64) -> Option<Self> {
         let value = Value::Int(number);
         Some(match self.clone() {
@@ -130,7 +130,7 @@ impl Call {
         })
     }
 
-    /// Returns true if the call changes nothing.
+    /// Returns true if the call is read-only.
     pub(crate) fn is_read(&self) -> bool {
         match self {
             Self::Read(_)
@@ -145,12 +145,12 @@ impl Call {
         }
     }
 
-    /// Returns true if the call has an effect only under a condition.
+    /// Returns true if the call is conditional (`cas` or `transfer`).
     pub(crate) fn has_condition(&self) -> bool {
         matches!(self, Self::Cas { .. } | Self::Transfer { .. })
     }
 
-    /// Returns true if the result says more than that the call was made.
+    /// Returns true if the call returns data rather than just an acknowledgement.
     pub(crate) fn returns_data(&self) -> bool {
         match self {
             Self::Send(..) | Self::Txn(_) => true,
@@ -160,12 +160,12 @@ impl Call {
     }
 }
 
-/// Returns the integer that JSON stands for: a number, or its digits as a text.
+/// Parses an integer from a JSON number or numeric string.
 pub(crate) fn integer(json: &Json) -> Option<i64> {
     json.as_i64().or_else(|| json.as_str()?.parse().ok())
 }
 
-/// Returns the value of a register that JSON stands for. Any text counts, because a server may corrupt what it stores.
+/// Converts JSON to a register value. Any string is accepted, because a server may return corrupt data.
 pub(crate) fn register_value(json: &Json) -> Option<Value> {
     match json {
         Json::Null => Some(Value::Nil),
@@ -174,7 +174,7 @@ pub(crate) fn register_value(json: &Json) -> Option<Value> {
     }
 }
 
-/// Returns the beginning of an answer, for an error.
+/// Truncates a response for use in an error message.
 pub(crate) fn shortened(text: &str) -> String {
     text.trim().chars().take(SHOWN_MAX).collect()
 }

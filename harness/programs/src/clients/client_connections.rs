@@ -1,5 +1,5 @@
-//! The connections of Squall's own clients. One that the server has offered to keep carries the next request, as in a real client:
-//! a connection for each request would be a large part of the server's work.
+//! Connection pooling for the built-in clients. Like real clients, they reuse keep-alive connections, because opening a
+//! connection per request would account for much of the server's load.
 
 use std::collections::VecDeque;
 
@@ -8,18 +8,18 @@ use crate::cluster::ports::PortKind;
 use crate::network::connection::Connection;
 use crate::servers::machine::Machine;
 
-/// A connection with a request.
+/// A connection with a request in flight.
 #[derive(Debug)]
 pub(crate) struct ClientConnection {
     pub(crate) connection: Connection,
-    /// True if it has carried no earlier request.
+    /// True if this is the first request on the connection.
     pub(crate) is_new: bool,
 }
 
-/// The most connections that wait for the server to end them too. Older ones are reset.
+/// The maximum number of half-closed connections waiting for the server to close. Older ones are reset.
 const ENDING_MAX: usize = 64;
 
-/// The connections to one server that have no request.
+/// A pool of idle connections to one server.
 #[derive(Debug, Default)]
 pub(crate) struct KeptConnections {
     idle: Vec<Connection>,
@@ -31,7 +31,8 @@ impl KeptConnections {
         self.idle.push(used.connection);
     }
 
-    /// Ends a connection in order, because a reset is an error to many servers. Returns true if the server may notice that.
+    /// Closes a connection gracefully, since many servers treat a reset as an error. Returns true if the server may
+    /// notice.
     pub(crate) fn end(&mut self, ClientConnection { mut connection, .. }: ClientConnection) -> bool {
         if connection.has_ended() {
             return false;
@@ -42,7 +43,7 @@ impl KeptConnections {
         true
     }
 
-    /// Sends a request on a kept connection or on a new one. The error is its reply.
+    /// Sends a request on a pooled or new connection. On failure, returns the reply to record for the request.
     pub(crate) fn send(&mut self, bytes: &[u8], machine: &mut Machine) -> Result<ClientConnection, Reply> {
         self.ending.retain_mut(|kept| kept.read().is_none());
         self.idle.retain_mut(|kept| !kept.has_ended() && kept.read().is_none());
@@ -53,7 +54,7 @@ impl KeptConnections {
     }
 }
 
-/// Returns the reply to a request whose connection has ended.
+/// Returns the indeterminate reply for a request whose connection was closed.
 pub(crate) fn closed() -> Reply {
     Reply::Info("the server closed the connection".into())
 }

@@ -1,4 +1,4 @@
-//! The table `[client]` of a cluster file: the protocol by which clients speak to the servers, and the workloads that it can do.
+//! The `[client]` table of a cluster file: the protocol that clients use, and the workloads it supports.
 
 use serde::Deserialize;
 
@@ -6,30 +6,30 @@ use crate::clients::http_client::HttpProtocol;
 use crate::clients::served_promises::{CONVERGENCE, OF_PROGRAMS};
 use crate::clients::served_workloads::SERVED_WORKLOADS;
 
-/// The protocol by which clients speak to the servers.
+/// The protocol that clients use to talk to the servers.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
 pub(crate) enum ClientProtocol {
-    /// HTTP, with a request for each function.
+    /// HTTP, with one request template per function.
     Http(HttpProtocol),
-    /// A program that gets each operation as a line of JSON, and answers with one.
+    /// A client program that reads each operation as a JSON line and responds with a JSON line.
     Command {
         /// The command that starts the program.
         command: Words,
-        /// False if the servers have no compare-and-set.
+        /// False if the servers do not support compare-and-set.
         cas: Option<bool>,
     },
-    /// The protocol of Redis.
+    /// The Redis protocol (RESP).
     Redis,
 }
 
-/// A command as words, the first of which names the program.
+/// A command line split into arguments. The first one is the program.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Words(Vec<String>);
 
 impl Words {
-    /// Returns `None` if there is no word.
+    /// Creates a command line from its arguments. Returns `None` if the list is empty.
     pub(crate) fn new(words: Vec<String>) -> Option<Self> {
         (!words.is_empty()).then_some(Self(words))
     }
@@ -44,17 +44,17 @@ impl TryFrom<String> for Words {
 
     fn try_from(command: String) -> Result<Self, String> {
         let words = shlex::split(&command).filter(|words| !words.is_empty());
-        words.map(Self).ok_or_else(|| format!("the command has no end of its quotes, or no words: {command}"))
+        words.map(Self).ok_or_else(|| format!("the command is empty or has an unclosed quote: {command}"))
     }
 }
 
 impl ClientProtocol {
-    /// Returns a sentence about a mistake in the description; `None` if there is none.
+    /// Validates the `[client]` table. Returns an error message, or `None` if it is valid.
     pub(crate) fn mistake(&self) -> Option<String> {
         if let Self::Http(http) = self { http.mistake() } else { None }
     }
 
-    /// Returns false if the description lacks the request for a function.
+    /// Returns true unless the `[client]` table shows that `function` is unsupported.
     pub(crate) fn has(&self, function: &str) -> bool {
         match self {
             Self::Http(http) => http.has(function),
@@ -63,8 +63,8 @@ impl ClientProtocol {
         }
     }
 
-    /// Returns the names of all workloads, each with the requests that the description lacks for it. The missing functions of a
-    /// client program are known only when it runs.
+    /// Returns each workload's name and the requests it needs that `[client]` does not define. For a client program,
+    /// missing functions are detected only at run time.
     pub(crate) fn workloads(&self) -> Vec<(&'static str, Vec<&'static str>)> {
         let lacks = |function: &&str| !self.has(function);
         let common = SERVED_WORKLOADS.into_iter().chain([CONVERGENCE]);

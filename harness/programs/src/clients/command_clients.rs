@@ -1,4 +1,4 @@
-//! Clients that run the test commands of a project, by the rules of Antithesis for which ones may run at the same time.
+//! Clients that run a project's test commands, following Antithesis's rules for which commands may run concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -16,49 +16,49 @@ use crate::cluster::ports::PortKind;
 use crate::running::program_run::ProgramRun;
 use crate::servers::machine::{Machine, MachineProgram};
 
-/// The time after which a command that must wait for others tries again.
+/// The retry interval for a command that is waiting for other commands.
 const RETRY: Duration = Duration::from_millis(5);
-/// The time after which a question for health gets the answer that a machine is ill.
+/// How long a health query waits before it reports a machine as unhealthy.
 const QUESTION: Duration = Duration::from_secs(2);
-/// The code that stands for the end of a command by a signal, together with the number of the signal, as in shells.
+/// A command killed by a signal gets this exit code plus the signal number, as in a shell.
 const KILLED: i32 = 128;
 
-/// The settings under which the commands of a run begin and end.
+/// Settings that control when and where test commands start, and when they time out.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct GateRules {
-    /// True if nothing begins before a program signals `setup_complete`. Otherwise, a server must listen.
+    /// If true, commands wait until a program signals `setup_complete`. Otherwise, they wait until a server listens.
     pub(crate) waits_for_setup: bool,
-    /// The time after which that signal is no longer awaited, from the moment at which all machines are ready.
+    /// How long to wait for `setup_complete` after all machines are ready.
     pub(crate) setup_max: Option<Duration>,
-    /// The number of the machine without a server on which all commands run, if there is one.
+    /// The number of the dedicated machine that runs all test commands and no server, if there is one.
     pub(crate) test_machine: Option<u32>,
-    /// The time after which a command is ended.
+    /// How long a command may run before it is killed.
     pub(crate) timeout: Duration,
 }
 
-/// The commands of one run, on all machines.
+/// Coordinates a run's test commands across all machines, deciding when each may start.
 #[derive(Clone, Debug)]
 pub(crate) struct Gate(Arc<Mutex<GateState>>);
 
 #[derive(Debug, Default)]
 pub(crate) struct GateState {
     rules: GateRules,
-    /// The commands that wait or run. True for those that run.
+    /// The waiting and running commands. The flag is true if the command is running.
     commands: BTreeMap<RequestId, (CommandKind, bool)>,
-    /// The commands that run once in a run and have been requested.
+    /// The run-once commands that have already been requested.
     once: BTreeSet<Arc<str>>,
     is_server_listening: bool,
-    /// The time of the run at which all machines were ready.
+    /// The simulated time at which all machines became ready.
     formed: Option<Duration>,
-    /// True when the system was ready for commands.
+    /// True once the system has become ready for commands.
     pub(crate) has_begun: bool,
-    /// True when the last command has begun, which ends all others.
+    /// True once the final command has started, which terminates all other commands.
     is_over: bool,
-    /// True if a command did not run to its end.
+    /// True if a command was killed before it completed.
     was_killed: bool,
     /// The first command that has failed.
     pub(crate) failure: Option<(Arc<str>, CommandEnd)>,
-    /// The last answer to the question for health, unless that was a success.
+    /// The error from the most recent health query, or `None` if it succeeded.
     pub(crate) illness: Option<String>,
     pub(crate) remarks: Vec<String>,
 }
@@ -74,7 +74,7 @@ impl Gate {
 }
 
 impl GateState {
-    /// Returns true if a command of this process, or of any, waits or runs.
+    /// Returns true if client `process` has a waiting or running command. `None` matches any client.
     pub(crate) fn has_command_of(&self, process: Option<ProcessId>) -> bool {
         self.commands.keys().any(|id| process.is_none_or(|process| process.0 == id.0 >> 32))
     }
@@ -86,7 +86,7 @@ impl GateState {
             Kind::First | Kind::Anytime => true,
             Kind::ParallelDriver => running.all(|other| other == kind || !other.is_driver()),
             Kind::SerialDriver | Kind::SingletonDriver => running.all(|other| !other.is_driver()),
-            // A singleton is the whole test of its run, so it runs to its end.
+            // A singleton driver is the entire test, so let it run to completion.
             Kind::Eventually => running.all(|other| other != Kind::SingletonDriver),
             Kind::Finally => self.commands.len() == 1,
         }
@@ -99,14 +99,14 @@ impl GateState {
     }
 }
 
-/// A command that waits or runs. The gate forgets it when this value is dropped, also by a crash of the machine.
+/// A waiting or running test command. Dropping it, as happens when its machine crashes, unregisters the command.
 #[derive(Debug)]
 struct Ticket {
     gate: Gate,
     id: RequestId,
     name: Arc<str>,
     kind: CommandKind,
-    /// The program and the time of its start, while it runs.
+    /// The command's process and start time, while it is running.
     running: Option<(MachineProgram, Duration)>,
 }
 
@@ -147,7 +147,8 @@ impl Ticket {
         Ok(())
     }
 
-    /// Lets the command run if it may. Returns its end, or `None` while it waits or runs. Sets `has_acted` if it did anything.
+    /// Starts or advances the command if allowed. Returns its result, or `None` if it has not finished. Sets
+    /// `has_acted` if the command made progress.
     fn advance(
         &mut self,
         machine: &mut Machine,
@@ -166,7 +167,7 @@ impl Ticket {
             }
             let text =
                 format!("{} did not end within {timeout:?}; `command_timeout_s` sets that time", self.name);
-            // Faults may keep a driver waiting. The other commands run without them.
+            // Faults can legitimately block these commands. All other kinds run without faults.
             if self.kind.is_driver() || self.kind == CommandKind::Anytime {
                 gate.remark(text.clone());
             } else {
@@ -179,7 +180,7 @@ impl Ticket {
             gate.failure.get_or_insert_with(|| (Arc::clone(&self.name), end.clone()));
         }
         if end.code != 0 && self.kind == CommandKind::First {
-            // The branch makes the violation from the failure that the gate has.
+            // The branch builds the violation later, from the failure recorded in `gate`.
             machine.fail_for(
                 Blame::Elsewhere,
                 "first-command",
@@ -190,7 +191,7 @@ impl Ticket {
     }
 }
 
-/// Returns the result of a command that has ended.
+/// Returns the command's result if it has exited.
 fn result(program: &mut MachineProgram) -> Option<CommandEnd> {
     let (code, reason) = match program.program.end()? {
         End::Exited(code) => (*code, String::new()),
@@ -202,13 +203,13 @@ fn result(program: &mut MachineProgram) -> Option<CommandEnd> {
     Some(CommandEnd { code, errors: if code == 0 { String::new() } else { reason + errors } })
 }
 
-/// The commands that run on one machine, and those that wait for others.
+/// The running and waiting test commands on one machine.
 #[derive(Debug)]
 pub(crate) struct CommandClients {
     gate: Gate,
     programs: Arc<ProgramRun>,
     tickets: BTreeMap<RequestId, Ticket>,
-    /// The questions whether all machines are healthy, each with the time of its last chance.
+    /// Pending cluster health queries, each with its deadline.
     questions: Vec<(RequestId, Duration)>,
 }
 
@@ -229,14 +230,14 @@ impl CommandClients {
         match gate.rules {
             GateRules { setup_max: Some(time), .. } if formed + time <= now => true,
             GateRules { waits_for_setup: true, .. } => self.programs.is_set_up(),
-            // No request comes here before all roles are ready.
+            // Requests reach this point only after all roles are ready.
             _ if machine.cluster().has_roles => true,
             GateRules { test_machine: Some(_), .. } => gate.is_server_listening,
             _ => machine.connect(PortKind::Client).is_ok(),
         }
     }
 
-    /// Notes for the test machine whether the server of this machine listens.
+    /// Records whether this machine's server is listening, so that the test machine knows when to start.
     fn watch_server(&self, machine: &mut Machine) {
         let mut gate = self.gate.lock();
         let is_asked = gate.rules.test_machine.is_some_and(|number| number != machine.number);

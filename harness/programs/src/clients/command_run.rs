@@ -1,7 +1,7 @@
-//! A run of test commands, which branches at its end as a timeline of Antithesis does.
+//! Runs a project's test commands. Like an Antithesis timeline, the run branches at the end.
 //!
-//! An `eventually_` or `finally_` command may destroy what it examines, so nothing may follow it. The plan runs once for each of
-//! them, and the first branch that fails is the outcome.
+//! An `eventually_` or `finally_` command may destroy the state it checks, so it must run last. The plan therefore runs
+//! once per such command, and the first failing branch determines the outcome.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,12 +21,12 @@ use crate::clients::command_clients::{CommandClients, Gate, GateRules};
 use crate::running::assertions::merge_assertions;
 use crate::running::program_run::ProgramRun;
 
-/// The time that servers have after the last fault and before a `finally_` command, in simulated milliseconds.
+/// The time for servers to converge between the last fault and a `finally_` command, in simulated milliseconds.
 const CONVERGENCE_MS: u64 = 5_000;
-/// The time beyond the usual 10 s for which a cluster is watched to see if it signals `setup_complete`, in simulated milliseconds.
+/// How long to wait for `setup_complete` when probing a cluster, beyond the default 10 s, in simulated milliseconds.
 const PROBE_EXTRA_MS: u64 = 20_000;
 
-/// The note of every run of the workload `health`.
+/// The note attached to every run of the `health` workload.
 const WITHOUT_HISTORY: &str =
     "no history was checked, only exits, assertions and health checks; `squall init` writes a client";
 
@@ -48,7 +48,7 @@ impl Branch {
 }
 
 impl ServerSystem {
-    /// Runs a plan of test commands, once for each command that may end it.
+    /// Runs a test-command plan once for each possible final command.
     pub(crate) fn run_commands(
         &self,
         commands: &TestCommands,
@@ -75,7 +75,7 @@ impl ServerSystem {
                 break;
             }
             let mut other = run(Some(last));
-            // A branch that fails is shown, and else one that counts.
+            // Report a failing branch if there is one, and otherwise a non-vacuous one.
             if other.verdict() != Verdict::Vacuous {
                 std::mem::swap(&mut outcome, &mut other);
             }
@@ -86,7 +86,8 @@ impl ServerSystem {
         outcome
     }
 
-    /// Runs a plan without commands. Its faults wait for `setup_complete`, unless checks show that all machines are ready.
+    /// Runs the `health` workload. Faults wait for `setup_complete`, unless health checks show that all machines are
+    /// ready.
     fn run_health(
         &self,
         health: &TestCommands,
@@ -111,7 +112,7 @@ impl ServerSystem {
         outcome
     }
 
-    /// Starts the cluster without commands and faults. Returns true if it signals `setup_complete` soon.
+    /// Probes whether the cluster signals `setup_complete`, by running it briefly without commands or faults.
     fn signals_setup(&self, commands: &TestCommands, plan: &RunSpec<CommandStep>) -> bool {
         let RunSettings { mode, nodes, clients, .. } = plan.config.clone();
         let idle = RunSpec {
@@ -128,8 +129,8 @@ impl ServerSystem {
         self.run_branch(commands, (None, None), Some(PROBE_EXTRA_MS), &idle, &options.into()).1
     }
 
-    /// Runs a plan with this first and last command. With `setup_ms`, they wait that long for `setup_complete`. Returns the
-    /// outcome, and true if that signal has come.
+    /// Runs a plan with the given first and last commands. If `setup_ms` is set, commands wait up to that long for
+    /// `setup_complete`. Returns the outcome and whether the signal arrived.
     fn run_branch(
         &self,
         commands: &TestCommands,
@@ -173,7 +174,7 @@ impl ServerSystem {
         });
         let mut rules = commands.run_rules();
         (rules.spares_last_server, rules.keeps_server) = (has_test_machine, has_test_machine);
-        // Without drivers, nothing is issued while faults occur.
+        // Without driver commands, no operations are issued during faults.
         rules.is_one_operation_enough = commands.has_drivers();
         let mut plan = plan.clone();
         if let Some(minima) = plan.minima.as_mut().filter(|_| !commands.has_drivers()) {
@@ -200,7 +201,7 @@ impl ServerSystem {
         if let Some(illness) = &state.illness {
             name_illness(&mut outcome, illness, Duration::from_millis(plan.config.recovery_ms));
         }
-        // The history lacks the `first_` command, and those whose client was cut off or had crashed.
+        // The history omits the `first_` command, and commands whose client was partitioned or had crashed.
         if let Some((name, end)) = state.failure.take()
             && outcome.findings.violations().all(|violation| violation.check != "commands")
         {
@@ -210,7 +211,7 @@ impl ServerSystem {
     }
 }
 
-/// Says what is wrong in a run whose question for health has not succeeded within a time.
+/// Rewrites a liveness violation to say why the machines did not become healthy within `time`.
 fn name_illness(outcome: &mut RunResult, illness: &str, time: Duration) {
     let since = if outcome.faults.is_empty() { "without any fault" } else { "after all faults had ended" };
     for finding in &mut outcome.findings.0 {

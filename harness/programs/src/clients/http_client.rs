@@ -1,4 +1,4 @@
-//! Calls as requests of HTTP, which a cluster file describes, and the meaning of their responses.
+//! The built-in HTTP client: builds requests from the cluster file's templates and interprets the responses.
 
 use std::collections::BTreeMap;
 
@@ -13,23 +13,23 @@ use crate::clients::http_conditions::{Conditions, Pointer, Response};
 use crate::clients::http_headers::Headers;
 use crate::clients::served_workloads::SERVED_WORKLOADS;
 
-/// The most headers of a response.
+/// The maximum number of headers in a response.
 const HEADERS_MAX: usize = 64;
-/// The requests that the workload `register` uses if a file has them.
+/// Optional requests, which the `register` workload uses if the cluster file defines them.
 const OPTIONAL: [&str; 3] = ["cas", "create", "delete"];
 const PLACEHOLDERS: [&str; 6] = ["key", "value", "from", "to", "amount", "version"];
 
-/// The requests by the names of their functions. `create` is the compare-and-set of a key that must be absent.
+/// HTTP request templates, keyed by function name. `create` is a compare-and-set that expects the key to be absent.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct HttpProtocol {
-    /// The headers of every request.
+    /// Headers sent with every request.
     #[serde(default)]
     headers: Headers,
     #[serde(flatten)]
     requests: BTreeMap<String, HttpRequest>,
 }
 
-/// A request with placeholders, and the meaning of its response.
+/// An HTTP request template, and the rules for interpreting its response.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct HttpRequest {
@@ -37,43 +37,43 @@ struct HttpRequest {
     put: Option<String>,
     post: Option<String>,
     delete: Option<String>,
-    /// Further headers, which replace those of the same names.
+    /// Additional headers for this request. They override common headers with the same name.
     headers: Headers,
-    /// The body, as a form.
+    /// A form-encoded request body.
     form: Option<String>,
-    /// The body, as JSON.
+    /// A JSON request body.
     json: Option<String>,
-    /// The place of the value in the response. Without it, the body is the value.
+    /// A JSON Pointer to the value in the response. If unset, the whole body is the value.
     value: Option<Pointer>,
-    /// True if that value is in base64.
+    /// True if the returned value is base64-encoded.
     base64: bool,
-    /// The place of the key's version in the response to a read.
+    /// A JSON Pointer to the key's version in a read response.
     version: Option<Pointer>,
-    /// The responses which say that the key is absent.
+    /// Matches responses that mean the key does not exist.
     missing: Conditions,
-    /// Those which say that the condition of the call did not hold.
+    /// Matches responses that mean the call's precondition did not hold.
     refused: Conditions,
-    /// Those which say that the call certainly had no effect.
+    /// Matches responses that mean the call definitely had no effect.
     failed: Conditions,
-    /// Those which report an error, although their status says success.
+    /// Matches responses that report an error despite a success status.
     error: Conditions,
 }
 
-/// The next step of a call.
+/// What follows an HTTP response: another request, or the call's final reply.
 #[derive(Debug, PartialEq)]
 pub(crate) enum HttpStep {
-    /// The call needs this further request.
+    /// The call needs this follow-up request.
     Request(Vec<u8>),
     Reply(Reply),
 }
 
 impl HttpProtocol {
-    /// Returns true if the file has a request for this function.
+    /// Returns true if the cluster file defines a request for `function`.
     pub(crate) fn has(&self, function: &str) -> bool {
         self.requests.contains_key(function)
     }
 
-    /// Returns a sentence about a mistake in the description; `None` if there is none.
+    /// Validates the request templates. Returns an error message, or `None` if they are valid.
     pub(crate) fn mistake(&self) -> Option<String> {
         let required = SERVED_WORKLOADS.iter().flat_map(|(_, functions)| functions.iter().copied());
         let known: Vec<_> = required.chain(OPTIONAL).collect();
@@ -96,7 +96,8 @@ impl HttpProtocol {
             let has_version = self.requests.get("read").is_some_and(|read| read.version.is_some());
             if request.needs_version() && (name != "cas" || !has_version) {
                 return Some(format!(
-                    "client.{name} has {{version}}, which only cas has, and only if client.read has `version`"
+                    "client.{name} has {{version}}, which is allowed only in cas, and only if \
+                     client.read sets `version`"
                 ));
             }
         }
@@ -119,7 +120,7 @@ impl HttpProtocol {
         })
     }
 
-    /// Returns the first request of a call. `None` if the file has none.
+    /// Builds the first HTTP request for a call. Returns `None` if the cluster file defines no template for it.
     pub(crate) fn request(&self, call: &Call) -> Option<Vec<u8>> {
         let request = self.request_for(call)?;
         Some(if request.needs_version() { self.requests.get("read")? } else { request }.bytes(
@@ -129,8 +130,8 @@ impl HttpProtocol {
         ))
     }
 
-    /// Returns the step that follows the bytes received for a call's first request or, with `is_second`, for its second. `None` if
-    /// more must come. `has_ended` is true if the server has closed the connection.
+    /// Interprets the bytes received for a call's first request (or its second, if `is_second`) and returns the next
+    /// step. Returns `None` if the response is incomplete. `has_ended` is true if the server closed the connection.
     pub(crate) fn step(
         &self,
         call: &Call,
@@ -168,7 +169,7 @@ impl HttpProtocol {
                     (other, _) => other,
                 })
             }
-            // A newer version may have the same value, so this is no observation.
+            // A newer version may hold the same value, so this failure says nothing about the value.
             (_, Reply::Ok(Json::Bool(false))) if is_second => {
                 HttpStep::Reply(Reply::Declined("the version has changed".into()))
             }
@@ -177,7 +178,7 @@ impl HttpProtocol {
     }
 }
 
-/// Returns the response in these bytes. `None` if more must come.
+/// Parses an HTTP response. Returns `None` if it is incomplete.
 fn parse_response(received: &[u8], has_ended: bool) -> Option<Result<Response, httparse::Error>> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut response = httparse::Response::new(&mut headers);
@@ -194,7 +195,7 @@ fn parse_response(received: &[u8], has_ended: bool) -> Option<Result<Response, h
     Some(Ok(Response::new(response.code.unwrap_or_default(), String::from_utf8_lossy(body).into())))
 }
 
-/// Returns true if these bytes are one whole response, whose server offers to keep the connection.
+/// Returns true if `received` is exactly one complete response and the server allows keep-alive.
 pub(crate) fn keeps_connection(received: &[u8]) -> bool {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut response = httparse::Response::new(&mut headers);
@@ -212,7 +213,7 @@ fn body_length(response: &httparse::Response<'_, '_>) -> Option<usize> {
     header(response, "content-length")?.parse().ok()
 }
 
-/// Returns a text in which the placeholders are filled in for which `text_of` has a text.
+/// Substitutes each placeholder in `text` for which `text_of` returns a value.
 fn filled(text: &str, text_of: &impl Fn(&str) -> Option<String>) -> String {
     PLACEHOLDERS.iter().fold(text.to_owned(), |text, place| match text_of(place) {
         Some(own) => text
@@ -222,20 +223,20 @@ fn filled(text: &str, text_of: &impl Fn(&str) -> Option<String>) -> String {
     })
 }
 
-/// Returns a text without its quotes, and other JSON as it is written.
+/// Formats a JSON string without quotes, and any other value as JSON.
 fn plain(json: &Json) -> String {
     json.as_str().map_or_else(|| json.to_string(), str::to_owned)
 }
 
 impl HttpRequest {
-    /// Returns the methods with their paths.
+    /// Returns the configured (HTTP method, path) pairs.
     fn targets(&self) -> impl Iterator<Item = (&'static str, &String)> {
         let targets =
             [("GET", &self.get), ("PUT", &self.put), ("POST", &self.post), ("DELETE", &self.delete)];
         targets.into_iter().filter_map(|(method, path)| Some((method, path.as_ref()?)))
     }
 
-    /// Returns the path and the body, with the placeholders for which `text_of` has a text filled in.
+    /// Returns the path and body, substituting each placeholder for which `text_of` returns a value.
     fn fill(&self, text_of: impl Fn(&str) -> Option<String>) -> impl Iterator<Item = String> {
         let texts = self.targets().map(|(_, path)| path).chain(self.form.as_ref().or(self.json.as_ref()));
         texts.map(move |text| filled(text, &text_of))
@@ -267,13 +268,13 @@ impl HttpRequest {
             (None, None) => None,
         };
         let headers = filled(&Headers::usual(kind).with(common).with(&self.headers).to_string(), &text_of);
-        // Responses to this version have no chunks.
+        // Use HTTP/1.0 to avoid chunked responses.
         format!("{method} {path} HTTP/1.0\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len()).into()
     }
 
     fn reply(&self, call: &Call, response: &Response) -> Reply {
         let text = || format!("status {}: {}", response.status, shortened(&response.body));
-        // Some servers report an absent key as one of their errors.
+        // Some servers report a missing key as an error.
         let is_named_missing = call.is_read() && self.missing.hold_by_content(response);
         let all = [&self.missing, &self.refused, &self.failed, &self.error];
         if self.failed.hold(response) {
@@ -302,7 +303,7 @@ impl HttpRequest {
 
     /// Returns the value in a successful response.
     fn returned(&self, call: &Call, response: &Response) -> Reply {
-        // Such a text stays a text unless it is a list or an object.
+        // Keep the value as a string unless it parses as a JSON array, object or null.
         let parsed = |text: &str| match serde_json::from_str(text) {
             Ok(json @ (Json::Array(_) | Json::Object(_) | Json::Null)) => json,
             _ => json!(text.trim()),
@@ -371,7 +372,7 @@ mod tests {
         http(text).step(call, is_second, response.as_bytes(), true).expect("it is complete")
     }
 
-    /// Returns the value of the reply, or else its kind.
+    /// Returns the value of a successful reply, or the variant name of any other reply.
     fn reply(text: &str, call: &Call, status: u16, body: &str) -> String {
         match step(text, call, false, status, body) {
             HttpStep::Reply(Reply::Ok(value)) => value.to_string(),
@@ -462,8 +463,8 @@ mod tests {
             ("reed = { get = '/' }", "client.reed is unknown"),
             ("", "needs the requests of a workload"),
             ("read = { get = '/{key:b64}' }", "write {key:base64}"),
-            ("cas = { put = '/{version}' }", "only if client.read has `version`"),
-            ("read = { get = '/', value = 'a.b' }", "no JSON Pointer"),
+            ("cas = { put = '/{version}' }", "only if client.read sets `version`"),
+            ("read = { get = '/', value = 'a.b' }", "not a JSON Pointer"),
             ("read = { get = '/', missing = { lack = '/a' } }", "unknown field `lack`"),
             ("read = { get = '/', missing = {} }", "a condition needs"),
         ] {

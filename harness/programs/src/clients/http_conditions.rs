@@ -1,4 +1,4 @@
-//! The conditions by which a cluster file tells the responses of HTTP apart: by their status, and by their body.
+//! Cluster file conditions that classify HTTP responses by status code and body.
 
 use std::fmt;
 
@@ -44,23 +44,23 @@ impl TryFrom<String> for Pointer {
         if text.is_empty() || text.starts_with('/') {
             return Ok(Self(text));
         }
-        Err(format!("{text:?} is no JSON Pointer; write it with slashes, as in \"/node/value\""))
+        Err(format!("{text:?} is not a JSON Pointer; write it with slashes, as in \"/node/value\""))
     }
 }
 
-/// A condition, all parts of which must hold.
+/// A condition on an HTTP response. Every field that is set must match.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Condition {
-    /// Without a status, any from 200 to 299.
+    /// The expected status code. If unset, any 2xx status matches.
     status: Option<u16>,
-    /// A place at which the body has something else than null.
+    /// A JSON Pointer that must resolve to a non-null value in the body.
     has: Option<Pointer>,
-    /// A place at which the body has nothing, or null.
+    /// A JSON Pointer whose target must be absent or null in the body.
     lacks: Option<Pointer>,
-    /// The value at `has`, or that of the whole body.
+    /// The expected value at `has`, or of the whole body if `has` is unset.
     is: Option<Json>,
-    /// A part of the body's text.
+    /// A substring that the body must contain.
     contains: Option<String>,
 }
 
@@ -80,7 +80,7 @@ impl Condition {
     }
 }
 
-/// Conditions, one of which must hold. A file has a status, a table, or a list of these.
+/// Alternative conditions, any of which may match. Written as a status code, a table, or a list of either.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Conditions(Vec<Condition>);
 
@@ -89,12 +89,12 @@ impl Conditions {
         self.0.iter().any(|condition| condition.holds(response))
     }
 
-    /// Returns true if one of them holds by what the response has. What it lacks, every error lacks too.
+    /// Returns true if any condition matches, ignoring `lacks` conditions because they match every error response too.
     pub(crate) fn hold_by_content(&self, response: &Response) -> bool {
         self.0.iter().any(|condition| condition.lacks.is_none() && condition.holds(response))
     }
 
-    /// Returns true if it takes a body of JSON to tell whether a successful response meets them.
+    /// Returns true if evaluating these conditions on a successful response requires a JSON body.
     pub(crate) fn need_json(&self) -> bool {
         let is_for_success = |condition: &Condition| condition.status.is_none_or(|status| status < 300);
         self.0.iter().any(|condition| condition.needs_json() && is_for_success(condition))
@@ -107,7 +107,7 @@ impl<'de> Deserialize<'de> for Conditions {
     }
 }
 
-/// Reads the three forms. An untagged enum would hide the mistake in a table.
+/// Deserializes a status code, a table or a list. An untagged enum would hide errors inside a table.
 struct ConditionsVisitor;
 
 impl<'de> Visitor<'de> for ConditionsVisitor {
@@ -118,7 +118,7 @@ impl<'de> Visitor<'de> for ConditionsVisitor {
     }
 
     fn visit_i64<E: Error>(self, status: i64) -> Result<Self::Value, E> {
-        let status = status.try_into().map_err(|_| E::custom(format!("{status} is no status")))?;
+        let status = status.try_into().map_err(|_| E::custom(format!("{status} is not a status code")))?;
         Ok(vec![Condition { status: Some(status), ..Condition::default() }])
     }
 

@@ -1,24 +1,24 @@
-//! The headers of the requests that a cluster file describes.
+//! HTTP request headers configured in a cluster file.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Deserialize;
 
-/// The names and values of headers. No two names differ only in their case.
+/// HTTP header names and values. Names are unique, ignoring case.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(try_from = "BTreeMap<String, String>")]
 pub(crate) struct Headers(Vec<(String, String)>);
 
 impl Headers {
-    /// Returns the headers of a request whose body has this type, if the file names none.
+    /// Returns the default headers for a request with the given content type.
     pub(crate) fn usual(content_type: Option<&str>) -> Self {
         let all =
             [("Host", Some("squall")), ("Connection", Some("keep-alive")), ("Content-Type", content_type)];
         Self(all.into_iter().filter_map(|(name, value)| Some((name.into(), value?.into()))).collect())
     }
 
-    /// Adds other headers, which replace those of the same names.
+    /// Merges in `others`, overriding headers with the same name.
     pub(crate) fn with(mut self, others: &Self) -> Self {
         self.0.retain(|(name, _)| !others.0.iter().any(|(other, _)| other.eq_ignore_ascii_case(name)));
         self.0.extend_from_slice(&others.0);
@@ -53,7 +53,7 @@ impl TryFrom<BTreeMap<String, String>> for Headers {
     }
 }
 
-/// Writes a line for each header, as a request has it.
+/// Formats the headers in HTTP wire format, one per line.
 impl fmt::Display for Headers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|(name, value)| write!(f, "{name}: {value}\r\n"))

@@ -1,4 +1,4 @@
-//! The lines of JSON by which Squall speaks to a client program: one for each call, and one for its reply.
+//! The JSON Lines protocol between Squall and a client program: one line per call and one line per reply.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 use crate::clients::calls::{Call, Reply, shortened};
 use crate::running::assertions::is_library_output;
 
-/// The line by which a client program answers.
+/// A response line from a client program.
 #[derive(Deserialize)]
 struct AnswerLine {
     #[serde(rename = "type")]
@@ -28,19 +28,19 @@ enum AnswerKind {
     Unsupported,
 }
 
-/// Returns the line of a call.
+/// Encodes a call as a JSON line.
 pub(crate) fn request(call: &Call) -> Vec<u8> {
     let line = json!({"type": "invoke", "f": call.function(), "key": call.key(), "value": call.value()});
     format!("{line}\n").into()
 }
 
-/// Returns the finished lines of a client program that are not empty.
+/// Returns the complete, non-empty lines in a client program's output.
 fn output_lines(received: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
     let lines = received.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"));
     lines.map(|line| String::from_utf8_lossy(line.trim_ascii())).filter(|line| !line.is_empty())
 }
 
-/// Removes the lines that a library prints for its program from the beginning of a client's output.
+/// Strips leading lines of a client's output that were printed by a library rather than by the client itself.
 fn remove_library_output(received: &mut Vec<u8>) {
     while let Some(end) = received.iter().position(|byte| *byte == b'\n') {
         let line = String::from_utf8_lossy(received[..end].trim_ascii());
@@ -51,9 +51,9 @@ fn remove_library_output(received: &mut Vec<u8>) {
     }
 }
 
-/// Returns the reply in the output of a program, which owes one to `call` or else none. `None` if no line is complete.
+/// Parses a client program's reply to `call`, the outstanding call if any. Returns `None` if no line is complete.
 ///
-/// Any further line makes the client unusable, because later answers would belong to the wrong calls.
+/// An extra line makes the client unusable, because later responses would be matched to the wrong calls.
 pub(crate) fn reply(call: Option<&Call>, received: &mut Vec<u8>) -> Option<Reply> {
     const ADVICE: &str =
         "a client writes one answer per operation to its standard output, and logs to standard error";
@@ -92,7 +92,7 @@ impl AnswerLine {
             )),
             (AnswerKind::Ok, _) if !error.is_empty() => unusable("with \"ok\" and an error"),
             (AnswerKind::Ok, Some(value)) => Reply::Ok(value),
-            // Only a register is absent without a value. Another field may be the value under a wrong name.
+            // Only a register read may omit the value, meaning absent. An unknown field may be a misnamed value.
             (AnswerKind::Ok, None)
                 if call.returns_data() && !(matches!(call, Call::Read(_)) && self.fields.is_empty()) =>
             {

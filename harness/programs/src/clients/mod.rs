@@ -1,6 +1,6 @@
-//! The clients of a server: they turn operations into requests, and answers into results.
+//! Clients for the servers under test. They translate operations into requests, and responses into results.
 //!
-//! A client is a connection of Squall's own, or a program of the user that gets operations as lines of JSON.
+//! A client is either a built-in protocol connection, or a user's program that receives operations as JSON lines.
 
 pub(crate) mod calls;
 pub(crate) mod client_connections;
@@ -33,28 +33,28 @@ use crate::servers::machine::{Machine, MachineProgram};
 
 use crate::clients::served_workloads::{OpOf, ServedWorkload};
 
-/// The most programs of clients on one machine.
+/// The maximum number of client programs per machine.
 const PROGRAMS_MAX: usize = 100;
-/// The time after an operation's timeout at which its connection is closed, or its program ended.
+/// How long after an operation times out its connection is closed or its client program is killed.
 const ABANDON: Duration = Duration::from_secs(5);
-/// The time after the restart of a server in which its old client programs may fail more than once.
+/// The grace period after a server restart in which surviving client programs may fail repeatedly.
 const RECONNECT: Duration = Duration::from_secs(1);
-/// The most bytes of an answer.
+/// The maximum size of a response, in bytes.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
 
-/// The result of an operation on a server with such clients.
+/// The result type of an operation issued through clients of type `C`.
 pub(crate) type ResultOf<C> = Result<<<C as Clients>::Spec as Spec>::Ret, OpError>;
 
-/// The clients of a server.
+/// The set of clients that issue operations to one server.
 pub(crate) trait Clients: fmt::Debug + Sized + 'static {
-    /// The specification of their operations.
+    /// The specification of the operations that these clients issue.
     type Spec: Spec<State: 'static> + 'static;
 
     /// Begins an operation.
     ///
     /// # Errors
     ///
-    /// If the operation has ended already.
+    /// Returns an error if the operation fails immediately.
     fn request(
         &mut self,
         id: RequestId,
@@ -62,11 +62,11 @@ pub(crate) trait Clients: fmt::Debug + Sized + 'static {
         machine: &mut Machine,
     ) -> Result<(), OpError>;
 
-    /// Lets the programs of clients run. Returns the results that are complete, and whether a program has done anything that the
-    /// server may notice.
+    /// Runs the client programs. Returns the completed results, and whether a client did anything visible to the
+    /// server.
     fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, ResultOf<Self>)>, bool);
 
-    /// Returns the time at which a program of a client continues by itself.
+    /// Returns the next time at which a client program wakes up without input.
     fn continues_at(&self, machine: &Machine) -> Option<Duration>;
 
     /// Removes and returns the programs that outlive the crash of the server.
@@ -75,12 +75,12 @@ pub(crate) trait Clients: fmt::Debug + Sized + 'static {
     }
 }
 
-/// The clients of a workload whose operations are calls.
+/// Clients that execute a workload's operations as calls to the server.
 #[derive(Debug)]
 pub(crate) struct WorkloadClients<W: ServedWorkload> {
     workload: W,
     operations: BTreeMap<RequestId, OpOf<W>>,
-    /// The requests that have begun with a write of Squall's own, because the cluster has not taken one yet.
+    /// Requests that were replaced with a probe write, because the cluster has not accepted a write yet.
     trying: BTreeSet<RequestId>,
     callers: Callers,
 }
@@ -133,7 +133,7 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
 
     fn request(&mut self, id: RequestId, op: OpOf<W>, machine: &mut Machine) -> Result<(), OpError> {
         let call = self.workload.call(&op);
-        // Until then, the only operations are the reads by which the run asks whether it can begin.
+        // Until a write succeeds, the only operations are the reads that probe whether the run can start.
         let write = machine.readiness().trial_write(|number| self.workload.trial_write(&call, number));
         let is_trying = write.is_some();
         if let Err(reply) = self.callers.begin(id, write.unwrap_or(call), machine) {
@@ -148,7 +148,7 @@ impl<W: ServedWorkload> Clients for WorkloadClients<W> {
         let (replies, mut has_acted) = self.callers.advance(machine);
         let mut results = Vec::new();
         for (id, reply) in replies {
-            // No operation waits for the answer to a request from before a crash.
+            // A response to a request from before a crash has no waiting operation.
             let Some(op) = self.operations.remove(&id) else { continue };
             let has_tried = self.trying.remove(&id);
             if matches!(reply, Reply::Ok(_) | Reply::Declined(_)) {
@@ -197,7 +197,7 @@ struct Callers {
     protocol: ClientProtocol,
     timeout: Duration,
     requests: BTreeMap<RequestId, Request>,
-    /// The programs that wait for the next call.
+    /// Idle client programs, available for the next call.
     idle: Vec<ClientProgram>,
     /// The time at which the server has started.
     since: Option<Duration>,
@@ -207,12 +207,12 @@ struct Callers {
 #[derive(Debug)]
 struct ClientProgram {
     running: MachineProgram,
-    /// The number of its errors, from the crash of its server until its next success.
+    /// The number of consecutive errors since the server crashed. Reset to `None` by the next success.
     errors_since_crash: Option<u32>,
 }
 
 impl ClientProgram {
-    /// Notes a reply. A program need not know how to connect again, so one that keeps failing after a crash makes way for a new one.
+    /// Records a reply. Clients are not required to reconnect, so one that keeps failing after a crash is replaced.
     fn note(&mut self, reply: &Reply, has_had_time: bool) {
         let has_failed = matches!(reply, Reply::Fail(_) | Reply::Info(_));
         self.errors_since_crash = self.errors_since_crash.filter(|_| has_failed).map(|errors| errors + 1);
@@ -222,28 +222,29 @@ impl ClientProgram {
     }
 }
 
-/// A call without a reply.
+/// An in-flight call that is awaiting its reply.
 #[derive(Debug)]
 struct Request {
     call: Call,
     way: Way,
     received: Vec<u8>,
     abandoned_at: Duration,
-    /// True if the server has crashed since. A success then says nothing about the connection.
+    /// True if the server crashed after the request was sent. A success then does not prove that the client
+    /// reconnected.
     is_outlived: bool,
 }
 
-/// The way of a request to the server.
+/// The transport that carries a request to the server.
 #[derive(Debug)]
 enum Way {
     Connection(ClientConnection),
-    /// The connection of a compare-and-set that has read the version.
+    /// The connection for the second request of a compare-and-set, after it has read the version.
     SecondConnection(ClientConnection),
     Program(Box<ClientProgram>),
 }
 
 impl Callers {
-    /// Begins a call. The error is its reply, if it has ended already.
+    /// Starts a call. If it completes immediately, returns its reply as the error.
     fn begin(&mut self, id: RequestId, call: Call, machine: &mut Machine) -> Result<(), Reply> {
         let way = match &self.protocol {
             ClientProtocol::Redis => Way::Connection(self.kept.send(&redis_client::request(&call), machine)?),
@@ -279,7 +280,7 @@ impl Callers {
         Ok(())
     }
 
-    /// Returns the replies that are complete, and whether a client has done anything that the server may notice.
+    /// Returns the completed replies, and whether a client did anything visible to the server.
     fn advance(&mut self, machine: &mut Machine) -> (Vec<(RequestId, Reply)>, bool) {
         let (mut replies, mut has_acted) = (Vec::new(), false);
         let has_had_time = machine.now.steady > *self.since.get_or_insert(machine.now.steady) + RECONNECT;
@@ -306,7 +307,7 @@ impl Callers {
             has_acted |= acted;
         }
         let ended: Vec<_> = replies.iter().filter_map(|(id, _)| self.requests.remove(id)).collect();
-        // A server with few workers may give each to one connection, and would never get to a new one.
+        // Idle keep-alive connections could tie up all of a server's workers and starve a new connection.
         let may_keep = !self.requests.values().any(Request::has_new_connection);
         for Request { way, received, .. } in ended {
             match way {
@@ -331,7 +332,7 @@ impl Request {
         matches!(&self.way, Way::Connection(way) | Way::SecondConnection(way) if way.is_new)
     }
 
-    /// Reads what has arrived. Returns the reply when it is complete, and whether the client has done anything.
+    /// Reads the available response bytes. Returns the reply if it is complete, and whether the client made progress.
     fn advance(
         &mut self,
         protocol: &ClientProtocol,

@@ -1,4 +1,4 @@
-//! The calls of all workloads as commands of Redis, in the second version of its protocol.
+//! The built-in Redis client: encodes workload calls as Redis commands over RESP2.
 
 use std::fmt::Write as _;
 
@@ -10,16 +10,16 @@ use crate::clients::calls::{Call, Reply, shortened};
 
 const COMPARE_AND_SET: &str =
     "if redis.call('GET',KEYS[1])==ARGV[1] then redis.call('SET',KEYS[1],ARGV[2]) return 1 end return 0";
-/// The hash `bank` has the difference of each balance from the opening one, so that it needs no setup.
+/// The Lua script for transfers. The `bank` hash stores offsets from the opening balance, so it needs no setup.
 const TRANSFER: &str = "if (redis.call('HGET',KEYS[1],ARGV[1]) or 0)+ARGV[4]-ARGV[3]<0 then return 0 end \
      redis.call('HINCRBY',KEYS[1],ARGV[1],-ARGV[3]) redis.call('HINCRBY',KEYS[1],ARGV[2],ARGV[3]) return 1";
-/// The errors with which a server rejects a command before it runs.
+/// Redis errors that mean the command was rejected without being executed.
 const REJECTIONS: [&str; 7] =
     ["READONLY", "LOADING", "MASTERDOWN", "NOREPLICAS", "EXECABORT", "MOVED", "CLUSTERDOWN"];
-/// The deepest nesting of arrays in an answer: the lists in a transaction.
+/// The maximum array nesting in a response, reached by lists inside a transaction.
 const DEPTH_MAX: u32 = 2;
 
-/// Returns the commands of a call.
+/// Returns the Redis commands that implement a call.
 fn commands(call: &Call) -> Vec<Vec<String>> {
     macro_rules! words {
         ($($word:expr),*) => { vec![$($word.to_string()),*] };
@@ -56,7 +56,7 @@ fn commands(call: &Call) -> Vec<Vec<String>> {
     vec![command]
 }
 
-/// Returns the bytes of a call.
+/// Encodes a call in RESP.
 pub(crate) fn request(call: &Call) -> Vec<u8> {
     let mut text = String::new();
     for words in commands(call) {
@@ -68,13 +68,13 @@ pub(crate) fn request(call: &Call) -> Vec<u8> {
     text.into()
 }
 
-/// The reason why bytes have no answer.
+/// Why a RESP response could not be parsed.
 enum Unread {
     Incomplete,
     Malformed,
 }
 
-/// Takes one answer from the beginning of `rest`. An error becomes `{"error": TEXT}`.
+/// Parses and consumes one response from the front of `rest`. An error response becomes `{"error": TEXT}`.
 fn take_answer(rest: &mut &[u8], depth: u32) -> Result<Json, Unread> {
     let end = rest.windows(2).position(|pair| pair == b"\r\n").ok_or(Unread::Incomplete)?;
     let (kind, line) = rest[..end].split_first().ok_or(Unread::Malformed)?;
@@ -96,7 +96,7 @@ fn take_answer(rest: &mut &[u8], depth: u32) -> Result<Json, Unread> {
     }
 }
 
-/// Returns the reply in the bytes received so far. `None` if more must come.
+/// Parses a call's reply from the bytes received so far. Returns `None` if it is incomplete.
 pub(crate) fn reply(call: &Call, received: &[u8]) -> Option<Reply> {
     let (mut rest, mut last) = (received, Json::Null);
     for _ in commands(call) {
@@ -116,7 +116,7 @@ pub(crate) fn reply(call: &Call, received: &[u8]) -> Option<Reply> {
     })
 }
 
-/// Returns the value of a call from the answer to its last command. `None` if that does not answer the command.
+/// Extracts a call's return value from the response to its last command. Returns `None` for an unexpected response.
 fn returned(call: &Call, answer: &Json) -> Option<Json> {
     match call {
         Call::Cas { .. } | Call::Transfer { .. } if answer.is_null() || *answer == 0 => Some(json!(false)),

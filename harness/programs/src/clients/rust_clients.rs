@@ -1,4 +1,5 @@
-//! The clients of a Rust system whose nodes are processes. Those that ask one node share a process, which calls `System::connect`.
+//! Clients for a Rust system whose nodes run as processes. Each node's clients share one process, which calls
+//! `System::connect`.
 
 use std::collections::BTreeSet;
 use std::marker::PhantomData;
@@ -16,9 +17,9 @@ use crate::servers::machine::{Machine, MachineProgram};
 /// The clients of one node.
 pub(crate) struct RustClients<S> {
     timeout: Duration,
-    /// The process, from the first operation on.
+    /// The client process, started by the first operation.
     running: Option<MachineProgram>,
-    /// The end of its output, which is no whole line yet.
+    /// Buffered output from the client process that does not yet form a complete line.
     received: Vec<u8>,
     waiting: BTreeSet<RequestId>,
     spec: PhantomData<S>,

@@ -1,4 +1,4 @@
-//! The calls and results of the workloads for versions, watches, leases, queues and convergence.
+//! Maps operations to calls, and responses to results, for the versions, watch, lease, queue and convergence workloads.
 
 use serde_json::Value as Json;
 use squall_checker::Value;
@@ -9,7 +9,7 @@ use crate::clients::served_workloads::{Decoded, ServedWorkload, acknowledged};
 
 /// The workloads that need a client program.
 pub(super) const OF_PROGRAMS: [&str; 4] = ["versions", "watch", "lease", "queue"];
-/// The workload that every kind of client can run, with its functions.
+/// The name and required functions of the convergence workload, which every client type supports.
 pub(super) const CONVERGENCE: (&str, &[&str]) = ("convergence", &["read", "write"]);
 
 impl ServedWorkload for Promise {
@@ -30,7 +30,7 @@ impl ServedWorkload for Promise {
     }
 }
 
-/// Returns the answer that JSON stands for, or else the shape that it should have had.
+/// Decodes a JSON response to `request`. On failure, returns a description of the expected format.
 fn answer(request: Request, json: &Json) -> Result<Answer, &'static str> {
     match (request, json) {
         (Request::Release { .. }, _) => Ok(Answer::Done),
@@ -77,7 +77,7 @@ fn answer(request: Request, json: &Json) -> Result<Answer, &'static str> {
     }
 }
 
-/// Reads a list of two items.
+/// Decodes a two-element JSON array.
 fn pair<A, B>(
     json: &Json,
     first: impl Fn(&Json) -> Option<A>,

@@ -1,6 +1,6 @@
-//! The workloads that servers can run: the call for each operation, and the result for each returned value.
+//! The workloads that can run against servers: maps each operation to a call, and each returned value to a result.
 //!
-//! A value of another shape than its function's has no result. It is never taken for an empty list or an absent key.
+//! A returned value of the wrong type is rejected. It is never treated as an empty list or a missing key.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use squall_workloads::{
 
 use crate::clients::calls::{Call, integer, register_value};
 
-/// The names of the workloads, each with the functions that a client must have for it.
+/// Each workload's name and the client functions it requires.
 pub(crate) const SERVED_WORKLOADS: [(&str, &[&str]); 7] = [
     ("register", &["read", "write"]),
     ("append", &["append", "read_list"]),
@@ -32,33 +32,33 @@ pub(crate) const SERVED_WORKLOADS: [(&str, &[&str]); 7] = [
 
 pub(crate) type OpOf<W> = <<W as Workload>::Spec as Spec>::Op;
 
-/// The result of an operation; or the shape that the returned value should have had, in words.
+/// A decoded operation result, or a description of the expected format if the returned value was malformed.
 pub(super) type Decoded<R> = Result<Result<R, OpError>, &'static str>;
 
-/// A workload whose operations are calls.
+/// A workload that can run against servers by translating its operations into client calls.
 pub(crate) trait ServedWorkload:
     Workload<Spec: Spec<State: 'static> + 'static> + Clone + Debug + Send
 {
     /// Returns the call that carries out an operation.
     fn call(&self, op: &OpOf<Self>) -> Call;
 
-    /// Returns a write that shows whether the servers take writes, in the place of this read. `number` is new each time.
+    /// Returns a probe write to send instead of `read`, to test whether the servers accept writes. `number` is unique.
     fn trial_write(&self, read: &Call, number: i64) -> Option<Call> {
         read.write_beside(number)
     }
 
-    /// Returns the result of an operation whose call has returned this value.
+    /// Decodes the value returned by an operation's call into the operation's result.
     fn decode(&self, op: &OpOf<Self>, value: &Json) -> Decoded<<Self::Spec as Spec>::Ret>;
 }
 
-/// Returns the integers of a list. Null is the empty list.
+/// Decodes a JSON array of integers. Null is treated as an empty array.
 fn integers(value: &Json) -> Result<Arc<[Value]>, &'static str> {
     let items = if value.is_null() { Some(&[][..]) } else { value.as_array().map(Vec::as_slice) };
     let integers = items.and_then(|items| items.iter().map(|item| integer(item).map(Value::Int)).collect());
     integers.ok_or("a list of integers")
 }
 
-/// Returns `done` unless the value of a write suggests that it was not made.
+/// Returns `done`, unless the write returned `false`, which suggests that it was not applied.
 pub(super) fn acknowledged<R>(value: &Json, done: R) -> Result<R, &'static str> {
     if *value == false { Err("null; a write without an effect is a failure") } else { Ok(done) }
 }
@@ -102,7 +102,7 @@ impl ServedWorkload for Transactions {
         let mut lists = Vec::new();
         for (asked, step) in op.iter().zip(steps) {
             match (asked, step.as_array().map(Vec::as_slice)) {
-                // Null would be the request itself, sent back unread.
+                // Null would mean that the client echoed the request without performing the read.
                 (MicroOp::Read { key }, Some([function, named, list]))
                     if function == "r" && *named == **key && !list.is_null() =>
                 {
@@ -180,7 +180,7 @@ impl ServedWorkload for LogWorkload {
         match &op.action {
             LogAction::Send { value } => Call::Send(key, value.clone()),
             LogAction::Poll { from } => Call::Poll(key, *from),
-            // Squall keeps the positions. The poll only shows that the server answers.
+            // Squall tracks consumer offsets itself. The poll only checks that the server responds.
             LogAction::Assign => Call::Poll(key, 0),
         }
     }
@@ -204,7 +204,7 @@ mod tests {
 
     use super::*;
 
-    /// Checks that the first values have a result and the others have none.
+    /// Asserts that every value in `right` decodes and every value in `wrong` is rejected.
     fn assert_shapes<W: ServedWorkload>(workload: &W, op: &OpOf<W>, right: &Json, wrong: &Json) {
         for (values, is_right) in [(right, true), (wrong, false)] {
             for value in values.as_array().expect("a list of cases") {

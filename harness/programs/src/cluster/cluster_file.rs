@@ -1,5 +1,4 @@
-//! The file that describes a cluster of servers: how many there are, the command that starts each one, and how clients speak to
-//! them.
+//! The cluster file, which specifies the number of servers, the command that starts each one, and the client protocol.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,55 +25,55 @@ use crate::cluster::role::Role;
 use crate::cluster::rust_nodes::RustNodes;
 use crate::cluster::test_folder;
 
-/// The simulated time after which a test command is ended, in seconds, unless the file names another one.
+/// The default timeout for a test command, in simulated seconds.
 const COMMAND_TIMEOUT_S: u32 = 600;
 
-/// A cluster of servers, as its file describes it.
+/// A parsed cluster file, which describes the servers under test.
 #[derive(Clone, Debug)]
 pub struct ClusterFile {
-    /// The number of machines that clients ask, and that of those which faults reach. They are the first ones.
+    /// The number of machines that serve clients. `nodes` is the number subject to faults. Both are numbered first.
     pub(crate) servers: u32,
     pub(crate) nodes: u32,
     pub(crate) members: Vec<Member>,
     /// The machines that run under every workload. The key `test_machine` adds one for test commands.
     seats: Vec<Seat>,
-    /// True if the file names its machines by roles, or by a Compose file.
+    /// True if the machines are defined by roles or by a Compose file.
     pub(crate) has_roles: bool,
     pub(super) compose: Option<PathBuf>,
-    /// Sentences about the things in the file that no run has.
+    /// Notes about settings in the file that have no effect in the simulation.
     pub(crate) remarks: Vec<String>,
-    /// The port for clients, if each machine has an address of its own.
+    /// The client port, if each machine has its own IP address.
     port: Option<u16>,
     pub(crate) life_cycle: LifeCycle,
-    /// The time in which the servers must serve again after faults, if the file names one.
+    /// How soon the servers must serve requests again after faults end, if configured.
     pub(crate) recovery_ms: Option<u64>,
-    /// The time after which a client gives up on an operation, if the file names one.
+    /// The client operation timeout, if configured.
     pub(crate) timeout_ms: Option<u64>,
-    /// True if faults may strike before the cluster has formed.
+    /// True if faults may be injected before the cluster has formed.
     pub(crate) has_boot_faults: bool,
     pub(crate) date: Date,
     pub(crate) limits: Limits,
     pub(crate) environment: BTreeMap<String, String>,
     client: Option<ClientProtocol>,
-    /// The directory of the host with the test commands, and their names.
+    /// The host directory that contains the test commands, and their names.
     pub(super) tests: Option<(PathBuf, Vec<String>)>,
-    /// The simulated time after which a test command is ended.
+    /// The timeout for a test command, in simulated time.
     pub(crate) command_timeout: Duration,
-    /// True if a program signals `setup_complete`. Unless the file says so, the first run finds it out.
+    /// True if a program signals `setup_complete`. If not configured, this is detected during the first run.
     pub(crate) signals_setup: OnceLock<bool>,
-    /// True if the servers reach each other without Squall between them in real time, because they tell each other their addresses.
+    /// True if servers advertise their addresses to each other, and so bypass Squall's proxy in real-time mode.
     pub(crate) is_direct: bool,
     workload: Option<String>,
     pub(crate) disk: FileSystem,
     pub(crate) survives: SurvivedDamage,
-    /// The nodes, if they are those of a Rust test.
+    /// The node configuration, if the cluster comes from a Rust test.
     pub(crate) rust: Option<RustNodes>,
-    /// The directory of the file.
+    /// The directory that contains the cluster file.
     pub(super) folder: PathBuf,
     path: PathBuf,
 }
 
-/// The reason why the file of a cluster cannot be used.
+/// An error that makes a cluster file unusable.
 #[derive(Debug, thiserror::Error)]
 #[error("{path}: {reason}")]
 pub struct ClusterFileError {
@@ -82,7 +81,7 @@ pub struct ClusterFileError {
     reason: String,
 }
 
-/// Returns a mistake as a sentence with its line: the first one that has its text outside of a comment.
+/// Prefixes an error message with the number of the first non-comment line that contains the offending text.
 fn locate(text: &str, Mistake(part, words): Mistake) -> String {
     let line = text
         .lines()
@@ -90,7 +89,7 @@ fn locate(text: &str, Mistake(part, words): Mistake) -> String {
     line.map_or_else(|| words.clone(), |line| format!("line {}: {words}", line + 1))
 }
 
-/// Returns true for a text with keys of TOML. A cluster file may have any name.
+/// Returns true if `text` is a non-empty TOML table. A cluster file may have any extension.
 fn is_toml(text: &str) -> bool {
     toml::from_str::<toml::Table>(text).is_ok_and(|table| !table.is_empty())
 }
@@ -100,11 +99,11 @@ fn count(machines: usize) -> u32 {
 }
 
 impl ClusterFile {
-    /// Reads the file of a cluster, or a Compose file.
+    /// Reads a cluster file or a Compose file.
     ///
     /// # Errors
     ///
-    /// If the file cannot be read, or does not describe a cluster.
+    /// Returns an error if the file cannot be read or does not describe a cluster.
     pub fn read(path: &Path) -> Result<Self, ClusterFileError> {
         let error = |reason| ClusterFileError { path: path.display().to_string(), reason };
         let text = fs::read_to_string(path).map_err(|reason| error(reason.to_string()))?;
@@ -193,7 +192,7 @@ impl ClusterFile {
         Ok(cluster)
     }
 
-    /// Checks that every place in a text has a name that is known, and that every command keeps a word.
+    /// Checks that every placeholder is known and that no command is empty after substitution.
     fn check_places(&self) -> Result<(), Mistake> {
         let ports = self.simulated_ports();
         for (number, Member { role, seat, .. }) in (1..).zip(&self.members) {
@@ -235,7 +234,7 @@ impl ClusterFile {
         Ports::addressed(self.members.iter().map(|member| member.address).collect(), self.port.unwrap_or(0))
     }
 
-    /// Returns the number of nodes, with the machine of test commands.
+    /// Returns the number of machines, including the test machine.
     pub(crate) fn machines(&self) -> u32 {
         count(self.members.len())
     }
@@ -257,48 +256,48 @@ impl ClusterFile {
         &self.member(node).seat.name
     }
 
-    /// Returns the names of the nodes, unless they have the usual ones.
+    /// Returns the custom node names, or an empty list if the nodes have their default names.
     pub(crate) fn names(&self) -> ServerNames {
         ServerNames(self.seats.iter().filter(|_| self.has_roles).map(|seat| seat.name.clone()).collect())
     }
 
-    /// Returns true if the health of the machines can judge a run, without clients and test commands.
+    /// Returns true if a run can be checked by machine health alone, without clients or test commands.
     #[doc(hidden)]
     pub fn shows_health(&self) -> bool {
         self.has_roles
     }
 
-    /// Returns the protocol by which clients read and write registers.
+    /// Returns the client protocol.
     ///
     /// # Panics
     ///
-    /// If the file has none.
+    /// Panics if the cluster file has no `[client]` table.
     pub(crate) fn protocol(&self) -> &ClientProtocol {
         self.client.as_ref().expect("clients of registers need a protocol")
     }
 
-    /// Returns false if the file describes its clients and lacks the request for a function.
+    /// Returns true unless the cluster file has a `[client]` table that does not support `function`.
     pub(crate) fn has_function(&self, function: &str) -> bool {
         self.client.as_ref().is_none_or(|client| client.has(function))
     }
 
-    /// Returns true if the file says how clients read and write registers.
+    /// Returns true if the configured client supports the `register` workload.
     pub fn has_registers(&self) -> bool {
         self.client_workloads().iter().any(|(name, lacking)| *name == "register" && lacking.is_empty())
     }
 
-    /// Returns the names of the workloads for a `[client]`, each with the requests that the file lacks for it.
+    /// Returns each client workload's name and the requests it needs that `[client]` does not define.
     #[doc(hidden)]
     pub fn client_workloads(&self) -> Vec<(&'static str, Vec<&'static str>)> {
         self.client.as_ref().map(ClientProtocol::workloads).unwrap_or_default()
     }
 
-    /// Returns the workload that the file names.
+    /// Returns the workload specified in the cluster file, if any.
     pub fn workload(&self) -> Option<&str> {
         self.workload.as_deref()
     }
 
-    /// Returns the workload of the project's own test commands, if the file names their directory or its images have them.
+    /// Returns the project's test commands as a workload, if the `tests` directory or the container images provide any.
     pub fn test_commands(&self) -> Option<TestCommands> {
         let testers =
             if self.has_test_machine() { self.machines()..=self.machines() } else { 1..=self.servers };
@@ -309,18 +308,18 @@ impl ClusterFile {
         (!names.is_empty()).then(|| test_commands(names.into_iter().map(String::as_str)))
     }
 
-    /// Returns true if all test commands run on the last machine, which no fault reaches.
+    /// Returns true if all test commands run on the last machine, which is exempt from faults.
     pub(crate) fn has_test_machine(&self) -> bool {
         let last = self.role(self.machines());
         !last.has_faults && (self.tests.is_some() || !last.tests().is_empty())
     }
 
-    /// Returns true if the test commands are files of the host.
+    /// Returns true if the test commands come from a host directory rather than an image.
     pub(crate) fn has_test_folder(&self) -> bool {
         self.tests.is_some()
     }
 
-    /// Returns the path of a test command; `None` if the image of this node lacks it.
+    /// Returns the path of a test command, or `None` if this node's image does not contain it.
     pub(crate) fn test_command(&self, node: u32, name: &str) -> Option<PathBuf> {
         match &self.tests {
             Some((folder, _)) => Some(folder.join(name)),
@@ -330,25 +329,25 @@ impl ClusterFile {
         }
     }
 
-    /// Returns the commands of the processes that run on a node all the time: the server, then its sidecars.
+    /// Returns the commands for a node's long-running processes: the server, then its sidecars.
     pub(crate) fn services(&self, node: u32, is_upgraded: bool) -> Vec<&Words> {
         let upgrade = self.life_cycle.operator.upgrade.as_ref().filter(|_| is_upgraded);
         let sidecars = self.life_cycle.sidecars.iter().filter(|_| node <= self.servers);
         [upgrade.unwrap_or(&self.role(node).command)].into_iter().chain(sidecars).collect()
     }
 
-    /// Returns the way in which a node shows that it leads. A monitor never does.
+    /// Returns how to detect that `node` is the leader. Always `None` for monitor nodes.
     pub(crate) fn leader_sign(&self, node: u32) -> Option<&LeaderSign> {
         self.life_cycle.leader.as_ref().filter(|_| node <= self.servers)
     }
 
-    /// Returns true if the file names the port at which a node serves clients.
+    /// Returns true if the cluster file specifies a client port for `node`.
     pub(crate) fn serves_clients(&self, node: u32) -> bool {
         if self.has_roles && self.port.is_none() {
             return false;
         }
         if self.port.is_some() || node > self.servers {
-            // A Rust system does not name its port.
+            // A Rust system does not declare its port.
             return node <= self.servers && self.rust.is_none();
         }
         let places = ["{client".to_owned(), format!("{{n{node}.client")];
@@ -357,12 +356,12 @@ impl ClusterFile {
         own_parts.any(|part| places.iter().any(|place| part.contains(place)))
     }
 
-    /// Returns what a server must have done to be ready.
+    /// Describes a server's readiness condition, for use in error messages.
     pub(crate) fn duty(&self, node: u32, ports: &Ports) -> String {
         if self.serves_clients(node) {
-            return format!("listened at its port for clients, {}", ports.of(node, PortKind::Client));
+            return format!("listened on its client port, {}", ports.of(node, PortKind::Client));
         }
-        "listened at any port, or reached another node".into()
+        "listened on any port, or reached another node".into()
     }
 }
 
@@ -382,33 +381,33 @@ mod tests {
             ("nodes = 2\ncommands = ['s']", "line 2: it has 1 commands for 2 nodes; give each node one"),
             (
                 "# {n3.peer}\nnodes = 2\ncommand = 's {n3.peer}'",
-                "line 3: {n3.peer} names no node; there are n1, n2",
+                "line 3: {n3.peer} refers to an unknown node; there are n1, n2",
             ),
             ("nodes = 2\ncommand = 's'\nready = 'r {port}'", "line 3: {port} is unknown; known are {name}"),
             ("nodes = 2\ncommand = '{first:s|}'", "line 2: a command is empty on n2"),
-            ("nodes = 2\ncommand = 's ${HOME'", "line 2: a brace has no end: {HOME; write {{ for a brace"),
+            ("nodes = 2\ncommand = 's ${HOME'", "line 2: unclosed brace: {HOME; write {{ for a literal brace"),
             ("nodes = 2\ncommand = 's'\nfiles.a = 'b { c }'", "the file a: { c } is unknown"),
             ("nodes = 2\ncommand = 's'\nfiles.'../a' = ''", "line 3: the file \"../a\" is not below {dir}"),
             ("nodes = 2\ncommand = 's'\nfiles.xy = { template = 'none' }", "line 3: cannot read none"),
-            ("nodes = 2\ncommand = 's'\nfiles.a = 1", "a text, or { template = \"FILE\" }"),
+            ("nodes = 2\ncommand = 's'\nfiles.a = 1", "a string, or { template = \"FILE\" }"),
             (
                 "nodes = 7\ncommand = 's'\n[monitors]\nnodes = 3\ncommand = 'm'",
                 "line 3: 7 servers and 3 monitors",
             ),
             ("nodes = 2\ncommand = 's'\noperator.stop = 'SIGSTOP'", "line 3: stop cannot be SIGSTOP; write"),
             ("nodes = 2\ncommand = 's'\n[operator]\nremove = 'r'", "line 3: a server that is removed must"),
-            ("nodes = 2\ncommand = 's'\nleader = 1", "a text of the log, or { command"),
-            ("nodes = 2\ncommand = 's'\nmaintenance.'a: b' = 'c'", "line 3: \"a: b\" cannot name a task"),
+            ("nodes = 2\ncommand = 's'\nleader = 1", "a log message, or { command"),
+            ("nodes = 2\ncommand = 's'\nmaintenance.'a: b' = 'c'", "line 3: \"a: b\" is not a valid maintenance task name"),
             ("", "it needs `nodes` and `command`, or tables"),
             ("nodes = 2\nroles.a.command = 's'", "line 1: `nodes` is for a file without roles"),
             ("roles.a.command = 's'", "line 2: the clients need the `port`"),
             ("port = 1\nroles.a.nodes = 2", "line 2: role a: it needs a `command` or an `image`"),
             ("port = 1\nroles.a.command = 's'\nroles.b.command = 's'", "as in roles.a.clients = true"),
             ("port = 1\nroles.a = { command = 's', nodes = 65 }", "at most 64"),
-            ("port = 1\nroles.'a b'.command = 's'", "line 2: \"a b\" cannot name a machine"),
-            ("port = 1\nroles.a = { command = 's', after = ['a'] }", "the roles wait in a circle"),
-            ("port = 1\nroles.a = { command = 's', after = ['b'] }", "after b, which is no role"),
-            ("port = 1\nroles.a.command = 's {b.each:{name}|,}'", "names no role"),
+            ("port = 1\nroles.'a b'.command = 's'", "line 2: \"a b\" is not a valid machine name"),
+            ("port = 1\nroles.a = { command = 's', after = ['a'] }", "the dependencies form a cycle"),
+            ("port = 1\nroles.a = { command = 's', after = ['b'] }", "after b, which is not a role"),
+            ("port = 1\nroles.a.command = 's {b.each:{name}|,}'", "refers to an unknown role"),
             ("nodes = 2\ncomand = 's'", "unknown field `comand`"),
         ];
         for (head, expected) in cases {

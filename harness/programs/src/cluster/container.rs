@@ -1,4 +1,4 @@
-//! The container of a role: an image, with what the user has changed about its start and its files.
+//! A role's container: an image plus the user's overrides for its startup settings and mounts.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,11 +14,11 @@ use crate::cluster::life_cycle::{Pace, ReadyCheck};
 use crate::cluster::placeholders::literal;
 use crate::cluster::test_folder::{self, is_command};
 
-/// The directory in which projects for Antithesis have their test commands.
+/// The directory where Antithesis projects keep their test commands.
 pub(crate) const TESTS: &str = "/opt/antithesis/test/v1";
-/// The `PATH` of an image that names none.
+/// The default `PATH` for images that do not set one.
 const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/// The paths at and below which a machine has files of its own.
+/// Paths that the sandbox provides itself. Nothing may be mounted at or below them.
 const OWN_PATHS: [&str; 5] = ["/proc", "/sys", "/dev", "/squall", "/etc/hosts"];
 
 #[derive(Clone, Debug)]
@@ -26,20 +26,20 @@ pub(crate) struct Container {
     pub(crate) image: Arc<Image>,
     pub(crate) files: Arc<ContainerFiles>,
     pub(crate) account: Account,
-    /// The variables of the image, without placeholders.
+    /// The image's environment variables. They contain no placeholders.
     pub(crate) environment: BTreeMap<String, String>,
     pub(crate) folder: PathBuf,
-    /// The names of its test commands.
+    /// The names of the test commands in the container.
     pub(crate) tests: Vec<String>,
 }
 
-/// The user's changes to an image.
+/// The user's overrides for an image's settings.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     pub(crate) user: Option<String>,
     pub(crate) groups: Vec<String>,
     pub(crate) folder: Option<String>,
-    /// The mounts by their paths in the container, which may lead through links.
+    /// The mounts, each with its path in the container. The paths may contain symlinks.
     pub(crate) mounts: Vec<(String, Mount)>,
 }
 
@@ -64,7 +64,7 @@ impl Container {
         })
     }
 
-    /// Returns the command of the container. As in Docker, another entry point drops the command of the image.
+    /// Returns the container's command. As in Docker, overriding the entrypoint discards the image's default command.
     pub(crate) fn command(
         &self,
         entry: Option<Vec<String>>,
@@ -74,10 +74,11 @@ impl Container {
         let command = command.or(settings.cmd.as_deref().filter(|_| entry.is_none()).map(literals));
         let entry = entry.or(settings.entrypoint.as_deref().map(literals));
         let words = entry.into_iter().chain(command).flatten().skip_while(String::is_empty);
-        Words::new(words.collect()).ok_or_else(|| "its image names no program; give it a `command`".into())
+        Words::new(words.collect()).ok_or_else(|| "its image does not specify a program; give it a `command`".into())
     }
 
-    /// Returns the health check. The image has whatever the user's own leaves open, and Docker's defaults the rest.
+    /// Returns the effective health check. The user's settings take precedence, then the image's, then Docker's
+    /// defaults.
     pub(crate) fn check(&self, own: &HealthCheck) -> Option<ReadyCheck> {
         let both = [own, self.image.settings.healthcheck.as_ref().unwrap_or(own)];
         let time = |field: fn(&HealthCheck) -> u64, default_s| {
@@ -105,12 +106,13 @@ impl Container {
     }
 }
 
-/// Returns words in which nothing is taken for a placeholder.
+/// Escapes arguments so that nothing in them is treated as a placeholder.
 pub(crate) fn literals(words: &[String]) -> Vec<String> {
     words.iter().map(|word| literal(word)).collect()
 }
 
-/// Returns the files of a container. Its mounts are made before it is sealed, so their paths must lead through no link.
+/// Builds a container's file system layout. Mounts are created before sandboxing, so their paths must be free of
+/// symlinks.
 fn files(image: &Image, mounts: impl Iterator<Item = (String, Mount)>) -> Result<ContainerFiles, String> {
     let mut files =
         ContainerFiles { root: image.root(), owners: Arc::clone(&image.owners), mounts: BTreeMap::new() };
@@ -142,7 +144,7 @@ fn files(image: &Image, mounts: impl Iterator<Item = (String, Mount)>) -> Result
     Ok(files)
 }
 
-/// Returns the mount of a path of the host. As in Docker, a missing one is a new directory.
+/// Returns a bind mount for a host path. As in Docker, a missing path becomes an empty directory.
 pub(crate) fn host_mount(source: &Path, is_read_only: bool) -> Result<Mount, String> {
     let is_socket = source.extension().is_some_and(|ending| ending == "sock");
     match fs::canonicalize(source) {
@@ -154,13 +156,13 @@ pub(crate) fn host_mount(source: &Path, is_read_only: bool) -> Result<Mount, Str
             Ok(Mount::Host { source, is_read_only })
         }
         _ => Err(format!(
-            "{} is no plain file or directory that Squall can read; remove that mount",
+            "{} is not a regular file or directory that Squall can read; remove that mount",
             source.display()
         )),
     }
 }
 
-/// Lists the test commands of the image and of the mounts.
+/// Lists the test commands found in the image and its mounts.
 fn tests(image: &Image, files: &ContainerFiles) -> Vec<String> {
     let Ok(top) = image.resolve(Path::new(TESTS)) else { return Vec::new() };
     let mut names = image.files_below(&top);

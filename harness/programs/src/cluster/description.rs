@@ -1,4 +1,4 @@
-//! The keys of a cluster file as they are written, and the machines and the lifecycle that follow from them.
+//! The raw TOML schema of a cluster file, and its conversion into machines and a server lifecycle.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,13 +22,13 @@ use crate::cluster::placeholders::Mistake;
 use crate::cluster::role::Role;
 use crate::cluster::role_tables::{self, RoleTable};
 
-/// The most nodes of a cluster whose machines share one address.
+/// The maximum number of nodes when all machines share one IP address.
 const SHARING_NODES_MAX: u32 = 9;
-/// The simulated time in which a cluster must be ready, unless the file names another one. Health checks may extend it.
+/// The default timeout for a cluster to become ready, in simulated time. Health checks may extend it.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const READY_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
-/// The text of the file.
+/// A cluster file as deserialized, before validation.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Description {
@@ -79,7 +79,7 @@ pub(super) struct Description {
     pub(super) limits: Limits,
 }
 
-/// The nodes that serve no clients.
+/// The `[monitors]` table: nodes that do not serve clients.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Monitors {
@@ -87,16 +87,16 @@ struct Monitors {
     command: Words,
 }
 
-/// The content of a file, with placeholders.
+/// A file template, which may contain placeholders.
 #[derive(Debug, Deserialize)]
-#[serde(untagged, deny_unknown_fields, expecting = "a text, or { template = \"FILE\" }")]
+#[serde(untagged, deny_unknown_fields, expecting = "a string, or { template = \"FILE\" }")]
 enum Template {
     Text(String),
     File { template: PathBuf },
 }
 
 impl Description {
-    /// Returns the description that has nothing but a Compose file.
+    /// Returns a description that only references a Compose file.
     pub(super) fn of_compose(name: PathBuf) -> Self {
         Self { compose: Some(name), ..Self::default() }
     }
@@ -105,7 +105,7 @@ impl Description {
         self.compose.is_some() || !self.roles.is_empty()
     }
 
-    /// Takes the keys that describe machines. `services` are those of the Compose file.
+    /// Consumes the machine-related keys and builds the cluster members. `services` come from the Compose file.
     pub(super) fn take_members(
         &mut self,
         services: Vec<Role>,
@@ -157,7 +157,7 @@ impl Description {
         Ok(roles)
     }
 
-    /// Takes the servers, the monitors and the test machine, each node as a role of its own.
+    /// Consumes the keys of a file without roles. Creates one role for each server, monitor and test machine.
     fn take_short_form(&mut self) -> Result<Vec<Role>, Mistake> {
         let missing = || {
             Mistake(
@@ -176,7 +176,7 @@ impl Description {
         Ok((1..).zip(commands.into_iter().chain(self.test_machine.take())).map(role).collect())
     }
 
-    /// Returns the time in which the cluster must be ready; `None` if nothing waits for that.
+    /// Returns the timeout for the cluster to become ready, or `None` if nothing waits for readiness.
     fn ready_timeout(&self, members: &[Member]) -> Option<Duration> {
         let is_awaited =
             self.has_roles() || self.port.is_some() || self.ready.is_some() || self.after_start.is_some();
@@ -188,7 +188,7 @@ impl Description {
             .or(is_awaited.then_some(usual))
     }
 
-    /// Takes the keys of the lifecycle. Templates are read from a directory.
+    /// Consumes the lifecycle keys and builds the server lifecycle. Template paths are relative to `folder`.
     pub(super) fn take_life_cycle(
         &mut self,
         members: &[Member],
@@ -239,7 +239,7 @@ impl Description {
         })
     }
 
-    /// Takes the commands of the servers, and then those of the monitors.
+    /// Consumes and returns the server commands, followed by the monitor commands.
     fn take_commands(&mut self, nodes: u32) -> Result<Vec<Words>, Mistake> {
         let mistake = |key: &str, words: &str| Err(Mistake(key.into(), words.into()));
         let (most, unless) = if self.port.is_some() {

@@ -1,9 +1,9 @@
-//! The values of the keys `disk` and `survives` in a cluster file.
+//! Parses the `disk` and `survives` keys of a cluster file.
 
 use serde::{Deserialize, Deserializer};
 use squall_engine::nemesis::SurvivedDamage;
 
-/// The file system whose rules the disks follow.
+/// The file system whose crash semantics the simulated disks follow.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum FileSystem {
@@ -12,7 +12,7 @@ pub(crate) enum FileSystem {
     Strict,
 }
 
-/// Reads names of faults, separated by commas.
+/// Deserializes a comma-separated list of fault names.
 pub(crate) fn survived_damage<'de, D: Deserializer<'de>>(value: D) -> Result<SurvivedDamage, D::Error> {
     String::deserialize(value)?.parse().map_err(serde::de::Error::custom)
 }

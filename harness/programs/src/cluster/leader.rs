@@ -1,4 +1,4 @@
-//! The leader of a cluster of servers: the way in which its file names it, and the guess from its traffic.
+//! Leader detection, either as configured in the cluster file or inferred from network traffic.
 
 use std::time::Duration;
 
@@ -6,23 +6,24 @@ use serde::Deserialize;
 
 use crate::clients::client_protocol::Words;
 
-/// The time after which traffic counts half.
+/// The half-life with which traffic scores decay.
 const HALF_LIFE: Duration = Duration::from_millis(200);
-/// The weight of a message for both its ends, and the bytes for each of which its sender gets one more, up to that weight.
+/// The score that a message adds to both endpoints. The sender gets one extra point per `BYTES_PER_WEIGHT` bytes, up to
+/// this value again.
 const MESSAGE_WEIGHT: u64 = 64;
 const BYTES_PER_WEIGHT: u64 = 4;
 
-/// The way in which a server shows that it leads.
+/// How to detect that a server is the leader.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(untagged, deny_unknown_fields, expecting = "a text of the log, or { command = \"COMMAND\" }")]
+#[serde(untagged, deny_unknown_fields, expecting = "a log message, or { command = \"COMMAND\" }")]
 pub(crate) enum LeaderSign {
-    /// It writes this text when it becomes the leader.
+    /// The server logs this string when it becomes the leader.
     Text(String),
-    /// This command succeeds on its machine while it leads.
+    /// This command succeeds on the server's machine while the server is the leader.
     Command { command: Words },
 }
 
-/// The recent traffic between servers. A leader speaks with all others, and they speak mostly with it.
+/// Recent traffic per server, used to guess the leader: it talks to all followers, and they talk mostly to it.
 #[derive(Debug)]
 pub(crate) struct Traffic {
     weights: Vec<u64>,
@@ -34,7 +35,7 @@ impl Traffic {
         Self { weights: vec![0; servers as usize], halved: Duration::ZERO }
     }
 
-    /// Notes that bytes of a node have reached another, each by its index. Monitors do not count.
+    /// Records a delivery between two nodes, given by index. Traffic to or from monitors is ignored.
     pub(crate) fn note(&mut self, (from, to): (usize, usize), bytes: usize, now: Duration) {
         if bytes == 0 || from == to || from.max(to) >= self.weights.len() {
             return;
@@ -52,7 +53,7 @@ impl Traffic {
         self.weights.get_mut(server).into_iter().for_each(|weight| *weight = 0);
     }
 
-    /// Returns the server with the most traffic; of several, the first.
+    /// Returns the server with the most traffic. Ties go to the lowest index.
     pub(crate) fn hub(&self) -> Option<usize> {
         (0..self.weights.len()).rev().max_by_key(|server| self.weights[*server])
     }

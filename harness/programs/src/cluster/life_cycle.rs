@@ -1,4 +1,4 @@
-//! The lifecycle of a server, as the file of its cluster describes it: from the setup of its disk to the restart after an exit.
+//! The server lifecycle as configured in the cluster file, from disk setup to restarting after an exit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,16 +11,16 @@ use crate::cluster::operator::Operator;
 /// A command that runs on a node until it succeeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Task {
-    /// The check whether a server is ready.
+    /// The server's readiness check.
     Ready,
-    /// The same check, when the faults of the workload `health` have ended.
+    /// The readiness check, repeated after faults end in the `health` workload.
     Recheck,
-    /// The step after the cluster has formed.
+    /// The `after_start` command, which runs once the cluster has formed.
     AfterStart,
 }
 
 impl Task {
-    /// Returns the key of the cluster's file.
+    /// Returns the cluster file key that configures this task.
     pub(crate) fn key(self) -> &'static str {
         match self {
             Self::Ready | Self::Recheck => "ready",
@@ -29,16 +29,16 @@ impl Task {
     }
 }
 
-/// The times of a command that may be repeated.
+/// The timeout and retry interval for a command.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pace {
-    /// The time that an attempt may take.
+    /// The timeout for each attempt.
     pub(crate) limit: Duration,
     /// The time between two attempts.
     pub(crate) pause: Duration,
 }
 
-/// The usual times of a check of readiness, and those of the commands of an operator.
+/// The default timeout and retry interval for readiness checks and operator commands.
 pub(crate) const CHECK: Pace = Pace { limit: Duration::from_secs(5), pause: Duration::from_millis(200) };
 
 /// A command that succeeds when a node is ready.
@@ -48,7 +48,7 @@ pub(crate) struct ReadyCheck {
     pub(crate) pace: Pace,
     /// The time from the start of the node to the first attempt.
     pub(crate) delay: Duration,
-    /// The time that it adds to the usual one in which the cluster must be ready.
+    /// The time that this check adds to the cluster's default readiness timeout.
     pub(crate) patience: Duration,
 }
 
@@ -58,15 +58,15 @@ impl ReadyCheck {
     }
 }
 
-/// The lifecycle of the servers of a cluster.
+/// The files and commands used to set up, start and operate a cluster's servers.
 #[derive(Clone, Debug)]
 pub(crate) struct LifeCycle {
-    /// The templates of the files with which a disk begins, by their paths there.
+    /// Templates for each disk's initial files, keyed by path.
     pub(crate) files: BTreeMap<String, String>,
     pub(crate) setup: Option<Words>,
     pub(crate) sidecars: Vec<Words>,
     pub(crate) after_start: Option<Words>,
-    /// The time in which the cluster must be ready. `None` if clients and faults do not wait for that.
+    /// The timeout for the cluster to become ready. `None` if clients and faults do not wait for readiness.
     pub(crate) ready_timeout: Option<Duration>,
     pub(crate) leader: Option<LeaderSign>,
     pub(crate) operator: Operator,

@@ -1,4 +1,4 @@
-//! The keys of a cluster file that describe its machines: the date, and the table `[limits]`.
+//! Machine settings in a cluster file: the `date` key and the `[limits]` table.
 
 use std::num::NonZeroU32;
 use std::time::{Duration, UNIX_EPOCH};
@@ -8,19 +8,19 @@ use serde::{Deserialize, Deserializer};
 use squall_engine::sim::CLOCK_START;
 use squall_tracer::{DISK_BYTES, EPOCH_S};
 
-/// The memory of a program with its children, and the bytes of its output, unless the file has other limits.
+/// The default memory limit for a program and its child processes. `OUTPUT_BYTES` is the default output limit.
 const MEMORY_BYTES: u64 = 4 << 30;
 const OUTPUT_BYTES: u64 = 64 << 20;
-/// The memory of all snapshots of a command.
+/// The default memory limit for all snapshots held by one Squall process, in MiB.
 const SNAPSHOTS_MIB: u32 = 2_048;
 
-/// The start of the year 2200. Later times do not fit 64 bits of nanoseconds for long.
+/// The start of the year 2200. Later dates come close to overflowing a 64-bit nanosecond timestamp.
 const DATE_MAX: Duration = Duration::from_secs(7_258_118_400);
 
-/// The texts by which libraries for TLS say that a certificate is from the future.
+/// Error strings that TLS libraries use for a certificate that is not yet valid.
 const TOO_EARLY: [&str; 4] = ["not yet valid", "NotYetValid", "NotValidYet", "not valid yet"];
 
-/// The limits that protect the host from the programs of a machine.
+/// Per-machine resource limits that protect the host from the programs under test.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[expect(clippy::struct_field_names, reason = "the keys of the file")]
@@ -53,7 +53,7 @@ fn bytes(mib: NonZeroU32) -> u64 {
     u64::from(mib.get()) << 20
 }
 
-/// The time that the wall clocks show at the start of a run, since 1970.
+/// The wall-clock time at the start of a run, since the Unix epoch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Date(Duration);
 
@@ -64,13 +64,13 @@ impl Default for Date {
 }
 
 impl Date {
-    /// Returns the time by which this date is after the usual one, in nanoseconds.
+    /// Returns this date's offset from the default start date, in nanoseconds.
     pub(crate) fn ahead_ns(self) -> i64 {
         let nanoseconds = |Self(time)| i64::try_from(time.as_nanos()).expect("a date before 2200");
         nanoseconds(self) - nanoseconds(Self::default())
     }
 
-    /// Returns the remedy for a line of output that complains about the date of a certificate; `None` for other lines.
+    /// Returns advice if `line` reports a certificate that is not yet valid, and `None` otherwise.
     pub(crate) fn remedy(self, line: &str) -> Option<String> {
         let start = humantime::format_rfc3339_seconds(UNIX_EPOCH + self.0);
         let remedy = || {

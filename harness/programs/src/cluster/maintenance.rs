@@ -1,4 +1,5 @@
-//! The table `[maintenance]` of a cluster's file: commands that keep a running server in shape, and change nothing that clients see.
+//! The `[maintenance]` table of a cluster file: housekeeping commands for a running server that have no client-visible
+//! effect.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use serde::Deserialize;
 
 use crate::clients::client_protocol::Words;
 
-/// The commands of maintenance, by the names of their tasks.
+/// Maintenance commands, keyed by task name.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub(crate) struct Maintenance(BTreeMap<String, Words>);
 
@@ -23,7 +24,7 @@ impl Maintenance {
         self.0.values()
     }
 
-    /// Returns a name that cannot stand in a plan, with a sentence about it.
+    /// Returns the first task name that is not valid in a plan, with an error message.
     pub(crate) fn mistake(&self) -> Option<(String, String)> {
         let is_word = |task: &str| {
             task.starts_with(|first: char| first.is_ascii_alphabetic())
@@ -31,7 +32,8 @@ impl Maintenance {
         };
         let task = self.0.keys().find(|task| !is_word(task))?;
         let words = format!(
-            "{task:?} cannot name a task of maintenance; begin with a letter, and use letters, digits, - and _"
+            "{task:?} is not a valid maintenance task name; begin with a letter, and use letters, \
+             digits, - and _"
         );
         Some((task.clone(), words))
     }

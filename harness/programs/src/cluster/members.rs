@@ -1,6 +1,7 @@
 //! The machines of a cluster, with their names and addresses.
 //!
-//! They are numbered from 1: first those that clients ask, then the others that have faults, and last those that have none.
+//! Machines are numbered from 1: first those that serve clients, then other fault targets, then those exempt from
+//! faults.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -12,7 +13,7 @@ use crate::cluster::placeholders::{Mistake, Seat};
 use crate::cluster::ports::server_address;
 use crate::cluster::role::Role;
 
-/// The most bytes of the name of a role. A host name may have 64.
+/// The maximum length of a role name in bytes, chosen to fit the 64-byte host name limit.
 const NAME_BYTES_MAX: usize = 60;
 
 #[derive(Clone, Debug)]
@@ -27,13 +28,13 @@ impl Member {
         self.role.presence.host_name.as_ref().unwrap_or(&self.seat.name)
     }
 
-    /// Returns true if this machine can look up the names of another.
+    /// Returns true if this machine can resolve the host names of `other`.
     pub(crate) fn knows(&self, other: &Self) -> bool {
         let (own, others) = (&self.role.presence.networks, &other.role.presence.networks);
         own.is_empty() || others.is_empty() || !own.is_disjoint(others)
     }
 
-    /// Returns its address and all its names, as `/etc/hosts` has them.
+    /// Returns this machine's `/etc/hosts` entry: its address and all its names.
     pub(crate) fn hosts_line(&self) -> String {
         let (presence, host_name) = (&self.role.presence, self.host_name());
         let mut names = presence.aliases.clone();
@@ -44,7 +45,7 @@ impl Member {
     }
 }
 
-/// Returns the machines of a file without roles, in which each has a role of its own.
+/// Builds the machines for a cluster file without roles, where each machine has its own implicit role.
 pub(super) fn numbered(roles: Vec<Role>) -> Vec<Member> {
     let member = |(number, role): (u32, Role)| {
         let seat = Seat { name: role.name.clone(), role: role.name.clone(), number };
@@ -53,7 +54,7 @@ pub(super) fn numbered(roles: Vec<Role>) -> Vec<Member> {
     (1..).zip(roles).map(member).collect()
 }
 
-/// Returns the machines of these roles.
+/// Expands roles into individual machines.
 pub(super) fn of_roles(mut roles: Vec<Role>) -> Result<Vec<Member>, Mistake> {
     let count: u64 = roles.iter().map(|role| u64::from(role.count)).sum();
     if count > MACHINES_MAX.into() {
@@ -70,7 +71,7 @@ pub(super) fn of_roles(mut roles: Vec<Role>) -> Result<Vec<Member>, Mistake> {
         let mistake = |words: String| Mistake(role.name.clone(), words);
         check_name(&role.name).map_err(mistake)?;
         for number in 1..=role.count {
-            // The first address of a subnet is that of Docker's gateway.
+            // Docker reserves the first address in a subnet for the gateway.
             let first = role
                 .presence
                 .subnet
@@ -100,7 +101,8 @@ pub(super) fn of_roles(mut roles: Vec<Role>) -> Result<Vec<Member>, Mistake> {
     Ok(members)
 }
 
-/// Returns the name of a machine. It ends with its number if the role has several, or if plans use the word for something else.
+/// Returns a machine's name: its role name, plus its number if the role has several machines or the name is reserved in
+/// plans.
 fn machine_name(Role { name, count, .. }: &Role, number: u32) -> String {
     let is_of_client = name.strip_prefix('c').is_some_and(|rest| rest.parse::<u32>().is_ok());
     let is_taken = is_of_client || ["leader", "follower", "it", "clients", "all"].contains(&name.as_str());
@@ -113,11 +115,12 @@ pub(super) fn check_name(name: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "{name:?} cannot name a machine; use up to {NAME_BYTES_MAX} letters, digits and the signs - _ ."
+        "{name:?} is not a valid machine name; use up to {NAME_BYTES_MAX} letters, digits and the \
+         characters - _ ."
     ))
 }
 
-/// Checks that every role waits only for roles that can start.
+/// Checks that the startup dependencies between roles contain no cycles or unknown roles.
 fn check_order(roles: &[Role]) -> Result<(), Mistake> {
     let mut started = BTreeSet::new();
     for _ in roles {
@@ -132,7 +135,7 @@ fn check_order(roles: &[Role]) -> Result<(), Mistake> {
     match awaited.filter(|(_, other)| !started.contains(other)).min_by_key(|(_, other)| exists(other)) {
         None => Ok(()),
         Some((name, other)) => {
-            let reason = if exists(other) { "and the roles wait in a circle" } else { "which is no role" };
+            let reason = if exists(other) { "and the dependencies form a cycle" } else { "which is not a role" };
             Err(Mistake(name.clone(), format!("{name} starts after {other}, {reason}; change that order")))
         }
     }

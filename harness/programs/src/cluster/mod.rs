@@ -1,4 +1,4 @@
-//! The file that describes a cluster of servers, table by table.
+//! Parses and validates cluster files, which describe the servers under test.
 
 pub(crate) mod cluster_file;
 pub(crate) mod compose;

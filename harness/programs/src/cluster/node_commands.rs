@@ -1,4 +1,4 @@
-//! The commands and the first files of a node, with its placeholders filled in, and the files of the host that they need.
+//! Builds a node's commands and initial files by substituting placeholders, and lists the host files they depend on.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,16 +10,16 @@ use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::ports::Ports;
 use crate::running::search_path::search_path;
 
-const CHECKED: &str = "the places were checked when the file was read";
+const CHECKED: &str = "placeholders were validated when the file was read";
 
 impl ClusterFile {
-    /// Returns the command that sets up the disk of a node in a directory. Only servers have one.
+    /// Returns the command that initializes a node's disk in `folder`. Only server nodes have a setup command.
     pub(crate) fn setup(&self, node: u32, folder: &Path, ports: &Ports) -> Option<Command> {
         let setup = self.life_cycle.setup.as_ref().filter(|_| node <= self.servers)?;
         Some(self.server_command(setup.words(), node, folder, ports))
     }
 
-    /// Returns the names and contents of the files with which the disk of a node begins. One that becomes blank is left out.
+    /// Returns the names and contents of a node's initial files. Omits files that become blank after substitution.
     pub(crate) fn first_files(&self, node: u32, ports: &Ports) -> Vec<(String, String)> {
         let file = |(name, template): (&String, &String)| {
             let text = self.places(node, ports).fill(template).expect(CHECKED);
@@ -28,7 +28,7 @@ impl ClusterFile {
         self.life_cycle.files.iter().filter_map(file).collect()
     }
 
-    /// Returns the command with these words for the machine of a node. A container has a directory of its own.
+    /// Builds a command to run on a node's machine. A container uses its own working directory.
     pub(crate) fn server_command(
         &self,
         words: &[String],
@@ -53,7 +53,7 @@ impl ClusterFile {
         all.into_iter().fold(command, |command, (name, value)| command.env(name, value))
     }
 
-    /// Returns the command with these words for the clients of a node.
+    /// Builds a command to run as a client of `node`.
     pub(crate) fn clients_command(
         &self,
         words: &[String],
@@ -64,7 +64,7 @@ impl ClusterFile {
         self.host_command(words, self.variables(&BTreeMap::new(), node, ports), node, folder, ports)
     }
 
-    /// Returns the variables of the whole file together with these.
+    /// Returns the cluster-wide environment variables merged with `own`.
     fn variables(
         &self,
         own: &BTreeMap<String, String>,
@@ -97,7 +97,7 @@ impl ClusterFile {
         variables.into_iter().fold(command, |command, (name, value)| command.env(name, value))
     }
 
-    /// Returns the commands that run with the files of the host, apart from that of clients, each with a node that has it.
+    /// Returns all non-container commands except the client command, each paired with a node that runs it.
     fn host_words(&self) -> impl Iterator<Item = (u32, &Words)> {
         let on_host = (1..=self.machines()).filter(|node| self.role(*node).container.is_none());
         let own = on_host.clone().map(|node| (node, &self.role(node).command));
@@ -109,11 +109,11 @@ impl ClusterFile {
             .flat_map(|node| self.life_cycle.before_ready().map(move |words| (node, words)));
         let after =
             first_server.flat_map(|node| self.life_cycle.after_ready().map(move |words| (node, words)));
-        // The identity of a build depends on this order.
+        // The build ID depends on this order.
         own.chain(before).chain(checks).chain(after)
     }
 
-    /// Returns commands that together name all files of the host that the cluster needs.
+    /// Returns a set of commands that together reference every host file the cluster needs.
     pub(crate) fn all_commands(&self, ports: &Ports) -> Vec<Command> {
         let own = self
             .host_words()
@@ -127,14 +127,14 @@ impl ClusterFile {
             .collect()
     }
 
-    /// Returns the file beside the description that a word of a command names.
+    /// Resolves a command argument to a file relative to the cluster file, if such a file exists.
     fn file(&self, word: &str) -> Option<PathBuf> {
         let path = self.folder.join(word);
         (path.is_file() && !self.life_cycle.files.contains_key(word)).then_some(path)
     }
 
-    /// Returns the files beside the description that make a build: those that commands name after their programs, the test
-    /// commands, and the Compose file. One file stands for each image.
+    /// Returns the files that identify a build: files next to the cluster file that appear as command arguments, the
+    /// test commands, the Compose file, and one file per image.
     pub fn files(&self) -> Vec<PathBuf> {
         let arguments = self.host_words().flat_map(|(_, command)| &command.words()[1..]);
         let tests = self.tests.iter().flat_map(|(folder, names)| names.iter().map(|name| folder.join(name)));
@@ -153,14 +153,14 @@ impl ClusterFile {
         arguments.filter_map(|word| self.file(word)).chain(tests).chain(of_containers).collect()
     }
 
-    /// Returns the programs of the host that start the nodes, and that of clients: paths, or names that are looked up in `PATH`.
+    /// Returns the host executables for the nodes and the client, as paths or as names to look up in `PATH`.
     pub fn programs(&self) -> Vec<String> {
         let ports = self.simulated_ports();
         let program = |(node, command): (u32, &Words)| {
             let word = self.places(node, &ports).fill_words(command.words()).expect(CHECKED).swap_remove(0);
             self.file(&word).map_or(word, |path| path.to_string_lossy().into_owned())
         };
-        // A program on the disk of a node does not exist yet.
+        // An executable that `setup` installs on a node's disk does not exist yet.
         let is_on_host = |word: &String| {
             self.life_cycle.setup.is_none() || !word.contains('/') || Path::new(word).is_file()
         };

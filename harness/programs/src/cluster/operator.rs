@@ -1,6 +1,7 @@
-//! The operator of a cluster: the table `[operator]` of its file, and the steps that each action takes on a node.
+//! Simulated operator actions: the cluster file's `[operator]` table, and the steps that each action performs on a
+//! node.
 //!
-//! An action that has begun is carried out to its end, also across crashes of its node, so that the cluster becomes whole again.
+//! Once started, an action runs to completion, even across node crashes, so that the cluster is fully restored.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -9,10 +10,10 @@ use squall_engine::nemesis::{Action, FaultId};
 
 use crate::clients::client_protocol::Words;
 
-/// The signals that can stand in place of the command `stop`, with their numbers on Linux.
+/// The signals that `stop` accepts instead of a command, with their Linux signal numbers.
 const SIGNALS: [(&str, i32); 3] = [("SIGINT", 2), ("SIGQUIT", 3), ("SIGTERM", 15)];
 
-/// The commands of an operator.
+/// The administrative commands in the `[operator]` table.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Operator {
@@ -20,12 +21,12 @@ pub(crate) struct Operator {
     pub(crate) transfer: Option<Words>,
     pub(crate) remove: Option<Words>,
     pub(crate) add: Option<Words>,
-    /// The command of the server after an upgrade.
+    /// The command that starts the server after an upgrade.
     pub(crate) upgrade: Option<Words>,
 }
 
 impl Operator {
-    /// Returns the actions that the commands allow.
+    /// Returns the operator actions that have a command configured.
     pub(crate) fn actions(&self) -> Vec<Action> {
         let commands = [&self.stop, &self.transfer, &self.remove, &self.upgrade];
         Action::ALL
@@ -36,7 +37,7 @@ impl Operator {
             .collect()
     }
 
-    /// Returns the signal that stops a server, if `stop` names one.
+    /// Returns the signal number if `stop` specifies a signal rather than a command.
     pub(crate) fn signal(&self) -> Option<i32> {
         let words = self.stop.as_ref()?.words();
         SIGNALS.into_iter().find(|(name, _)| words == [*name]).map(|(_, number)| number)
@@ -47,7 +48,7 @@ impl Operator {
         stop.chain(&self.transfer).chain(&self.remove).chain(&self.add).chain(&self.upgrade)
     }
 
-    /// Returns a sentence about a mistake in the table; `None` if there is none.
+    /// Validates the `[operator]` table. Returns an error message, or `None` if it is valid.
     pub(crate) fn mistake(&self) -> Option<String> {
         let stop = self.stop.as_ref().map(|stop| &stop.words()[0]);
         if let Some(name) = stop.filter(|word| word.starts_with("SIG") && self.signal().is_none()) {
@@ -58,34 +59,34 @@ impl Operator {
     }
 }
 
-/// A step of an action.
+/// One step of an operator action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// The command `transfer` runs once.
+    /// Runs the `transfer` command once.
     Transfer,
-    /// The command `remove` runs until it succeeds. The server may end meanwhile.
+    /// Retries the `remove` command until it succeeds. The server may exit in the meantime.
     Remove,
-    /// The server is asked to end, and is killed if it does not.
+    /// Asks the server to shut down, and kills it if it does not.
     Stop,
     /// The server stays stopped until this fault has ended.
     Hold(FaultId),
-    /// The command `add` runs until it succeeds, while the server is stopped.
+    /// Retries the `add` command until it succeeds, while the server is stopped.
     Add,
-    /// The command `upgrade` replaces that of the server.
+    /// Replaces the server command with the `upgrade` command.
     Upgrade,
 }
 
-/// The steps that the operator has still to take on a node.
+/// The queue of pending operator steps for a node.
 #[derive(Debug, Default)]
 pub(crate) struct Agenda {
     steps: VecDeque<Step>,
-    /// The faults whose actions have begun and not ended.
+    /// The faults whose operator actions are in progress.
     active: BTreeSet<FaultId>,
     pub(crate) is_upgraded: bool,
 }
 
 impl Agenda {
-    /// Adds the steps of an action. Returns false if those of this fault are there already.
+    /// Queues the steps of an action. Returns false if they are already queued for this fault.
     pub(crate) fn begin(&mut self, fault: FaultId, action: Action) -> bool {
         let steps: &[Step] = match action {
             Action::Transfer => &[Step::Transfer],
@@ -102,7 +103,7 @@ impl Agenda {
         self.active.remove(&fault);
     }
 
-    /// Returns the first step that needs work or time.
+    /// Applies any steps that complete immediately, and returns the first one that does not.
     pub(crate) fn step(&mut self) -> Option<Step> {
         loop {
             match *self.steps.front()? {

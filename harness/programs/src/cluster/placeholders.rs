@@ -1,19 +1,19 @@
-//! The placeholders in the texts of a cluster's file, such as `{name}` and `{each:{peer}|,}`.
+//! Expands placeholders in cluster file strings, such as `{name}` and `{each:{peer}|,}`.
 
 use squall_tracer::DATA_DIRECTORY;
 
 use crate::cluster::ports::{PortKind, Ports};
 
-/// A mistake in a text: the part that has it, and a sentence with the remedy.
+/// A cluster file error: the offending text, and a message that says how to fix it.
 #[derive(Debug)]
 pub(crate) struct Mistake(pub(crate) String, pub(crate) String);
 
-/// The place of a machine in its cluster.
+/// A machine's placement in the cluster: its name, role and number.
 #[derive(Clone, Debug)]
 pub(crate) struct Seat {
     pub(crate) name: String,
     pub(crate) role: String,
-    /// Its number in the role, from 1. Without roles, it is its number in the cluster.
+    /// The machine's 1-based number within its role, or within the cluster if there are no roles.
     pub(crate) number: u32,
 }
 
@@ -23,14 +23,14 @@ pub(crate) struct Placeholders<'a> {
     pub(crate) node: u32,
     /// The number of servers.
     pub(crate) servers: u32,
-    /// The machines that placeholders can name.
+    /// The machines that placeholders can refer to.
     pub(crate) seats: &'a [Seat],
     pub(crate) ports: &'a Ports,
 }
 
 impl Placeholders<'_> {
-    /// Fills in the words of a command. A placeholder with spaces that no quotes protect gives several words, and a word that
-    /// becomes empty is dropped.
+    /// Expands placeholders in a command's arguments. An unquoted placeholder containing spaces expands to multiple
+    /// arguments, and arguments that become empty are dropped.
     pub(crate) fn fill_words(self, words: &[String]) -> Result<Vec<String>, Mistake> {
         let (mut filled, mut words) = (Vec::new(), words.iter());
         while let Some(word) = words.next() {
@@ -48,7 +48,7 @@ impl Placeholders<'_> {
         Ok(filled)
     }
 
-    /// Replaces the placeholders of a text, and `{{` and its `}}` by single braces.
+    /// Expands the placeholders in `text`, and unescapes `{{` and the matching `}}` to single braces.
     pub(crate) fn fill(self, text: &str) -> Result<String, Mistake> {
         let (mut filled, mut rest, mut escaped) = (String::new(), text, 0);
         while let Some(letter) = rest.chars().next() {
@@ -59,7 +59,7 @@ impl Placeholders<'_> {
             } else if letter == '{' {
                 let line = rest.lines().next().unwrap_or_default();
                 let unended =
-                    || Mistake(line.into(), format!("a brace has no end: {line}; write {{{{ for a brace"));
+                    || Mistake(line.into(), format!("unclosed brace: {line}; write {{{{ for a literal brace"));
                 let end = position_outside(&rest[1..], '}').ok_or_else(unended)?;
                 filled += &self.value(&rest[1..=end])?;
                 end + 2
@@ -84,7 +84,7 @@ impl Placeholders<'_> {
             };
             let each = seats().filter(is_meant).map(|(node, _)| Self { node, ..self }.fill(text));
             let each: Vec<_> = each.collect::<Result<_, _>>()?;
-            return if each.is_empty() { Err(mistake("names no role")) } else { Ok(each.join(separator)) };
+            return if each.is_empty() { Err(mistake("refers to an unknown role")) } else { Ok(each.join(separator)) };
         }
         let own = self.seats.get(self.node as usize - 1);
         if let Some(texts) = place.strip_prefix("first:")
@@ -98,11 +98,11 @@ impl Placeholders<'_> {
                 let all: Vec<_> = self.seats.iter().map(|seat| seat.name.as_str()).collect();
                 let found = seats().find(|(_, seat)| seat.name == other);
                 (
-                    found.ok_or_else(|| mistake(&format!("names no node; there are {}", all.join(", "))))?.0,
+                    found.ok_or_else(|| mistake(&format!("refers to an unknown node; there are {}", all.join(", "))))?.0,
                     name,
                 )
             }
-            // The test machine has the addresses of the first server.
+            // On the test machine, placeholders resolve to the first server's addresses.
             None => (if own.is_some() { self.node } else { 1 }, place),
         };
         let seat = &self.seats[node as usize - 1];
@@ -126,7 +126,7 @@ impl Placeholders<'_> {
     }
 }
 
-/// Returns the text that is filled in as this one: nothing in it is taken for a placeholder.
+/// Escapes braces so that placeholder expansion yields `text` unchanged.
 pub(crate) fn literal(text: &str) -> String {
     let (mut escaped, mut open) = (String::new(), 0);
     for letter in text.chars() {
@@ -139,7 +139,7 @@ pub(crate) fn literal(text: &str) -> String {
     escaped
 }
 
-/// Returns the position of the first such letter that stands in no braces.
+/// Returns the position of the first `wanted` character that is outside all braces.
 fn position_outside(text: &str, wanted: char) -> Option<usize> {
     let mut depth = 0;
     text.find(|letter| {
@@ -149,7 +149,7 @@ fn position_outside(text: &str, wanted: char) -> Option<usize> {
     })
 }
 
-/// Returns true if a text ends within a placeholder that can have spaces.
+/// Returns true if `text` ends inside an unclosed placeholder that may contain spaces.
 fn is_open(text: &str) -> bool {
     let starts = ["{each:", ".each:", "{first:"].into_iter().flat_map(|start| text.match_indices(start));
     let starts = starts.filter(|(start, _)| text[..=*start].contains('{'));

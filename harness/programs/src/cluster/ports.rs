@@ -1,7 +1,7 @@
 //! The addresses and ports of a cluster's servers.
 //!
-//! In simulated time, each run has a network of its own, so they are the same in every run. In real time, they are free ones of
-//! this machine, and each server reaches the others by ports at which Squall listens.
+//! In simulated time, each run has a private network, so addresses and ports are fixed. In real time, servers use free
+//! ports on the host and reach each other through proxy ports that Squall listens on.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,16 +9,16 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 
 use squall_tracer::Routes;
 
-/// The first ports for other servers and for clients, in simulated time.
+/// The base port number for peer traffic in simulated time. `CLIENT_PORTS` is the base for client traffic.
 const PEER_PORTS: u16 = 21_000;
 const CLIENT_PORTS: u16 = 22_000;
 
-/// The callers for whom a server listens at a port.
+/// Whether a server port is for peers or for clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum PortKind {
-    /// The other servers.
+    /// The port for other servers.
     Peer,
-    /// The clients.
+    /// The port for clients.
     Client,
 }
 
@@ -26,35 +26,35 @@ impl PortKind {
     pub(crate) const ALL: [Self; 2] = [Self::Peer, Self::Client];
 }
 
-/// The place at which a connection reaches a server.
+/// The server endpoint that a connection is addressed to.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Target {
-    /// One of the two ports that the cluster's file names.
+    /// The peer port or client port from the cluster file.
     Port(PortKind),
     /// Another address that the server has bound.
     Address(SocketAddr),
-    /// The addresses of both ends, where each machine has its own: that of the sender, then that of the receiver. The kind says
-    /// whether the sender is a client.
+    /// The source and destination addresses, when each machine has its own IP address. The kind indicates whether the
+    /// source is a client.
     Between(SocketAddrV4, SocketAddrV4, PortKind),
 }
 
-/// Returns the usual address of a node's server, where each machine has its own.
+/// Returns a server's default IP address, for clusters where each machine has its own.
 pub(crate) fn server_address(node: u32) -> Ipv4Addr {
     Ipv4Addr::new(10, 0, 0, u8::try_from(node).expect("few nodes"))
 }
 
-/// The port of each server for each kind of caller.
+/// The peer port and client port of each server.
 #[derive(Clone, Debug)]
 pub(crate) struct Ports {
     ports: BTreeMap<(u32, PortKind), u16>,
-    /// The address of each machine; none if all share one.
+    /// Each machine's IP address. Empty if all machines share one address.
     hosts: Vec<Ipv4Addr>,
-    /// The third byte of the addresses of clients.
+    /// The third octet of client IP addresses.
     client_subnet: u8,
 }
 
 impl Ports {
-    /// Returns the ports of a network that belongs to the run.
+    /// Returns the fixed ports used in a run's private network.
     pub(crate) fn fixed(nodes: u32) -> Self {
         let number = |node| u16::try_from(node).expect("few nodes");
         let both = |node| {
@@ -66,7 +66,7 @@ impl Ports {
         Self { ports: (1..=nodes).flat_map(both).collect(), hosts: Vec::new(), client_subnet: 0 }
     }
 
-    /// Returns the ports of machines with addresses of their own, which all serve clients at the same port.
+    /// Returns the ports for machines that have their own IP addresses and all serve clients on `port`.
     pub(crate) fn addressed(hosts: Vec<Ipv4Addr>, port: u16) -> Self {
         let nodes = u32::try_from(hosts.len()).expect("few nodes");
         let is_free = |subnet: &u8| hosts.iter().all(|host| !host.octets().starts_with(&[10, 0, *subnet]));
@@ -79,7 +79,7 @@ impl Ports {
     /// Returns ports that are free on this machine.
     pub(crate) fn free(nodes: u32) -> io::Result<Self> {
         let places = (1..=nodes).flat_map(|node| PortKind::ALL.map(|kind| (node, kind)));
-        // All are open at the same time, so no port comes twice.
+        // Keep all listeners open at once so that no port is assigned twice.
         let listeners: Vec<_> = places
             .map(|place| Ok((place, TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?)))
             .collect::<io::Result<_>>()?;
@@ -100,7 +100,7 @@ impl Ports {
         self.hosts.get(node as usize - 1).copied().unwrap_or(Ipv4Addr::LOCALHOST)
     }
 
-    /// Returns the address of the clients that ask a node, where each machine has its own.
+    /// Returns the IP address of a node's clients, for clusters where each machine has its own address.
     pub(crate) fn client_host(&self, node: u32) -> Ipv4Addr {
         Ipv4Addr::new(10, 0, self.client_subnet, u8::try_from(node).expect("few nodes"))
     }
@@ -110,7 +110,7 @@ impl Ports {
         self.ports[&(node, kind)]
     }
 
-    /// Returns the routes in the network of each of so many nodes.
+    /// Returns the routing table for each node.
     pub(crate) fn routes(&self, nodes: u32) -> Vec<Routes> {
         if self.has_own_addresses() {
             return (0..nodes).map(|_| Routes::default()).collect();
@@ -120,18 +120,18 @@ impl Ports {
         vec![routes; nodes as usize]
     }
 
-    /// Returns the place at which a connection to an address reaches a server.
+    /// Classifies `address` as one of the node's configured ports, or as another bound address.
     pub(crate) fn target(&self, node: u32, address: SocketAddr) -> Target {
         let is_named = |kind: &PortKind| address == (Ipv4Addr::LOCALHOST, self.of(node, *kind)).into();
         PortKind::ALL.into_iter().find(is_named).map_or(Target::Address(address), Target::Port)
     }
 
-    /// Returns the places and ports of all servers but one.
+    /// Returns the ports of all servers except `node`, keyed by node and port kind.
     pub(crate) fn of_others(&self, node: u32) -> impl Iterator<Item = ((u32, PortKind), u16)> {
         self.ports.iter().filter(move |((other, _), _)| *other != node).map(|(place, port)| (*place, *port))
     }
 
-    /// Replaces the port by which a server is reached.
+    /// Overrides the port used to reach a server.
     pub(crate) fn replace(&mut self, place: (u32, PortKind), port: u16) {
         self.ports.insert(place, port);
     }

@@ -1,5 +1,5 @@
-//! A role: a group of machines that run the same thing. The servers and monitors of a cluster file, its tables `[roles]` and the
-//! services of a Compose file all become roles.
+//! A role is a group of machines that run the same program. A cluster file's servers, monitors and `[roles]` tables,
+//! and a Compose file's services, are all converted to roles.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -12,26 +12,26 @@ use crate::cluster::life_cycle::ReadyCheck;
 #[derive(Clone, Debug)]
 pub(crate) struct Role {
     pub(crate) name: String,
-    /// The number of its machines.
+    /// The number of machines in this role.
     pub(crate) count: u32,
-    /// The command and the variables have placeholders.
+    /// The start command. Both it and `environment` may contain placeholders.
     pub(crate) command: Words,
     pub(crate) environment: BTreeMap<String, String>,
-    /// `None` if its programs are those of the host.
+    /// The role's container, or `None` if it runs host executables.
     pub(crate) container: Option<Container>,
     pub(crate) check: Option<ReadyCheck>,
-    /// The roles for which its first start waits.
+    /// The roles that this role waits for before it first starts.
     pub(crate) after: BTreeMap<String, Condition>,
-    /// True if clients ask it.
+    /// True if clients send requests to this role.
     pub(crate) is_asked: bool,
     pub(crate) has_faults: bool,
-    /// True if it starts again after it has ended by itself.
+    /// True if the program is restarted after it exits on its own.
     pub(crate) restarts: bool,
     pub(crate) ending: Ending,
     pub(crate) presence: Presence,
 }
 
-/// The state of a role for which another one waits.
+/// The state that a role must reach before a dependent role starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Condition {
     Started,
@@ -39,34 +39,34 @@ pub(crate) enum Condition {
     Ended,
 }
 
-/// The cases in which a role has done its work when it exits with 0.
+/// When exit code 0 counts as successful completion for a role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
     Never,
-    /// A Compose file does not say what is a server, and what a job.
+    /// Only if the program never listened on a port. Compose files do not distinguish servers from one-off jobs.
     UnlessItHasListened,
     Always,
 }
 
-/// The way in which the machines of a role appear in the network.
+/// The network identity of a role's machines: host names, networks and addresses.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Presence {
     pub(crate) host_name: Option<String>,
-    /// Further names for all its machines.
+    /// Additional host names shared by all machines in the role.
     pub(crate) aliases: BTreeSet<String>,
-    /// The beginning of a further name for each machine, which ends with its number.
+    /// The prefix of an additional per-machine host name. The machine's number is appended.
     pub(crate) numbered_alias: Option<String>,
-    /// The networks of Compose that it has joined. Only machines with one in common know each other's names.
+    /// The Compose networks that the role joins. Machines can resolve each other's names only if they share a network.
     pub(crate) networks: BTreeSet<String>,
     pub(crate) address: Option<Ipv4Addr>,
-    /// The beginning of the subnet from which it gets an address otherwise.
+    /// The base address of the subnet to allocate from if `address` is unset.
     pub(crate) subnet: Option<Ipv4Addr>,
-    /// Further lines of its `/etc/hosts`.
+    /// Additional `/etc/hosts` entries.
     pub(crate) extra_hosts: Vec<String>,
 }
 
 impl Role {
-    /// Returns one machine that runs a program of the host, and that no client asks.
+    /// Creates a single-machine role that runs a host executable and does not serve clients.
     pub(crate) fn new(name: String, command: Words) -> Self {
         Self {
             name,
@@ -88,12 +88,12 @@ impl Role {
         [&self.command].into_iter().chain(self.check.as_ref().map(|check| &check.command))
     }
 
-    /// Returns the names of the test commands in its image.
+    /// Returns the names of the test commands in the role's image.
     pub(crate) fn tests(&self) -> &[String] {
         self.container.as_ref().map_or(&[], |container| &container.tests)
     }
 
-    /// Returns the time that its check allows it for becoming ready.
+    /// Returns the extra startup time that the role's readiness check allows.
     pub(crate) fn patience(&self) -> Duration {
         self.check.as_ref().map_or(Duration::ZERO, |check| check.patience)
     }

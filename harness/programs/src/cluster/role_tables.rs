@@ -1,4 +1,5 @@
-//! The tables `[roles.NAME]` of a cluster file. Each describes a role, or changes the service of a Compose file with its name.
+//! The `[roles.NAME]` tables of a cluster file. Each defines a role or overrides the Compose service with the same
+//! name.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -55,7 +56,7 @@ impl RoleTable {
         })
     }
 
-    /// Sets the keys that the table has, apart from the order.
+    /// Applies this table's settings to `role`, except for the startup order.
     fn change(&self, role: &mut Role) {
         role.count = self.nodes.map_or(role.count, u32::from);
         role.environment.extend(self.environment.clone());
@@ -67,7 +68,7 @@ impl RoleTable {
     }
 }
 
-/// Returns the services of a Compose file with the changes of the tables, and the roles that these add.
+/// Applies the role tables to the Compose services, and returns them along with any new roles that the tables define.
 pub(super) fn apply(
     tables: &BTreeMap<String, RoleTable>,
     services: Vec<Role>,
@@ -80,7 +81,7 @@ pub(super) fn apply(
         let mut role = match roles.remove(name) {
             Some(_) if table.command.is_some() || table.image.is_some() || table.user.is_some() => {
                 return Err(mistake(
-                    "its command, image and user are those of the Compose file; change them there".into(),
+                    "its command, image and user come from the Compose file; change them there".into(),
                 ));
             }
             Some(service) => service,
@@ -89,7 +90,7 @@ pub(super) fn apply(
         table.change(&mut role);
         if role.is_asked && !role.has_faults {
             return Err(mistake(
-                "faults reach every role that clients ask; remove `faults` or `clients`".into(),
+                "a role that serves clients cannot be exempt from faults; remove `faults` or `clients`".into(),
             ));
         }
         roles.insert(name.clone(), role);
@@ -106,7 +107,7 @@ pub(super) fn apply(
     Ok(roles)
 }
 
-/// Keeps faults away from the machine with the test commands, if there is one among others and the user has not decided.
+/// Exempts the only machine with test commands from faults, if other fault targets exist and `faults` is not set.
 fn spare_tester(roles: &mut [Role], tables: &BTreeMap<String, RoleTable>) {
     let has_others = roles.iter().any(|role| role.has_faults && role.tests().is_empty());
     let mut testers: Vec<_> = roles.iter_mut().filter(|role| !role.tests().is_empty()).collect();
@@ -119,7 +120,8 @@ fn spare_tester(roles: &mut [Role], tables: &BTreeMap<String, RoleTable>) {
     }
 }
 
-/// Decides which roles are asked, if no table says so. Only a `[client]` needs the user's choice.
+/// Chooses which roles serve clients if no table specifies it. An explicit choice is needed only with a `[client]`
+/// table.
 pub(super) fn choose_asked(roles: &mut [Role], has_client: bool) -> Result<(), Mistake> {
     if roles.iter().any(|role| role.is_asked) {
         return Ok(());
@@ -128,12 +130,12 @@ pub(super) fn choose_asked(roles: &mut [Role], has_client: bool) -> Result<(), M
     if candidates.is_empty() {
         return Err(Mistake(
             "faults".into(),
-            "faults must reach at least one role; remove a key `faults`".into(),
+            "at least one role must be subject to faults; remove a `faults` key".into(),
         ));
     }
     if has_client && candidates.len() > 1 {
         let words =
-            format!("say which roles the clients ask, as in roles.{}.clients = true", candidates[0].name);
+            format!("specify which roles serve clients, as in roles.{}.clients = true", candidates[0].name);
         return Err(Mistake("[client]".into(), words));
     }
     if candidates.iter().any(|role| !role.tests().is_empty()) {

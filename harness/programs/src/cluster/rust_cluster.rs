@@ -1,4 +1,4 @@
-//! The nodes of a Rust test as a cluster of servers.
+//! Represents the nodes of a Rust test as a server cluster.
 
 use squall_engine::trial::RunSettings;
 use squall_workloads::OpError;
@@ -7,7 +7,7 @@ use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::rust_nodes::RustNodes;
 
 impl ClusterFile {
-    /// Describes the nodes of a Rust test as a cluster. Its port and its client only satisfy the format.
+    /// Builds a cluster description for a Rust test's nodes. The port and client are dummies that the format requires.
     pub(crate) fn of_rust_nodes(nodes: RustNodes, settings: &RunSettings) -> Result<Self, String> {
         let words = nodes.plain_words();
         let command = shlex::try_join(words.iter().map(String::as_str)).map_err(|error| error.to_string())?;
@@ -23,13 +23,13 @@ impl ClusterFile {
         Ok(cluster)
     }
 
-    /// Returns the name that a Rust system has for the node with this number, if that is not the usual one.
+    /// Returns a Rust system's custom name for `node`, or `None` if it uses the default name.
     pub(crate) fn alias(&self, node: u32) -> Option<&str> {
         let name = self.rust.as_ref()?.names.get(node as usize - 1)?;
         (*name != format!("n{node}")).then_some(name)
     }
 
-    /// Replaces such a name in the error of a client.
+    /// Replaces a custom node name in a `NotLeader` error with the default name, such as `n1`.
     pub(crate) fn with_own_name(&self, error: OpError) -> OpError {
         let OpError::NotLeader(Some(name)) = error else { return error };
         let node = (1..=self.nodes).find(|node| self.alias(*node) == Some(&name));

@@ -1,4 +1,4 @@
-//! A directory of the host with test commands, or with templates that have them.
+//! Finds test commands in a host directory, either directly or in test template subdirectories.
 
 use std::path::Path;
 use std::{fs, io};
@@ -9,7 +9,7 @@ use squall_workloads::test_commands::{CommandKind, test_commands};
 pub(super) fn commands(folder: &Path) -> Result<Vec<String>, String> {
     let mut names = files(folder).map_err(|error| format!("tests: {}: {error}", folder.display()))?;
     names.retain(|name| is_command(name));
-    // Without commands of its own, the directory is one of test templates.
+    // Subdirectories are treated as test templates only if there are no top-level commands.
     if names.iter().any(|name| !name.contains('/')) {
         names.retain(|name| !name.contains('/'));
     }
@@ -23,7 +23,7 @@ pub(super) fn commands(folder: &Path) -> Result<Vec<String>, String> {
     Ok(names)
 }
 
-/// Lists the files of a directory, and the entries of the directories in it.
+/// Lists the files in a directory and the entries of its immediate subdirectories.
 pub(super) fn files(folder: &Path) -> io::Result<Vec<String>> {
     let list = |folder: &Path| -> io::Result<Vec<String>> {
         fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
@@ -36,7 +36,7 @@ pub(super) fn files(folder: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Returns true if a path below a directory of tests is that of a command.
+/// Returns true if `name`, a path relative to the test directory, is a test command.
 pub(super) fn is_command(name: &str) -> bool {
     CommandKind::of(name).is_some() && !name.starts_with("helper_") && name.matches('/').count() <= 1
 }

@@ -1,4 +1,4 @@
-//! Runs a test of Maelstrom on a cluster of programs.
+//! Runs a Maelstrom test against a cluster of programs.
 
 use std::sync::{Arc, Mutex};
 
@@ -19,7 +19,7 @@ use crate::{MaelstromSystem, program_context};
 pub struct MaelstromTestSystem(MaelstromSystem);
 
 impl MaelstromSystem {
-    /// Returns this cluster as the system of a [`MaelstromTest`].
+    /// Wraps this cluster so that it can run a [`MaelstromTest`].
     pub fn for_tests(self) -> MaelstromTestSystem {
         MaelstromTestSystem(self)
     }

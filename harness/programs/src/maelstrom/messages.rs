@@ -1,4 +1,4 @@
-//! The messages of Maelstrom's protocol: requests of clients, and what their answers mean.
+//! Maelstrom protocol messages: builds client requests and interprets the replies.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -7,22 +7,22 @@ use serde_json::{Value as Json, json};
 use squall_workloads::maelstrom::{MISMATCH, MaelstromOp};
 use squall_workloads::{MaelstromTest, MaelstromWorkload, OpError};
 
-/// The most kinds of messages that get names of their own in traces, and their longest name.
+/// The maximum number of distinct message types named in traces. `KIND_BYTES_MAX` limits the name length.
 const KINDS_MAX: usize = 1_000;
 const KIND_BYTES_MAX: usize = 60;
 
-/// The codes of errors after which an operation has certainly not taken effect. All others are indefinite.
+/// Error codes that mean the operation definitely did not take effect. All other codes are indeterminate.
 const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, NO_KEY, 21, OTHER_VALUE, 30];
-/// The code for a key that does not exist.
+/// The Maelstrom error code for a key that does not exist.
 const NO_KEY: i64 = 20;
-/// The code for a compare-and-set that found another value.
+/// The Maelstrom error code for a compare-and-set whose precondition failed.
 const OTHER_VALUE: i64 = 22;
 
-/// Returns the body of the request for an operation. `name` is that of the request, which no other one has.
+/// Builds the request body for an operation. `name` uniquely identifies the request.
 pub(crate) fn request(workload: MaelstromWorkload, op: &MaelstromOp, name: &str) -> Json {
     use MaelstromWorkload as W;
     let (key, value) = (op.key, &op.value);
-    // An operation on one log has its key; one on several has a map or a list of them.
+    // A single-log operation has a key. A multi-log operation has a map or list of keys.
     let log = key.map(|key| key.to_string());
     let offsets = || log.as_ref().map_or_else(|| value.clone(), |log| json!({log: value}));
     match (workload, &*op.function) {
@@ -49,7 +49,7 @@ pub(crate) fn request(workload: MaelstromWorkload, op: &MaelstromOp, name: &str)
 /// Converts a field of a reply to the result of its operation; `None` if it is malformed. The first argument is the request.
 type Convert = fn(&Json, &Json) -> Option<Json>;
 
-/// Returns the field that the reply to a request has, what it must be, and its conversion. `None` for a mere acknowledgement.
+/// Returns the name, expected format and converter of a reply's result field, or `None` for a plain acknowledgement.
 fn field_of_reply(
     workload: MaelstromWorkload,
     request: &str,
@@ -75,7 +75,7 @@ fn field_of_reply(
     })
 }
 
-/// Returns a list. Go and other languages write an empty one as null.
+/// Accepts a JSON array, or null, which is how Go and some other languages encode an empty list.
 fn list(value: &Json) -> Option<Json> {
     if value.is_null() { Some(json!([])) } else { value.is_array().then(|| value.clone()) }
 }
@@ -120,7 +120,7 @@ fn transaction(request: &Json, done: &Json) -> Option<Json> {
 ///
 /// # Errors
 ///
-/// The field by which the reply is malformed, and what was expected there.
+/// Returns a message with the malformed field and its expected format.
 pub(crate) fn result(
     test: &MaelstromTest,
     op: &MaelstromOp,
@@ -150,7 +150,7 @@ pub(crate) fn result(
     }))
 }
 
-/// Checks that a reply has no field beside its own and those of every reply. Maelstrom rejects such a reply.
+/// Checks that a reply contains only the standard fields and `own`. Maelstrom rejects replies with extra fields.
 fn check_other_fields(body: &Json, own: Option<&str>) -> Result<(), String> {
     for (name, value) in body.as_object().into_iter().flatten() {
         match name.as_str() {
@@ -165,14 +165,14 @@ fn check_other_fields(body: &Json, own: Option<&str>) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the result of an operation that was answered with an error.
+/// Converts an error reply into an operation result.
 fn error(op: &MaelstromOp, body: &Json) -> Result<Json, OpError> {
     let code = body["code"].as_i64().unwrap_or(-1);
     let text =
         body["text"].as_str().map_or_else(|| format!("error {code}"), |text| format!("error {code}: {text}"));
     match (&*op.function, code) {
         ("read", NO_KEY) if op.key.is_some() => Ok(Json::Null),
-        // A node that has no word for an absent value finds another one than the expected.
+        // A node that cannot represent an absent value always reports a mismatch when null is expected.
         ("cas", OTHER_VALUE) if !op.value[0].is_null() => Ok(json!(MISMATCH)),
         ("cas", NO_KEY | OTHER_VALUE) => Err(OpError::Refused(text)),
         _ if op.is_read() || DEFINITE.contains(&code) => Err(OpError::Definite(text)),
@@ -180,11 +180,11 @@ fn error(op: &MaelstromOp, body: &Json) -> Result<Json, OpError> {
     }
 }
 
-/// Returns the kind of a message as a name that lives as long as the process.
+/// Returns a message's type as an interned `'static` string.
 pub(crate) fn kind(test: &MaelstromTest, body: &Json) -> &'static str {
     static KINDS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
     let name = match body["type"].as_str().unwrap_or_default() {
-        // These are the kinds of the clients' messages, which are counted apart.
+        // These names are reserved for client messages, which are counted separately.
         "request" if !test.is_first_revision() => "request of a node",
         "reply" if !test.is_first_revision() => "reply of a node",
         name => name,

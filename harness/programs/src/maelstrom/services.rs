@@ -1,18 +1,18 @@
-//! The services that Maelstrom offers to nodes: stores of different consistency, and a source of timestamps.
+//! Maelstrom's built-in services: key-value stores with different consistency levels, and a timestamp oracle.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use serde_json::{Value as Json, json};
 use squall_workloads::decide::Draw;
 
-/// The number of old states from which `seq-kv` may still answer.
+/// The number of past states from which `seq-kv` may serve stale responses.
 const STATES_MAX: usize = 32;
 /// The number of replicas of `lww-kv`.
 const REPLICAS: usize = 3;
 
 type Store = BTreeMap<String, Json>;
 
-/// The services of one run.
+/// The state of all Maelstrom services in one run.
 #[derive(Debug, Default)]
 pub(crate) struct Services {
     /// The number of requests so far.
@@ -23,26 +23,26 @@ pub(crate) struct Services {
     timestamps: u64,
 }
 
-/// A store that may answer a node with any state since the last one that the node has seen.
+/// A sequentially consistent store. It may serve a node any state at least as recent as the last one that node saw.
 #[derive(Debug, Default)]
 struct SequentialStore {
     latest: Store,
-    /// The latest changes, the oldest first: each key with the value that it had before.
+    /// An undo log of recent changes, oldest first: each entry is a key and its previous value.
     changes: VecDeque<(String, Option<Json>)>,
     /// The number of older changes that were dropped.
     dropped: usize,
-    /// The number of changes in the last state that each node has seen.
+    /// The last version that each node has seen, expressed as a change count.
     seen: BTreeMap<String, usize>,
 }
 
-/// A replica of the store in which the last write of a key wins.
+/// One replica of the last-write-wins store.
 #[derive(Debug, Default)]
 struct Replica {
     /// The value of each key, with the number of the request that wrote it.
     values: BTreeMap<String, (u64, Json)>,
-    /// The keys in the order of their changes.
+    /// The modified keys, in modification order.
     changed: Vec<String>,
-    /// The number of changes that this replica has taken from each other one.
+    /// The number of changes that this replica has merged from each other replica.
     taken: [usize; REPLICAS],
 }
 
@@ -61,7 +61,7 @@ impl Services {
         ["lin-kv", "seq-kv", "lww-kv", "lin-tso"].contains(&name)
     }
 
-    /// Handles a request of a node, and returns the body of the answer. `draw` decides how old it is.
+    /// Handles a node's request and returns the reply body. `draw` determines how stale the reply is.
     pub(crate) fn handle(&mut self, service: &str, node: &str, body: &Json, draw: &mut Draw) -> Json {
         self.requests += 1;
         let key = body["key"].to_string();
@@ -80,7 +80,7 @@ impl Services {
         }
     }
 
-    /// Answers from one of several replicas, which exchange their writes from time to time.
+    /// Serves an `lww-kv` request from one of several replicas, which occasionally exchange their writes.
     fn handle_on_replica(&mut self, key: String, body: &Json, draw: &mut Draw) -> Json {
         let (from, to) = (index(draw, REPLICAS), index(draw, REPLICAS));
         let count = self.replicas[from].changed.len();
@@ -99,8 +99,8 @@ impl Services {
 }
 
 impl SequentialStore {
-    /// Answers from an old state if the request changes nothing there. So a compare-and-set may fail, or write what is written
-    /// already, long after the value has changed.
+    /// Serves a request from a stale state if it would not modify that state. A compare-and-set can therefore fail, or
+    /// succeed as a no-op, long after the value has changed.
     fn handle(&mut self, node: &str, key: String, body: &Json, draw: &mut Draw) -> Json {
         let first = self.seen.get(node).map_or(0, |seen| seen.saturating_sub(self.dropped));
         let chosen = first + index(draw, self.changes.len() + 1 - first);
@@ -123,12 +123,12 @@ impl SequentialStore {
     }
 }
 
-/// Draws the index of one of several items.
+/// Returns a random index below `count`.
 fn index(draw: &mut Draw, count: usize) -> usize {
     usize::try_from(draw.below(count as u64)).expect("below a count")
 }
 
-/// Executes a request on the value of its key. Returns the answer, and the new value if it is another one.
+/// Applies a request to its key's current value. Returns the reply, and the new value if it changed.
 fn execute(value: Option<&Json>, body: &Json) -> (Json, Option<Json>) {
     let error = |code: u64, text: &str| (json!({"type": "error", "code": code, "text": text}), None);
     let write = |kind: &str, new: &Json| (json!({"type": kind}), (value != Some(new)).then(|| new.clone()));
@@ -150,7 +150,7 @@ mod tests {
 
     use super::*;
 
-    /// Handles a request, with other random numbers than for those before it.
+    /// Handles a request with fresh randomness.
     fn handle(services: &mut Services, service: &str, node: &str, body: &Json) -> Json {
         let mut draw = Decide::new(1).at("request", &[services.requests]);
         services.handle(service, node, body, &mut draw)

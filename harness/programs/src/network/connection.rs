@@ -1,4 +1,4 @@
-//! A connection between a program and the simulated network: a socket on one side, pieces of bytes on the other.
+//! Bridges a program's socket to the simulated network, which carries the byte stream in chunks.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
@@ -11,15 +11,15 @@ use squall_tracer::widen;
 
 use crate::network::wire::WireStream;
 
-/// The most bytes that are read at once, and the size of the pieces.
+/// The maximum number of bytes to read at once, in chunks of `PIECE_BYTES`.
 const READ_BYTES_MAX: usize = 1 << 20;
 const PIECE_BYTES: usize = 1 << 14;
-/// The real time after which a connection counts as refused. On a loopback, one that can begin does so within the call.
+/// The real-time timeout after which a connection counts as refused. A successful loopback `connect` is immediate.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
-/// The most connections that wait at a listener.
+/// The `listen` backlog.
 const BACKLOG: i32 = 4_096;
 
-/// Opens the listener at which a node's connections to all addresses of the run's own network end.
+/// Opens the listener that intercepts a node's connections to any address in the run's private network.
 pub(crate) fn relay(port: u16) -> io::Result<TcpListener> {
     let listen = |address: SocketAddr| {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
@@ -34,33 +34,33 @@ pub(crate) fn relay(port: u16) -> io::Result<TcpListener> {
     listen((Ipv6Addr::UNSPECIFIED, port).into()).or_else(|_| listen((Ipv4Addr::UNSPECIFIED, port).into()))
 }
 
-/// The bytes that a program has sent since the last read, and whether the connection is over.
+/// The bytes that a program has sent since the last read, and whether it closed the connection.
 #[derive(Debug, Default)]
 pub(crate) struct Sent {
     pub(crate) bytes: Vec<u8>,
-    /// The program sends nothing more.
+    /// True if the program has closed its sending side.
     pub(crate) has_ended: bool,
-    /// The program has broken the connection off.
+    /// True if the program has reset the connection.
     pub(crate) is_broken: bool,
 }
 
-/// The way to a program. It never blocks.
+/// A non-blocking byte stream to a program.
 #[derive(Debug)]
 enum Stream {
-    /// A socket in the network that nodes share.
+    /// A socket on the shared loopback network.
     Socket(TcpStream),
     Wire(WireStream),
 }
 
-/// One end of a connection, which leads to a program.
+/// Squall's end of a TCP connection with a program.
 #[derive(Debug)]
 pub(crate) struct Connection {
     stream: Stream,
-    /// The bytes for which the program has no room yet.
+    /// Bytes waiting for space in the program's receive buffer.
     pending: VecDeque<u8>,
-    /// True if the other end sends nothing more.
+    /// True if the remote peer has finished sending.
     is_ending: bool,
-    /// True if the program sends nothing more.
+    /// True if the program has finished sending.
     has_ended: bool,
 }
 
@@ -75,48 +75,48 @@ impl Connection {
         Self { stream, pending: VecDeque::new(), is_ending: false, has_ended: false }
     }
 
-    /// Connects to an address at which a program listens, from a port that the program may see.
+    /// Connects to a program's listening address from source port `from`, which the program can observe.
     pub(crate) fn open(to: SocketAddr, from: u16) -> io::Result<Self> {
         let loopback: IpAddr =
             if to.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
         let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
         widen(&socket);
         socket.bind(&SocketAddr::new(loopback, from).into())?;
-        // If the program accepts nothing and its queue is full, the kernel would wait for minutes.
+        // Without a timeout, `connect` would block for minutes if the program's accept queue is full.
         socket.set_write_timeout(Some(CONNECT_MAX))?;
         socket.connect(&to.into())?;
         Self::new(socket.into())
     }
 
-    /// Takes a socket that leads to a program.
+    /// Wraps a socket that is connected to a program.
     pub(crate) fn new(socket: TcpStream) -> io::Result<Self> {
         socket.set_nonblocking(true)?;
         socket.set_nodelay(true)?;
-        // A closed connection leaves nothing behind that would block its port.
+        // Skip `TIME_WAIT` on close, so that the port can be reused immediately.
         SockRef::from(&socket).set_linger(Some(Duration::ZERO))?;
         Ok(Self::on(Stream::Socket(socket)))
     }
 
-    /// Completes a connection that the program has asked for. In a shared network, it is complete already.
+    /// Completes the handshake for a connection that the program initiated. A no-op on a shared network.
     pub(crate) fn accept(&self) {
         if let Stream::Wire(stream) = &self.stream {
             stream.accept();
         }
     }
 
-    /// Passes bytes to the program, as far as it has room. Returns false if it has broken the connection off.
+    /// Writes bytes to the program, buffering any that do not fit. Returns false if the program reset the connection.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> bool {
         self.pending.extend(bytes);
         self.flush()
     }
 
-    /// Lets the program see the end of the connection behind all bytes. Returns false if it has broken the connection off.
+    /// Sends EOF to the program after all buffered bytes. Returns false if the program reset the connection.
     pub(crate) fn end(&mut self) -> bool {
         self.is_ending = true;
         self.flush()
     }
 
-    /// Passes on the bytes that wait.
+    /// Writes buffered bytes to the program.
     pub(crate) fn flush(&mut self) -> bool {
         while !self.pending.is_empty() {
             let written = match &mut self.stream {
@@ -137,12 +137,12 @@ impl Connection {
         true
     }
 
-    /// Returns what the program has sent. `None` if that is nothing.
+    /// Reads the data that the program has sent. Returns `None` if nothing is available.
     pub(crate) fn read(&mut self) -> Option<Sent> {
         self.read_up_to(READ_BYTES_MAX)
     }
 
-    /// Does the same for at most so many bytes.
+    /// Like `read`, but reads at most `bytes_max` bytes.
     pub(crate) fn read_up_to(&mut self, bytes_max: usize) -> Option<Sent> {
         if self.has_ended {
             return None;
@@ -167,14 +167,14 @@ impl Connection {
         (!sent.bytes.is_empty() || sent.has_ended || sent.is_broken).then_some(sent)
     }
 
-    /// Returns for each connection whether there is something to read.
+    /// Polls the connections and returns whether each one is readable.
     pub(crate) fn are_readable<'a>(connections: impl Iterator<Item = &'a Self> + Clone) -> Vec<bool> {
         let socket = |connection: &'a Self| match &connection.stream {
             Stream::Socket(socket) => Some(PollFd::new(socket, PollFlags::IN)),
             Stream::Wire(_) => None,
         };
         let mut polled: Vec<_> = connections.clone().filter_map(socket).collect();
-        // After an error, each connection is read.
+        // If `poll` fails, treat every socket as readable.
         let is_asked = polled.is_empty() || poll(&mut polled, Some(&Timespec::default())).is_ok();
         let mut sockets = polled.iter().map(|socket| !is_asked || !socket.revents().is_empty());
         let is_readable = |connection: &Self| match &connection.stream {
@@ -184,22 +184,22 @@ impl Connection {
         connections.map(is_readable).collect()
     }
 
-    /// Returns the number of bytes for which the program has no room yet.
+    /// Returns the number of bytes waiting for space in the program's receive buffer.
     pub(crate) fn pending_bytes(&self) -> u64 {
         self.pending.len() as u64
     }
 
-    /// Returns true if the program sends nothing more.
+    /// Returns true if the program has finished sending.
     pub(crate) fn has_ended(&self) -> bool {
         self.has_ended
     }
 
-    /// Returns true if the other end sends nothing more.
+    /// Returns true if the remote peer has finished sending.
     pub(crate) fn is_ending(&self) -> bool {
         self.is_ending
     }
 
-    /// Returns true if neither side sends anything more.
+    /// Returns true if both sides have finished sending and all data has been delivered.
     pub(crate) fn is_over(&self) -> bool {
         let is_flushed = || if let Stream::Wire(stream) = &self.stream { stream.is_flushed() } else { true };
         self.has_ended && self.is_ending && self.pending.is_empty() && is_flushed()

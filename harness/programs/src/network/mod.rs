@@ -1,5 +1,5 @@
-//! The network of a node, as its programs and the simulated world use it. There are two kinds: all nodes share the loopback
-//! interface, or each machine has an address of its own.
+//! Connects a node's programs to the simulated network. There are two implementations: either all nodes share the
+//! loopback interface, or each machine has its own IP address.
 
 pub(crate) mod connection;
 pub(crate) mod own_network;
@@ -21,22 +21,22 @@ use crate::network::wire::Wire;
 use crate::running::node_program::NodeProgram;
 use crate::snapshots::taped::TapedRoutes;
 
-/// One of the two machines of a node.
+/// Selects a node's server machine or its client machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
     Server,
-    /// The machine of the client programs that ask this node.
+    /// The machine that runs this node's client programs.
     Clients,
 }
 
-/// Something that a program has begun to send to another machine, with the number of its node.
+/// A new outbound connection or datagram from a program, with the destination node's number.
 #[derive(Debug)]
 pub(crate) enum Outgoing {
     Connection(u32, Target, Connection),
     Datagram(u32, Datagram),
 }
 
-/// The network of the client programs that ask one node.
+/// The network state of one node's client programs.
 #[derive(Debug)]
 pub(crate) struct ClientsSide {
     wire: Wire,
@@ -46,32 +46,32 @@ pub(crate) struct ClientsSide {
 /// The function that starts a program.
 pub(crate) type Launch<'a> = dyn Fn(&mut NodeProgram) -> Result<(), String> + 'a;
 
-/// The network of a node, from its start to its crash.
+/// A node's network connectivity, which lasts from boot until the node crashes.
 pub(crate) trait Network: fmt::Debug {
-    /// Returns the ports of all servers, as the programs of this node reach them.
+    /// Returns the ports that this node's programs use to reach each server.
     fn ports(&self) -> &Ports;
 
     /// Starts a program on one of the node's machines.
     fn start(&mut self, side: Side, program: &mut NodeProgram, launch: &Launch<'_>) -> Result<(), String>;
 
-    /// Takes what a program of a machine has sent in its last turn.
+    /// Collects the traffic that a program sent during its last time slice.
     fn note_turn(&mut self, side: Side, program: &mut NodeProgram, now: Duration);
 
-    /// Takes what the kernel has sent when it has closed the sockets of killed processes.
+    /// Collects the packets that the kernel sent while closing the sockets of killed processes.
     fn note_kill(&mut self, now: Duration);
 
-    /// Returns what programs have begun to send to other machines since the last call.
+    /// Drains and returns the new outbound connections and datagrams.
     fn take_outgoing(&mut self) -> Vec<Outgoing>;
 
-    /// Returns true if something may have reached a program since the last call, without a message of the simulated world.
+    /// Returns true if, since the last call, a program may have received data other than through a simulated message.
     fn take_has_delivered(&mut self) -> bool {
         false
     }
 
-    /// Delivers a datagram of another machine.
+    /// Delivers a datagram from another machine.
     fn deliver(&mut self, datagram: &Datagram);
 
-    /// Opens a connection to a machine of this node.
+    /// Opens a connection to this node's server or client machine.
     fn connect(&mut self, target: Target) -> io::Result<Connection>;
 
     /// Removes and returns the network of the client programs, if it can outlive the crash of this node.

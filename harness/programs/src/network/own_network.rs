@@ -1,4 +1,5 @@
-//! The network of a node whose machines have addresses of their own. No packet leaves a machine but through its [wire](Wire).
+//! Networking for a node whose machines have their own IP addresses. All packets pass through the machine's
+//! [link](Wire).
 
 use std::io;
 use std::net::{IpAddr, SocketAddrV4};
@@ -17,10 +18,10 @@ use crate::servers::server_run::ServerRun;
 use crate::snapshots::tape::Slot;
 use crate::snapshots::taped::TapedRoutes;
 
-/// The ports from which Squall's own clients connect. They lie below those that programs get.
+/// Source ports for Squall's built-in clients. They are below the ephemeral port range that programs use.
 const SOURCES: std::ops::Range<u16> = 10_000..30_000;
 
-/// The time for which Linux keeps the port of a connection that it has ended first.
+/// How long Linux keeps a connection in `TIME_WAIT` after closing it first.
 const TIME_WAIT: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -28,10 +29,10 @@ pub(crate) struct OwnNetwork {
     run: Arc<ServerRun>,
     node: u32,
     server: Wire,
-    /// The wire of the clients' machine, from the start of its first program, and its routes.
+    /// The client machine's network link, created when its first program starts.
     clients: Option<Wire>,
     client_routes: TapedRoutes,
-    /// The port from which a client of Squall has connected last.
+    /// The source port most recently used by a built-in client.
     source: u16,
 }
 
@@ -52,7 +53,8 @@ impl OwnNetwork {
         [&self.server].into_iter().chain(&self.clients)
     }
 
-    /// Returns the wire of this node's machine with an address, or with the group that the address stands for.
+    /// Returns the link of the machine on this node that receives packets for `address`, which may be a multicast
+    /// group.
     fn wire_to(&self, address: IpAddr) -> Option<&Wire> {
         if address == self.run.ports.client_host(self.node) {
             self.clients.as_ref()
@@ -61,7 +63,7 @@ impl OwnNetwork {
         }
     }
 
-    /// Returns the nodes that a packet to an address reaches.
+    /// Returns the nodes that receive a packet sent to `address`.
     fn nodes_at(&self, address: IpAddr) -> Vec<u32> {
         let is_group = matches!(address, IpAddr::V4(address) if address.is_multicast() || address.octets()[2..] == [255; 2]);
         let is_reached = |node: &u32| {
@@ -72,7 +74,7 @@ impl OwnNetwork {
         let nodes: Vec<_> = (1..=self.run.cluster.machines()).filter(is_reached).collect();
         if nodes.is_empty() && !is_group {
             let text = format!(
-                "{} has tried to reach {address}, which is no machine of the cluster",
+                "{} tried to reach {address}, which is not a machine in the cluster",
                 self.run.cluster.name(self.node)
             );
             self.run.programs.gaps.remark(text);

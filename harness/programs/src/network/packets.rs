@@ -1,4 +1,4 @@
-//! The packets of IPv4 that machines send, as far as the simulated network tells them apart.
+//! Parses and classifies the IPv4 packets that machines send.
 
 use std::net::{SocketAddr, SocketAddrV4};
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use smoltcp::phy::ChecksumCapabilities;
 use smoltcp::wire::{IpProtocol, Ipv4Packet, Ipv4Repr, TcpPacket, UDP_HEADER_LEN, UdpPacket};
 
-/// The length of the largest packet.
+/// The maximum size of an IPv4 packet, in bytes.
 pub(crate) const PACKET_BYTES_MAX: usize = 65_535;
 const HOPS: u8 = 64;
 
@@ -16,18 +16,18 @@ pub(crate) struct Datagram {
     pub(crate) from: SocketAddr,
     pub(crate) to: SocketAddr,
     pub(crate) bytes: Arc<[u8]>,
-    /// True for a message of ICMP, such as that about a closed port. It has no ports itself. All others are UDP.
+    /// True for an ICMP message, such as "port unreachable", which has no ports. False for UDP.
     pub(crate) is_icmp: bool,
 }
 
-/// The meaning of a packet.
+/// The classification of an outbound packet.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Packet {
-    /// The request for a connection from an address to another one, with its sequence number.
+    /// A TCP SYN: source, destination and sequence number.
     Request(SocketAddrV4, SocketAddrV4, i32),
-    /// The last packet that a connection sends from an address to another one.
+    /// A TCP FIN: source and destination.
     End(SocketAddrV4, SocketAddrV4),
-    /// Any other packet of TCP.
+    /// Any other TCP segment.
     Segment,
     Datagram(Datagram),
     /// A packet for routers, or one that every receiver would drop.
@@ -73,13 +73,13 @@ impl Packet {
 }
 
 impl Datagram {
-    /// Returns the packet of a datagram between addresses of IPv4.
+    /// Encodes the datagram as an IPv4 packet.
     pub(crate) fn packet(&self) -> Vec<u8> {
         let (SocketAddr::V4(from), SocketAddr::V4(to)) = (self.from, self.to) else {
             unreachable!("machines reach each other by IPv4")
         };
         let length = u16::try_from(UDP_HEADER_LEN + self.bytes.len()).expect("it was a packet");
-        // Without a checksum.
+        // A zero UDP checksum means "no checksum".
         let udp = [from.port(), to.port(), length, 0].map(u16::to_be_bytes);
         let (next_header, head) =
             if self.is_icmp { (IpProtocol::Icmp, &[][..]) } else { (IpProtocol::Udp, udp.as_flattened()) };

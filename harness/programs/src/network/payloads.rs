@@ -1,13 +1,13 @@
-//! The bytes that servers exchange, as people read them.
+//! Renders the payloads that servers exchange as human-readable text.
 
 use squall_engine::facts::Excerpt;
 
-/// The most bytes that are looked at, and the most characters that are shown.
+/// The maximum number of payload bytes to inspect. At most `SHOWN_CHARS_MAX` characters are displayed.
 const READ_BYTES_MAX: usize = 4_096;
 const SHOWN_CHARS_MAX: usize = 400;
 
-/// Returns the text in the bytes of a message: of HTTP its first line and its body, of Redis' protocol its words. A dot stands for
-/// bytes that are no text.
+/// Returns a readable excerpt of a payload: the start line and body for HTTP, or the arguments for Redis. Non-printable
+/// bytes are shown as a dot.
 pub(crate) fn excerpt(bytes: &[u8]) -> Excerpt {
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(READ_BYTES_MAX)]);
     let text = of_http(&text).or_else(|| of_redis(&text)).unwrap_or_else(|| text.into());
@@ -26,7 +26,7 @@ pub(crate) fn excerpt(bytes: &[u8]) -> Excerpt {
     Excerpt { bytes: bytes.len(), text: shown.into_iter().take(SHOWN_CHARS_MAX).collect(), is_cut }
 }
 
-/// Returns the same text, with dots at its end if it is cut.
+/// Returns a payload's excerpt as a string, with an ellipsis if it was truncated.
 pub(crate) fn payload_text(bytes: &[u8]) -> String {
     excerpt(bytes).to_string()
 }

@@ -1,12 +1,12 @@
-//! The connections and datagrams between machines, as messages of the simulated world.
+//! Carries TCP connections and datagrams between machines as simulated network messages.
 //!
-//! A connection ends at the node that opens it. Whatever it sends becomes a message to the node of the other machine, which opens a
-//! connection there and passes the bytes on. Links keep the order of messages and repeat single lost ones, as TCP does. A cut of the
-//! network loses what was under way, and the next message shows that bytes are missing. Between machines with addresses, most
-//! connections then send these bytes again; all others are reset.
+//! A connection is terminated locally, on the node that opens it. Its data travels as messages to the destination node,
+//! which opens a matching connection and forwards the bytes. Like TCP, links preserve order and retransmit individual
+//! lost messages. A partition drops in-flight data, and the next message reveals the gap. If machines have their own IP
+//! addresses, most connections then retransmit the missing bytes. All other connections are reset.
 //!
-//! A connection is a stream with a window. Its bytes travel in parts of whole segments, and the sender waits when the receiver's
-//! machine has not taken the earlier ones.
+//! Connections use window-based flow control. Data is sent in chunks of whole segments, and the sender blocks when the
+//! receiving machine falls behind.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
@@ -18,35 +18,36 @@ use crate::network::connection::{Connection, Sent};
 use crate::network::pieces::{ConnectionId, Piece, Report, is_of_client};
 use crate::servers::machine::Machine;
 
-/// The time between two reports of open connections to the nodes behind them, and between two attempts to connect.
+/// The interval between keepalive reports for open connections, and between connection attempts.
 pub(crate) const ALIVE: Duration = Duration::from_millis(500);
-/// The number of bytes from which a program may have more to send.
+/// After a read of at least this many bytes, the program may have more to send.
 const FULL_BYTES: usize = 1 << 16;
-/// The bytes that may be under way on a connection. Like the buffers of Linux, the window grows with what the receiver has taken.
+/// The bounds on a connection's in-flight bytes. As with Linux buffer autotuning, the window grows as data is consumed.
 const WINDOW_BYTES: RangeInclusive<u64> = 128 << 10..=1 << 20;
 
-/// The number of bytes after which the receiver says that it has room again.
+/// The receiver sends a window update after consuming this many bytes.
 const ROOM_BYTES: u64 = 32 << 10;
 
-/// The bytes in a segment on Ethernet, and the most segments that a network card joins.
+/// The TCP payload size on Ethernet. A network interface coalesces up to `JOINED_SEGMENTS_MAX` segments.
 const SEGMENT_BYTES: usize = 1_448;
 const JOINED_SEGMENTS_MAX: usize = 45;
 
 /// A connection to another machine.
 #[derive(Debug)]
 struct PeerConnection {
-    /// The number of the machine's node.
+    /// The remote node's number.
     peer: u64,
     connection: Connection,
-    /// The place that the connection is for, until the other end has accepted it.
+    /// The connection's destination while it is being established; `None` once accepted.
     wanted: Option<Target>,
     is_of_client: bool,
     sent: u64,
     received: u64,
-    /// The number of sent bytes that the other machine has taken, and the number that this end has last said so of.
+    /// The number of sent bytes that the peer has acknowledged. `reported` is the last acknowledgement sent to the
+    /// peer.
     confirmed: u64,
     reported: u64,
-    /// The last bytes that were sent, if the connection sends lost ones again.
+    /// The retransmission buffer of unacknowledged bytes, or `None` if this connection does not retransmit.
     unconfirmed: Option<VecDeque<u8>>,
 }
 
@@ -66,18 +67,18 @@ impl PeerConnection {
         }
     }
 
-    /// Returns the number of received bytes that the machine has taken.
+    /// Returns the number of received bytes that have been delivered to the local machine.
     fn taken(&self) -> u64 {
         self.received - self.connection.pending_bytes()
     }
 
-    /// Returns the number of bytes that the window still has room for.
+    /// Returns the free space in the send window, in bytes.
     fn room(&self) -> usize {
         let window = self.confirmed.clamp(*WINDOW_BYTES.start(), *WINDOW_BYTES.end());
         usize::try_from((self.confirmed + window).saturating_sub(self.sent)).expect("a window is small")
     }
 
-    /// Returns the messages that carry these bytes, the last of which is the last that was sent.
+    /// Splits `bytes`, the most recently sent part of the stream, into messages.
     fn parts(&self, id: ConnectionId, mut bytes: &[u8], machine: &Machine) -> Vec<(u64, Piece)> {
         let (ConnectionId([node, restarts, number], is_opener), mut parts) = (id, Vec::new());
         while !bytes.is_empty() {
@@ -92,7 +93,7 @@ impl PeerConnection {
         parts
     }
 
-    /// Forgets the bytes before a position.
+    /// Marks the bytes before `position` as acknowledged and drops them from the retransmission buffer.
     fn confirm(&mut self, position: u64) {
         self.confirmed = self.confirmed.max(position);
         if let Some(bytes) = &mut self.unconfirmed {
@@ -102,19 +103,19 @@ impl PeerConnection {
     }
 }
 
-/// The connections of a node's machines to others, from its start to its crash.
+/// A node's connections to other machines. They last until the node crashes.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     connections: BTreeMap<ConnectionId, PeerConnection>,
     /// The number of connections that programs of this node have opened.
     opened: u64,
     reported: Duration,
-    /// The messages to send, each with the number of its receiver. That may be this node.
+    /// Outgoing messages, each with its destination node, which may be this node.
     pub(crate) outbox: VecDeque<(u64, Piece)>,
 }
 
 impl Peers {
-    /// Sends what the programs of the node have sent to other machines. Returns true if they may have more.
+    /// Forwards outbound traffic from this node's programs. Returns true if they may have more to send.
     pub(crate) fn send(&mut self, machine: &mut Machine) -> bool {
         for outgoing in machine.take_outgoing() {
             match outgoing {
@@ -138,11 +139,11 @@ impl Peers {
         self.send_bytes(may_have_sent, machine)
     }
 
-    /// Sends everything that the killed processes of the server have left in their sockets, and then the ends of all connections.
+    /// Flushes the data left in a killed server's sockets, then closes all connections.
     pub(crate) fn close_all(&mut self, machine: &mut Machine) {
         self.send(machine);
         loop {
-            // The kernel sends all of it in the end, so it does not wait for the window.
+            // The kernel would eventually send all of this data, so ignore the window.
             self.connections.values_mut().for_each(|open| open.confirmed = open.sent);
             if !self.send_bytes(true, machine) {
                 break;
@@ -181,8 +182,8 @@ impl Peers {
         has_more
     }
 
-    /// Reports the open connections from time to time, and asks again for those that wait. So the other end notices that something
-    /// was lost, even if the program only waits for an answer.
+    /// Periodically sends keepalive reports and retries pending connections. This lets the peer detect lost data even
+    /// when the program is only waiting for a response.
     pub(crate) fn report(&mut self, now: Duration) {
         if now < self.reported + ALIVE {
             return;
@@ -206,7 +207,7 @@ impl Peers {
         }
     }
 
-    /// Returns true if a message has bytes that a server has sent to another.
+    /// Returns true if the message carries server-to-server data.
     pub(crate) fn is_between_servers(&self, piece: &Piece) -> bool {
         match piece {
             Piece::Bytes(id, ..) => {
@@ -216,7 +217,7 @@ impl Peers {
         }
     }
 
-    /// Passes a message on to the machines of this node. Returns false if no program can have noticed it.
+    /// Delivers a message to this node's machines. Returns false if it had no effect visible to any program.
     pub(crate) fn receive(&mut self, from: u64, piece: Piece, machine: &mut Machine) -> bool {
         match piece {
             Piece::Datagram(datagram) => machine.deliver(&datagram),
@@ -229,7 +230,7 @@ impl Peers {
                 open.received += bytes.len() as u64;
                 open.connection.write(&bytes)
             }),
-            // An unknown connection has ended on both sides.
+            // If the connection is unknown, both sides have already closed it.
             Piece::End(id, _) if !self.connections.contains_key(&id.other_end()) => {}
             Piece::End(id, before) => self.update(from, id, |open| {
                 if open.received == before { open.connection.end() } else { open.unconfirmed.is_some() }
@@ -243,7 +244,7 @@ impl Peers {
                 return was_full;
             }
             Piece::Reset(id) => {
-                // A connection that has ended on both sides still hands over its last bytes.
+                // A connection that both sides have closed must still deliver its buffered bytes.
                 let is_ending =
                     |open: &PeerConnection| open.connection.has_ended() && open.connection.is_ending();
                 if !self.connections.get(&id.other_end()).is_some_and(is_ending) {
@@ -252,7 +253,7 @@ impl Peers {
             }
             Piece::Alive(reports) => {
                 reports.iter().for_each(|report| self.compare(from, *report));
-                // Bytes that had no room are taken with the next turn.
+                // Bytes that did not fit in the window are read in the next time slice.
                 machine.may_have_sent = true;
                 return machine.take_has_delivered();
             }
@@ -270,7 +271,8 @@ impl Peers {
         self.outbox.extend(matches!(target, Target::Between(..)).then_some((from, Piece::Accept(id))));
     }
 
-    /// Changes the connection about which its other end has sent a message. If it is unknown, or `change` returns false, it is reset.
+    /// Applies `change` to the local end of a connection. Resets the connection if it is unknown or `change` returns
+    /// false.
     fn update(
         &mut self,
         from: u64,
@@ -279,7 +281,7 @@ impl Peers {
     ) {
         let id = other_end.other_end();
         let is_open = self.connections.get_mut(&id).is_some_and(|open| {
-            // The message that has accepted it may be lost.
+            // The `Accept` message may have been lost.
             open.wanted.take().into_iter().for_each(|_| open.connection.accept());
             change(open)
         });
@@ -289,7 +291,7 @@ impl Peers {
         }
     }
 
-    /// Compares a connection with the report of its other end, and asks for what is missing.
+    /// Compares a connection with the peer's keepalive report, and requests retransmission of any missing data.
     fn compare(&mut self, from: u64, report: Report) {
         let mut again = None;
         self.update(from, report.id, |open| {
@@ -301,7 +303,7 @@ impl Peers {
         self.outbox.extend(again.map(|position| (from, Piece::Again(report.id.other_end(), position))));
     }
 
-    /// Sends everything after a number of bytes again.
+    /// Retransmits all data from byte offset `position` onward.
     fn repeat(&mut self, id: ConnectionId, position: u64, machine: &Machine) {
         let Some(open) = self.connections.get_mut(&id) else { return };
         open.confirm(position);

@@ -1,4 +1,4 @@
-//! The messages of the simulated world that carry the connections and datagrams between machines.
+//! The simulated network messages that carry connections and datagrams between machines.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,7 +9,8 @@ use crate::cluster::ports::{PortKind, Target};
 use crate::network::packets::Datagram;
 use crate::network::payloads::{excerpt, payload_text};
 
-/// The identity of one end of a connection: the node that has opened it, its restarts, a number, and true at that node's end.
+/// Identifies one end of a connection: the initiating node, its restart count, a serial number, and whether this is the
+/// initiator's end.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ConnectionId(pub(super) [u64; 3], pub(super) bool);
 
@@ -26,34 +27,34 @@ impl fmt::Debug for ConnectionId {
     }
 }
 
-/// The state of an open connection at one end.
+/// A keepalive report with the state of one end of an open connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Report {
     pub(super) id: ConnectionId,
     pub(super) sent: u64,
     pub(super) has_ended: bool,
-    /// The number of bytes that the program has got.
+    /// The number of bytes delivered to the program.
     pub(super) confirmed: u64,
 }
 
-/// A message between two nodes: an event of a connection, with the identity of the sender's end, or a datagram.
+/// A message between two nodes: either a connection event, tagged with the sender's connection ID, or a datagram.
 #[derive(Clone)]
 pub(crate) enum Piece {
-    /// The connection begins, at this place of the receiver.
+    /// Opens a connection to this endpoint on the receiver.
     Open(ConnectionId, Target),
-    /// A program listens at that place.
+    /// Accepts the connection, because a program is listening on the requested endpoint.
     Accept(ConnectionId),
-    /// The next bytes. The first number counts the bytes before them, which have arrived or are lost.
+    /// A chunk of data and its byte offset in the stream. Earlier bytes have either arrived or been lost.
     Bytes(ConnectionId, u64, Arc<[u8]>),
-    /// The sender sends nothing more after this number of bytes.
+    /// Signals the end of the stream at this byte offset.
     End(ConnectionId, u64),
-    /// The sender lacks everything after this number of bytes.
+    /// Requests retransmission from this byte offset.
     Again(ConnectionId, u64),
-    /// The sender's machine has taken this number of bytes, so there is room for more.
+    /// A window update: the sending machine has consumed this many bytes in total.
     Room(ConnectionId, u64),
-    /// The connection is broken.
+    /// Resets the connection.
     Reset(ConnectionId),
-    /// These connections are open at the sender.
+    /// A keepalive that lists the sender's open connections.
     Alive(Arc<[Report]>),
     Datagram(Datagram),
 }
@@ -73,7 +74,7 @@ impl Piece {
         }
     }
 
-    /// Returns the parts of the message on which the rules of explanations depend.
+    /// Returns the structured content that failure explanations need from this message.
     pub(crate) fn content(&self) -> Option<Content> {
         match self {
             Self::Open(id, target) if is_of_client(*target) => {
@@ -87,7 +88,7 @@ impl Piece {
         }
     }
 
-    /// Returns the answers of a kernel that has no socket for this message.
+    /// Returns the resets that a kernel would send if it had no socket for this message.
     pub(crate) fn refusals(&self) -> Vec<Self> {
         let reset = |id: &ConnectionId| Self::Reset(id.other_end());
         match self {
@@ -99,7 +100,7 @@ impl Piece {
         }
     }
 
-    /// Returns the bytes that a program has sent.
+    /// Returns the application data in this message, which is empty for control messages.
     pub(crate) fn payload(&self) -> &[u8] {
         if let Self::Bytes(.., bytes) | Self::Datagram(Datagram { bytes, .. }) = self { bytes } else { &[] }
     }
@@ -132,7 +133,7 @@ impl fmt::Debug for Piece {
     }
 }
 
-/// Returns true if a connection to this target comes from the machine of the clients.
+/// Returns true if a connection to this target comes from the client machine.
 pub(super) fn is_of_client(target: Target) -> bool {
     matches!(target, Target::Between(.., PortKind::Client))
 }

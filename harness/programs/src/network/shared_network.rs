@@ -1,7 +1,8 @@
-//! The network of a node that shares the loopback interface with all others.
+//! Networking for nodes that all share the loopback interface.
 //!
-//! When a program connects to another server, the connection ends here. In simulated time, the tracer leads it to one listener. In
-//! real time, there is a listener for each port of the others, and the programs get these ports.
+//! Squall intercepts each connection that a program makes to another server. In simulated time, the tracer redirects
+//! all of them to one listener. In real time, there is a proxy listener for each remote port, and programs are given
+//! the proxy ports.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -17,10 +18,10 @@ use crate::network::{Launch, Network, Outgoing, Side};
 use crate::running::node_program::NodeProgram;
 use crate::servers::server_run::ServerRun;
 
-/// The first port of the listeners for redirected connections, one for each node.
+/// The base port for the per-node listeners that receive redirected connections.
 const LISTENERS: u16 = 23_000;
-/// The first port from which connections come to a server, and the number of these ports for each node. All lie below those that
-/// the kernel chooses for the connections that programs open.
+/// The first source port for connections to servers. Each node gets `SOURCES_PER_NODE` ports, all below the kernel's
+/// ephemeral port range.
 const SOURCES: u16 = 10_000;
 const SOURCES_PER_NODE: u16 = 1_000;
 
@@ -29,7 +30,7 @@ pub(crate) struct SharedNetwork {
     run: Arc<ServerRun>,
     node: u32,
     ports: Ports,
-    /// The listeners for connections to others. In real time, each is for one port.
+    /// The listeners that intercept outbound connections. In real time, there is one per remote port.
     listeners: Vec<(TcpListener, Option<(u32, PortKind)>)>,
     outgoing: Vec<Outgoing>,
     /// The number of connections that were opened to the server.
@@ -63,7 +64,7 @@ impl SharedNetwork {
         LISTENERS + u16::try_from(self.node).expect("few nodes")
     }
 
-    /// Opens a connection from a port that no other connection has.
+    /// Opens a connection from an unused source port.
     fn open(&mut self, to: SocketAddr) -> io::Result<Connection> {
         if self.run.is_in_real_time() {
             return Connection::open(to, 0);
@@ -73,7 +74,7 @@ impl SharedNetwork {
             self.sources = (self.sources + 1) % SOURCES_PER_NODE;
             SOURCES + node * SOURCES_PER_NODE + self.sources
         };
-        // A connection that has lasted for long may still have a port.
+        // A long-lived connection may still be using the port.
         let is_taken = |result: &io::Result<_>| {
             result.as_ref().is_err_and(|error: &io::Error| error.kind() == io::ErrorKind::AddrInUse)
         };
@@ -90,7 +91,7 @@ impl Network for SharedNetwork {
     fn start(&mut self, _side: Side, program: &mut NodeProgram, launch: &Launch<'_>) -> Result<(), String> {
         launch(program)?;
         if let Some(program) = program.simulated() {
-            // This network has no snapshots, because the test has sockets of its own in it.
+            // This network does not support snapshots, because Squall holds its own sockets in it.
             let routes = self.run.routes(self.node).real();
             program.ask((), |program| program.join_network(&routes, self.node, self.listener_port()));
         }
@@ -103,7 +104,7 @@ impl Network for SharedNetwork {
         if let Some(program) = program.simulated() {
             for traffic in program.ask((), squall_tracer::Program::take_traffic) {
                 self.outgoing.extend(match traffic {
-                    // Without a connection, the program has given up already.
+                    // If there is nothing to accept, the program has already abandoned the connection.
                     Traffic::Connection { node, to } => {
                         connection(self.listeners[0].0.accept()).ok().map(|connection| {
                             Outgoing::Connection(node, self.ports.target(node, to), connection)
@@ -150,7 +151,7 @@ impl Network for SharedNetwork {
         let usual = |port| (Ipv4Addr::LOCALHOST, port).into();
         match target {
             Target::Port(kind) => self.open(usual(self.run.ports.of(self.node, kind))),
-            // The sender was not refused, so it does not try IPv4 by itself.
+            // The sender's `connect` already succeeded, so it will not fall back to IPv4 on its own.
             Target::Address(address) if address.is_ipv6() => {
                 self.open(address).or_else(|_| self.open(usual(address.port())))
             }

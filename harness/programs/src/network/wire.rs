@@ -1,8 +1,8 @@
-//! The cable of a machine that has an address of its own. It turns the machine's packets into connections and datagrams, and back.
+//! The virtual link of a machine with its own IP address. Translates between raw packets and connections or datagrams.
 //!
-//! Squall is the TCP peer of every connection here, in the name of the machine at the other end. It confirms bytes at once and loses
-//! no packet, so the timers of the kernel, which run in real time, have nothing to do. Only the first packet of a connection waits:
-//! `connect` returns when the other machine has accepted.
+//! Squall terminates every TCP connection here on behalf of the remote machine. It acknowledges data immediately and
+//! never drops a packet, so the kernel's real-time TCP timers have no effect. Only the SYN is held back: `connect`
+//! returns once the remote machine has accepted.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -23,27 +23,27 @@ use crate::network::packets::{Datagram, PACKET_BYTES_MAX, Packet};
 use crate::snapshots::tape::Slot;
 use crate::snapshots::taped::TapedCard;
 
-/// The bytes that are under way on a connection, in each direction.
+/// The TCP window size in each direction, in bytes.
 const WINDOW_BYTES: usize = 65_535;
-/// The address of the cable's own stack, which no machine sees.
+/// The address of the link's userspace TCP stack. It is not visible to any machine.
 const ROUTER: Ipv4Addr = Ipv4Addr::new(10, 0, 255, 254);
 
-/// The addresses of a connection: that on the machine, and that of the other end.
+/// A connection's (local, remote) socket addresses, from the machine's point of view.
 type Pair = (SocketAddrV4, SocketAddrV4);
 
-/// Something that a machine has begun to send.
+/// An outbound network event from a machine.
 #[derive(Debug)]
 pub(crate) enum Departure {
-    /// A connection from an address to another one. It waits to be accepted, and is refused when it is dropped before.
+    /// A connection attempt with its source and destination. Dropping it before accepting it refuses the connection.
     Connection(SocketAddrV4, SocketAddrV4, WireStream),
     Datagram(Datagram),
-    /// The machine has ended a connection at this address before the other side has, at this time.
+    /// The machine closed a connection first, so this local address entered `TIME_WAIT` at this time.
     TimeWait(SocketAddrV4, Duration),
-    /// Something that the cable cannot carry, in words that follow the name of a node.
+    /// Traffic that the link cannot carry. The description is phrased to follow a node name.
     Lost(String),
 }
 
-/// The cable of a machine.
+/// A machine's virtual network link, backed by a userspace TCP stack.
 #[derive(Debug)]
 pub(crate) struct Wire(Rc<RefCell<Stack>>);
 
@@ -53,10 +53,10 @@ struct Stack {
     sockets: SocketSet<'static>,
     queues: Queues,
     now: Instant,
-    /// The connections, each with a number that an earlier one with the same addresses did not have.
+    /// The connections, each with a serial number that distinguishes it from earlier ones with the same addresses.
     ends: BTreeMap<Pair, (u64, End)>,
     opened: u64,
-    /// The sequence number of the last request with each pair of addresses.
+    /// The sequence number of the latest SYN for each address pair.
     requests: BTreeMap<Pair, i32>,
     new_connections: Vec<(Pair, u64)>,
     departures: Vec<Departure>,
@@ -72,7 +72,7 @@ impl fmt::Debug for Stack {
 /// Squall's end of a connection.
 #[derive(Debug)]
 enum End {
-    /// The machine has asked for the connection, by this packet.
+    /// The machine sent this SYN packet and is waiting for a response.
     Requested(Vec<u8>),
     Open(SocketHandle),
 }
@@ -109,14 +109,14 @@ impl Wire {
         self.0.borrow().card.clone()
     }
 
-    /// Takes what the machine has sent until this time, and confirms it.
+    /// Advances the link's clock to `now`, then receives and acknowledges the machine's packets.
     pub(crate) fn listen(&self, now: Duration) {
         let mut stack = self.0.borrow_mut();
         stack.now = Instant::ZERO + now.into();
         stack.exchange();
     }
 
-    /// Returns what the machine has begun to send since the last call.
+    /// Drains and returns the machine's outbound network events.
     pub(crate) fn take_departures(&self) -> Vec<Departure> {
         let mut stack = self.0.borrow_mut();
         let connection =
@@ -136,11 +136,11 @@ impl Wire {
         stack.exchange();
     }
 
-    /// Opens a connection from an address to one of the machine.
+    /// Opens a connection from the remote address `from` to the address `to` on this machine.
     pub(crate) fn connect(&self, from: SocketAddrV4, to: SocketAddrV4) -> io::Result<WireStream> {
         let (mut guard, pair) = (self.0.borrow_mut(), (to, from));
         let stack = &mut *guard;
-        // The other machine has forgotten an earlier connection with these addresses.
+        // Discard any stale connection with these addresses, which the remote machine has forgotten.
         stack.remove(pair);
         let mut socket = new_socket();
         socket.connect(stack.interface.context(), to, from).map_err(|_| io::ErrorKind::InvalidInput)?;
@@ -174,10 +174,10 @@ impl Stack {
         self.opened
     }
 
-    /// Forgets a connection. Unless it has ended, the machine sees it refused or reset.
+    /// Removes a connection. If it is not already closed, the machine sees it refused or reset.
     fn remove(&mut self, pair: Pair) {
         match self.ends.remove(&pair) {
-            // No socket listens for this packet.
+            // No socket is listening for this SYN, so the stack responds with a reset.
             Some((_, End::Requested(packet))) => self.answer(packet),
             Some((_, End::Open(handle))) => {
                 let socket = self.sockets.get_mut::<Socket<'_>>(handle);
@@ -196,8 +196,8 @@ impl Stack {
         self.send();
     }
 
-    /// Lets the sockets handle the packets of the machine, and sends it one packet for each that has any. Returns false if there
-    /// was none.
+    /// Processes the machine's packets and sends it one packet per socket with pending output. Returns false if none
+    /// was sent.
     fn send(&mut self) -> bool {
         self.interface.poll(self.now, &mut self.queues, &mut self.sockets);
         let has_sent = !self.queues.to_machine.is_empty();
@@ -226,14 +226,15 @@ impl Stack {
         }
     }
 
-    /// Puts a packet of the machine where it belongs.
+    /// Dispatches a packet from the machine according to its type.
     fn sort(&mut self, packet: Vec<u8>) {
         match Packet::parse(&packet) {
             Packet::Request(from, to, sequence) => {
                 let pair = (from, to);
-                // The kernel repeats a request in real time, so a repetition may come after the answer.
+                // The kernel retransmits SYNs in real time, so a duplicate may arrive after the response.
                 if self.requests.insert(pair, sequence) != Some(sequence) {
-                    // The machine has forgotten an earlier connection with these addresses, and must not hear of it.
+                    // The machine has forgotten the earlier connection with these addresses, so drop it without a
+                    // reset.
                     if let Some((_, End::Open(handle))) = self.ends.remove(&pair) {
                         self.sockets.remove(handle);
                     }
@@ -257,18 +258,18 @@ impl Stack {
     }
 }
 
-/// A connection of a machine, as a socket that never blocks.
+/// A non-blocking stream for one of the machine's TCP connections.
 #[derive(Debug)]
 pub(crate) struct WireStream {
     stack: Rc<RefCell<Stack>>,
     pair: Pair,
     number: u64,
-    /// True if the machine has filled much of its window, and a part of that is still unread.
+    /// True if the machine filled much of its send window and some of that data is still unread.
     may_wait_for_room: bool,
 }
 
 impl WireStream {
-    /// Completes the connection that the machine has asked for.
+    /// Completes the handshake for a connection that the machine initiated.
     pub(crate) fn accept(&self) {
         let mut stack = self.stack.borrow_mut();
         let Some((number, End::Requested(packet))) = stack.ends.get(&self.pair) else { return };
@@ -281,13 +282,13 @@ impl WireStream {
         stack.answer(packet);
         stack.exchange();
         let socket = stack.sockets.get_mut::<Socket<'_>>(handle);
-        // The program has given up meanwhile.
+        // The program has abandoned the connection in the meantime.
         if socket.is_listening() {
             socket.abort();
         }
     }
 
-    /// Lets the machine see the end of the connection behind all bytes.
+    /// Sends a FIN to the machine after all queued bytes.
     pub(crate) fn end(&self) {
         if self.with(|socket| socket.may_send().then(|| socket.close())).is_ok_and(|closed| closed.is_some())
         {
@@ -301,12 +302,12 @@ impl WireStream {
             .unwrap_or_else(|error| error.kind() != io::ErrorKind::WouldBlock)
     }
 
-    /// Returns true if the machine has got all bytes, or takes no more.
+    /// Returns true if the machine has received all bytes or the connection is closed.
     pub(crate) fn is_flushed(&self) -> bool {
         self.with(|socket| socket.send_queue() == 0 || socket.state() == State::Closed).unwrap_or(true)
     }
 
-    /// Calls a function with the socket of the connection, if that is accepted and still known.
+    /// Calls `act` with the connection's socket. Fails unless the connection has been accepted and still exists.
     fn with<R>(&self, act: impl FnOnce(&mut Socket<'static>) -> R) -> io::Result<R> {
         let stack = &mut *self.stack.borrow_mut();
         match stack.ends.get(&self.pair).filter(|(number, _)| *number == self.number) {
@@ -316,7 +317,7 @@ impl WireStream {
         }
     }
 
-    /// Returns the result of a transfer, after the machine has learnt of it.
+    /// Finishes a read or write by exchanging packets with the machine. Returns `WouldBlock` if `count` is 0.
     fn complete(&self, count: usize) -> io::Result<usize> {
         if count == 0 {
             return Err(io::ErrorKind::WouldBlock.into());
@@ -329,7 +330,7 @@ impl WireStream {
 impl Read for WireStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let (queued, read) = self.with(|socket| (socket.recv_queue(), socket.recv_slice(buffer)))?;
-        // The machine hears of room only if it may have waited for it, and then until everything is read.
+        // Send window updates only if the machine may be blocked on the window, and continue until all data is read.
         let may_wait = self.may_wait_for_room || queued > WINDOW_BYTES / 4;
         self.may_wait_for_room = may_wait && queued > buffer.len();
         match read {
@@ -361,7 +362,7 @@ impl Drop for WireStream {
     }
 }
 
-/// The packets between the sockets and the machine.
+/// Packet queues between the userspace TCP stack and the machine.
 #[derive(Debug, Default)]
 struct Queues {
     from_machine: VecDeque<Vec<u8>>,
@@ -386,7 +387,7 @@ impl Device for Queues {
     fn capabilities(&self) -> DeviceCapabilities {
         let mut capabilities = DeviceCapabilities::default();
         (capabilities.medium, capabilities.max_transmission_unit) = (Medium::Ip, PACKET_BYTES_MAX);
-        // The machine leaves its checksums to the device.
+        // The machine offloads checksums to the device, so do not verify them.
         capabilities.checksum.tcp = Checksum::Tx;
         capabilities
     }

@@ -1,20 +1,21 @@
-//! Counts what a run puts its servers through, so that a soak can say what it has reached.
+//! Counts server activity such as leader changes and crashes, so that a soak can report what it exercised.
 
 use squall_engine::facts::{Happening, ServerEvent};
 use squall_engine::nemesis::{CueEvent, Family};
 use squall_engine::trial::{CallKinds, RunResult, ServerActivity};
 use squall_tracer::RareCall;
 
-/// The counts of a run that its result does not show by itself.
+/// Activity counters that cannot be derived from the run result alone.
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
-    /// The number of the node that has said last that it leads.
+    /// The node that most recently reported being the leader.
     leader: Option<u32>,
     counts: ServerActivity,
 }
 
 impl Activity {
-    /// Begins to count. `shows_leader` is true if there are several servers, and they say which one leads.
+    /// Creates zeroed counters. `shows_leader` is true if there are several servers and they report which is the
+    /// leader.
     pub(crate) fn new(shows_leader: bool) -> Self {
         let counts =
             ServerActivity { leader_changes: shows_leader.then_some(0), ..ServerActivity::default() };

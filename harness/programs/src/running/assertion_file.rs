@@ -1,6 +1,7 @@
 //! The file to which a program and its child processes write their assertions.
 //!
-//! The libraries for Go and Rust truncate it when a process starts, so each writer gets a file of its own behind the same path.
+//! The Antithesis SDKs for Go and Rust truncate this file on startup, so the same path leads each writer to a separate
+//! file.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
@@ -8,24 +9,24 @@ use std::path::Path;
 
 use squall_tracer::WriterFiles;
 
-/// The name of the file in its directory.
+/// The name of the assertion output file.
 pub(crate) const FILE_NAME: &str = "sdk.jsonl";
 /// The longest line that is read as an assertion, in bytes.
 const LINE_BYTES_MAX: u64 = 64 << 20;
-/// The number of files from which even those that have not grown are examined, to find the complete ones.
+/// The open-file count at which even files that have not grown are checked for completion.
 const IDLE_FILES_MAX: usize = 16;
 
-/// The file of a program's assertions.
+/// Reads a program's assertion output, which is stored as one file per writer.
 #[derive(Debug)]
 pub(crate) struct AssertionFile {
     files: WriterFiles,
-    /// The number of files that are known.
+    /// The number of per-writer files discovered so far.
     known: u64,
     /// The files that may still grow, each with the number of bytes that were read.
     open: Vec<(u64, Option<u64>)>,
 }
 
-/// The point up to which the files of a program were read.
+/// The saved read position in a program's assertion files.
 #[derive(Clone, Debug)]
 pub(crate) struct Reading {
     current: u64,
@@ -34,7 +35,7 @@ pub(crate) struct Reading {
 }
 
 impl AssertionFile {
-    /// Creates a directory with the file.
+    /// Creates the directory and the assertion file in it.
     pub(crate) fn new(folder: &Path) -> Result<Self, String> {
         let path = folder.join(FILE_NAME);
         let files = fs::create_dir_all(folder).and_then(|()| WriterFiles::create(&path));
@@ -45,7 +46,8 @@ impl AssertionFile {
         Ok(Self { files, known: 0, open: Vec::new() })
     }
 
-    /// Returns the lines for Antithesis that were completed since the last call. The end of a writer completes its last line.
+    /// Reads the Antithesis lines completed since the last call. A writer's last line counts as complete once the
+    /// writer is done.
     pub(crate) fn take_lines(&mut self) -> Vec<String> {
         let count = self.files.count();
         self.open.extend((self.known..count).map(|number| (number, None)));
@@ -67,13 +69,13 @@ impl AssertionFile {
         Reading { current: self.files.current(), known: self.known, open: self.open.clone() }
     }
 
-    /// Goes on in a copy of the directory.
+    /// Resumes reading from a saved position in a restored copy of the directory.
     pub(crate) fn resume(folder: &Path, Reading { current, known, open }: Reading) -> io::Result<Self> {
         Ok(Self { files: WriterFiles::resume(&folder.join(FILE_NAME), current)?, known, open })
     }
 }
 
-/// Reads the lines of a file from a position, which it moves. Returns true if the file is complete, and removes it.
+/// Reads lines starting at `position` and advances it. If the file is complete, deletes it and returns true.
 fn read(files: &WriterFiles, number: u64, position: &mut u64, lines: &mut Vec<String>) -> io::Result<bool> {
     let mut file = File::open(files.file(number))?;
     let is_complete = files.is_complete(number, &file);

@@ -1,7 +1,7 @@
-//! Assertions inside programs, in the format of Antithesis: lines of JSON in a file that an environment variable names.
+//! Antithesis-style assertions, which programs write as JSON lines to a file specified by an environment variable.
 //!
-//! An assertion that must always hold is a failure of the run when it does not. One that must hold sometimes, or must be reached, is
-//! named at the end if that has not happened.
+//! A violated "always" assertion fails the run. "Sometimes" and "reachable" assertions that were never satisfied are
+//! listed at the end.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +10,17 @@ use serde_json::Value as Json;
 use squall_engine::facts::{self, Finding, Unmet};
 use squall_engine::trial::RunResult;
 
-/// The most assertions that are remembered.
+/// The maximum number of distinct assertions to track.
 const ASSERTIONS_MAX: usize = 10_000;
-/// The most characters of an assertion's details that a failure shows.
+/// The maximum length of an assertion's details in a failure message, in characters.
 const SHOWN_DETAILS_MAX: usize = 400;
 
-/// Returns true for the line that the library for Python prints to the standard output when it is imported.
+/// Returns true for the banner that the Antithesis Python SDK prints to stdout on import.
 pub(crate) fn is_library_output(line: &str) -> bool {
     line.starts_with("Assertion output will be sent to: ")
 }
 
-/// A line of the file.
+/// One JSON line of an assertion file.
 #[derive(Deserialize)]
 struct Line {
     antithesis_assert: Option<Assertion>,
@@ -30,13 +30,13 @@ struct Line {
 
 #[derive(Deserialize)]
 struct Assertion {
-    /// False in the line by which a program says that it has the assertion.
+    /// False if the line only declares the assertion rather than evaluating it.
     hit: bool,
     #[serde(default)]
     must_hit: bool,
     assert_type: AssertType,
     message: String,
-    /// The library for Python passes on any value that its caller has given.
+    /// The asserted condition. The Python SDK passes through any value, not just booleans.
     #[serde(default)]
     condition: Json,
     #[serde(default)]
@@ -51,7 +51,7 @@ enum AssertType {
     Reachability,
 }
 
-/// Returns true if Python takes a value for true.
+/// Returns true if the value is truthy in Python.
 fn is_true(value: &Json) -> bool {
     match value {
         Json::Null => false,
@@ -63,14 +63,14 @@ fn is_true(value: &Json) -> bool {
     }
 }
 
-/// What the programs of a run have asserted and signalled.
+/// The assertions and lifecycle signals reported by the programs in a run.
 #[derive(Debug, Default)]
 pub(crate) struct Assertions {
-    /// The assertions that must hold or be reached at least once, by their messages: what is missing, if anything.
+    /// The "sometimes" and "reachable" assertions, keyed by message. The value says why one is still unmet, if it is.
     wanted: BTreeMap<String, Option<Unmet>>,
     /// True when a program has signalled `setup_complete`.
     pub(crate) is_set_up: bool,
-    /// The reason why the first line that looks like an assertion cannot be read.
+    /// The parse error for the first malformed assertion line.
     unreadable: Option<String>,
 }
 
@@ -82,7 +82,7 @@ impl Assertions {
         }
     }
 
-    /// Notes a line of a program. Returns a sentence if it says that an assertion is broken.
+    /// Processes one line of assertion output. Returns a failure message if it reports a violated assertion.
     pub(crate) fn note(&mut self, line: &str) -> Option<String> {
         let note_error = |error: &serde_json::Error| {
             // A crash may cut a line short.
@@ -139,7 +139,7 @@ impl Assertions {
     }
 }
 
-/// Lets the assertions that another branch of a run has met count in this outcome.
+/// Merges the assertions satisfied in another branch of the run into `outcome`.
 pub(crate) fn merge_assertions(outcome: &mut RunResult, other: &RunResult) {
     let mut all = Assertions::default();
     for assertion in outcome.findings.assertions().chain(other.findings.assertions()) {

@@ -1,17 +1,19 @@
-//! The forms that a fault of a disk takes. Real disks fail in several ways, so the key of the plan chooses one for each fault.
+//! Variants of disk faults. Real disks fail in several ways, so each fault's variant is chosen at random from the
+//! plan's key.
 
 use squall_engine::nemesis::{DiskEffect, FaultId};
 use squall_tracer::{DiskConditions, FailingSyncs, Fullness};
 use squall_workloads::Decide;
 
-/// The form of the fault `failed-sync`.
+/// The variants of the `failed-sync` fault.
 #[derive(Clone, Copy, Debug)]
 enum SyncFailure {
-    /// Every sync fails, as on a disk that is gone.
+    /// Every fsync fails, as if the disk had been detached.
     Lasting,
-    /// One sync fails. A server that exits stays down until the fault ends.
+    /// One fsync fails. If the server exits, it stays down until the fault ends.
     Single,
-    /// One sync fails. A server that exits starts again at once, and reads the pages that were never written.
+    /// One fsync fails. If the server exits, it restarts immediately and reads cached pages that never reached the
+    /// disk.
     SingleWithRestart,
 }
 
@@ -19,12 +21,12 @@ enum SyncFailure {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DiskFaults {
     pub(crate) conditions: DiskConditions,
-    /// The fault after whose failed sync the server starts again without a reboot.
+    /// The ID of the active fault, if any, that restarts the server without a reboot after a failed fsync.
     pub(crate) restarting: Option<u64>,
 }
 
 impl DiskFaults {
-    /// Chooses the forms of these effects. Without `decide`, each has its first form.
+    /// Chooses a variant for each disk effect. If `decide` is `None`, uses the first variant.
     pub(crate) fn new(effects: &[(FaultId, DiskEffect)], decide: Option<Decide>) -> Self {
         let mut all = Self::default();
         for &(fault, effect) in effects {

@@ -1,4 +1,4 @@
-//! The gaps of a run: what its programs needed and Squall did not simulate. A verdict never covers them.
+//! Tracks simulation gaps: behaviour that the programs needed but Squall did not simulate. A verdict never covers a gap.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
@@ -6,10 +6,10 @@ use std::sync::{Mutex, MutexGuard};
 use squall_engine::facts::GapCause;
 use squall_engine::trial::RunResult;
 
-/// The gaps that the nodes of a run have found.
+/// The simulation gaps (unsimulated behaviour) that nodes encountered during a run.
 #[derive(Debug, Default)]
 pub(crate) struct Gaps {
-    /// The sentences about gaps that leave the run without a verdict, and about those that only narrow it.
+    /// Descriptions of the gaps that prevent a verdict. `remarks` holds the gaps that only limit its scope.
     fatal: Mutex<BTreeSet<String>>,
     remarks: Mutex<BTreeSet<String>>,
 }
@@ -19,22 +19,22 @@ fn lock(sentences: &Mutex<BTreeSet<String>>) -> MutexGuard<'_, BTreeSet<String>>
 }
 
 impl Gaps {
-    /// Notes a gap that leaves the run without a verdict.
+    /// Records a simulation gap that prevents a verdict.
     pub(crate) fn note(&self, sentence: String) {
         lock(&self.fatal).insert(sentence);
     }
 
-    /// Returns a gap that leaves the run without a verdict, if there is one.
+    /// Returns a simulation gap that prevents a verdict, if there is one.
     pub(crate) fn first(&self) -> Option<String> {
         lock(&self.fatal).first().cloned()
     }
 
-    /// Notes a gap that only makes the faults milder than they should be.
+    /// Records a non-fatal simulation gap, which only makes faults milder than intended.
     pub(crate) fn remark(&self, sentence: String) {
         lock(&self.remarks).insert(sentence);
     }
 
-    /// Adds the gaps to the findings of a run. Its violations may follow from the end of the program.
+    /// Adds the simulation gaps to a run's findings. Any violations may be side effects of Squall stopping the program.
     pub(crate) fn complete(&self, outcome: &mut RunResult) {
         outcome.findings.add_remarks(lock(&self.remarks).iter().cloned());
         outcome.findings.add_gaps(GapCause::NotSimulated, lock(&self.fatal).iter().cloned());

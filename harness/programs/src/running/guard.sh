@@ -1,8 +1,8 @@
 #!/bin/sh
-# Passes the signals that its input names on to a program, and kills the program when that input ends.
-# The arguments are the program's group of processes, and a variable that only its processes have.
+# Reads signal names from stdin and forwards them to a program. Kills the program when stdin closes.
+# The arguments are the program's process group ID, and an environment variable that only its processes have.
 
-# Prints the children of some processes.
+# Prints the PIDs of the children of the given processes.
 children() {
     parents=$(printf '%s|' "$@")
     if [ -d /proc/self ]; then
@@ -12,8 +12,8 @@ children() {
     fi
 }
 
-# Sends a signal to the group, and to the processes that have left it. Those still have the variable, or an ancestor that does.
-# shellcheck disable=SC2086 # the lists are to be split
+# Signals the process group and any processes that left it, found by the variable in their own or an ancestor's environment.
+# shellcheck disable=SC2086 # word splitting is intended
 send() {
     found="$group $(grep -lsF "$mark" /proc/[0-9]*/environ | cut -d/ -f3)"
     generation=$found
@@ -30,7 +30,7 @@ while read -r signal; do
 done
 send KILL
 
-# The processes that have left the group are orphans now. Their numbers stay in use until the system has removed them.
+# Processes that left the group are now orphans. Their PIDs stay in use until they are reaped, so wait for that.
 for process in $found; do
     tries=500
     while [ $((tries -= 1)) -gt 0 ] && grep -qs "^NSpgid:" "/proc/$process/status" &&

@@ -1,6 +1,7 @@
-//! The disks and CPUs of the nodes' machines, on which the simulated world lets its faults act.
+//! Applies simulated faults to the disks and CPUs of each node's machine.
 //!
-//! A machine joins when its first program starts. In real time there is none, and such faults do not happen.
+//! A machine is registered when its first program starts. Real-time mode has no simulated machines, so these faults are
+//! skipped.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, Once};
@@ -23,14 +24,14 @@ use crate::running::standing::lock;
 use crate::snapshots::taped::TapedMachine;
 use crate::snapshots::taped_program::TapedProgram;
 
-/// The calls at which threads stall. Each fault draws one of these choices.
+/// Strategies for selecting the system calls at which threads stall. Each stall fault picks one at random.
 const STALL_CHOICES: [StallChoice; 4] =
     [StallChoice::Calls(30), StallChoice::Calls(100), StallChoice::Places(8), StallChoice::Places(24)];
 
 /// The longest stall of a slow client.
 const CLIENT_STALL_NS: u64 = 8_000_000;
 
-/// The hardware of all nodes of a run.
+/// The simulated disks, CPUs and fault state of all nodes in a run.
 #[derive(Debug)]
 pub(crate) struct Hardware {
     run: Arc<ProgramRun>,
@@ -38,14 +39,14 @@ pub(crate) struct Hardware {
     file_system: Option<FileSystem>,
     tuning: Mutex<Tuning>,
     pub(crate) rules: SystemRules,
-    /// True if the run records all stalls and syncs, and true if a trigger waits for a line of a log.
+    /// True if the run records all stalls and fsyncs. `awaits_lines` is true if a trigger is waiting for a log line.
     is_traced: bool,
     awaits_lines: bool,
-    /// True if a trigger waits for a rare call.
+    /// True if a trigger is waiting for a crash point.
     awaits_rare_calls: bool,
-    /// The tasks of maintenance for which the operator has commands.
+    /// The names of the configured maintenance tasks.
     tasks: Vec<String>,
-    /// The actions that the operator can take on the first nodes, which are so many.
+    /// The available operator actions, which apply to the first `servers` nodes.
     actions: Vec<Action>,
     servers: u32,
     traffic: Mutex<Traffic>,
@@ -53,34 +54,34 @@ pub(crate) struct Hardware {
     machines: Mutex<BTreeMap<usize, NodeHardware>>,
 }
 
-/// The part of a plan that changes while programs run.
+/// The plan settings that can change while programs are running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Tuning {
     timing: Timing,
-    /// True during a shared boot, on which nothing else of the plan may have an effect.
+    /// True during a boot that is shared between plans, and so must not depend on the rest of this plan.
     is_shared: bool,
 }
 
-/// The machine of a node, and the faults that are active there.
+/// A node's machine and its active faults.
 #[derive(Debug, Default)]
 struct NodeHardware {
     machine: Option<TapedMachine>,
     disk: DiskFaults,
     /// The number of times that the server has started.
     starts: u64,
-    /// The last fault after whose failed sync the server has started again without a reboot.
+    /// The last fault whose failed fsync made the server restart without a reboot.
     restarted_by: Option<u64>,
-    /// True if that has happened since the last news.
+    /// True if the server has restarted after a failed fsync since the last call to `take_news`.
     has_restarted: bool,
-    /// True if the machine has lost its kernel since this was taken last.
+    /// True if the machine has rebooted since the last call to `take_reboot`.
     has_rebooted: bool,
     stalls: Option<Stalls>,
     agenda: Agenda,
-    /// The tasks of maintenance that have not begun.
+    /// Queued maintenance tasks that have not started.
     tasks: VecDeque<String>,
-    /// True if a program has ended by a defect since the last news.
+    /// True if a program has crashed due to its own bug since the last call to `take_news`.
     has_defect: bool,
-    /// The lines of output that the simulated world has not taken yet.
+    /// Output lines that the simulator has not collected yet.
     lines: Vec<String>,
 }
 
@@ -115,8 +116,8 @@ impl Hardware {
         })
     }
 
-    /// Lets faults reach a program of the node with this number, from 1. The files that its machine has before its first such
-    /// program are durable.
+    /// Registers a program on `node` (1-based) for fault injection. Files that exist before a machine's first program
+    /// is registered are treated as durable.
     pub(crate) fn install(&self, node: u64, machine: &TapedMachine, program: &TapedProgram) {
         let server = usize::try_from(node - 1).expect("few nodes");
         let is_new = self.machine(server).is_none();
@@ -144,10 +145,11 @@ impl Hardware {
         Decide::new(self.tuning().timing.key)
     }
 
-    /// Tells the program of a server how long its syncs take now, and what to do at its rare calls.
+    /// Configures a server program's fsync latency and its behaviour at crash points.
     pub(crate) fn tune_disk(&self, program: &TapedProgram) {
         let Tuning { timing: Timing { sync_ms, .. }, is_shared } = self.tuning();
-        // A call is rare by its count since the first boot, and some of the plans that share a boot wait for one.
+        // Crash points depend on syscall counts since the first boot, and any plan that shares this boot may wait for
+        // one.
         let halts = self.awaits_rare_calls || is_shared;
         program.ask((sync_ms, halts, self.is_traced), |program| {
             program.follow_disk(sync_ms.0 * 1_000_000..=sync_ms.1 * 1_000_000);
@@ -159,7 +161,7 @@ impl Hardware {
         });
     }
 
-    /// Lets the program of a client stall, if the plan says so.
+    /// Enables stalls for a client program if the plan specifies slow clients.
     pub(crate) fn install_client(&self, machine: &TapedMachine, program: &TapedProgram) {
         if self.rules.slow_clients && !self.tuning().is_shared {
             let choice = StallChoice::Messages;
@@ -170,7 +172,8 @@ impl Hardware {
         }
     }
 
-    /// Notes that an operation has succeeded. The first one makes the files of the boot durable, if the plan says so.
+    /// Records a successful operation. If the plan sets `durable_boot`, the first success makes all earlier writes
+    /// durable.
     pub(crate) fn note_success(&self) {
         if self.rules.durable_boot && !self.tuning().is_shared {
             self.first_success.call_once(|| self.write_back_disks());
@@ -188,18 +191,18 @@ impl Hardware {
         }
     }
 
-    /// Returns true if the disk of the node with this number lacks its first files: it is new, or was wiped.
+    /// Returns true if the node's disk is new or was wiped, and so needs its initial files.
     pub(crate) fn is_blank(&self, node: u32) -> bool {
         self.machine(node as usize - 1).is_none()
     }
 
-    /// Returns true if the machine of the node with this number has lost its kernel since the last call.
+    /// Returns true if the node's machine has rebooted since the last call, and clears the flag.
     pub(crate) fn take_reboot(&self, node: u32) -> bool {
         self.machines().get_mut(&(node as usize - 1)).is_some_and(|own| std::mem::take(&mut own.has_rebooted))
     }
 
-    /// Returns true if the server with this number, which has exited, is to start again at once because a sync has failed. That
-    /// may cost it its data, so it happens to only one server of a run.
+    /// Returns true if a server that exited after a failed fsync should restart immediately. This can lose data, so it
+    /// happens to at most one server per run.
     pub(crate) fn take_restart(&self, node: u32) -> bool {
         let (server, mut machines) = (node as usize - 1, self.machines());
         let is_first = machines.iter().all(|(other, own)| *other == server || own.restarted_by.is_none());
@@ -215,7 +218,7 @@ impl Hardware {
         restarts
     }
 
-    /// Counts a start of the server with this number. Returns the number of earlier ones.
+    /// Increments a server's start count and returns the previous count.
     pub(crate) fn count_start(&self, node: u32) -> u64 {
         let mut machines = self.machines();
         let own = machines.entry(node as usize - 1).or_default();
@@ -223,29 +226,29 @@ impl Hardware {
         own.starts - 1
     }
 
-    /// Reads or changes the steps of the operator on the node with this number.
+    /// Calls `act` with mutable access to the node's pending operator steps.
     pub(crate) fn agenda<R>(&self, node: u32, act: impl FnOnce(&mut Agenda) -> R) -> R {
         act(&mut self.machines().entry(node as usize - 1).or_default().agenda)
     }
 
-    /// Removes and returns the next task of maintenance of the node with this number.
+    /// Removes and returns the node's next maintenance task.
     pub(crate) fn take_maintenance(&self, node: u32) -> Option<String> {
         self.machines().get_mut(&(node as usize - 1))?.tasks.pop_front()
     }
 
-    /// Notes that a program of the node with this number has ended by a defect of its own.
+    /// Records that a program on `node` crashed due to its own bug.
     pub(crate) fn note_defect(&self, node: u32) {
         self.machines().entry(node as usize - 1).or_default().has_defect = true;
     }
 
-    /// Notes new lines of output of the node with this number.
+    /// Buffers a node's new output lines if a trigger is waiting for a log line.
     pub(crate) fn note_lines(&self, node: u32, lines: Vec<String>) {
         if self.awaits_lines {
             self.machines().entry(node as usize - 1).or_default().lines.extend(lines);
         }
     }
 
-    /// Notes that so many bytes of a server have reached another, each by its number.
+    /// Records that server `to` received `bytes` bytes from server `from`, for leader detection.
     pub(crate) fn note_traffic(&self, from: u64, to: u32, bytes: usize) {
         let from = usize::try_from(from - 1).expect("few nodes");
         self.traffic().note((from, to as usize - 1), bytes, squall_engine::sim::elapsed());
@@ -359,7 +362,7 @@ impl ServerMachines for Hardware {
         }
         machine.attempt((seed, damage), |machine| machine.damage_disk(seed, damage)).unwrap_or_else(|error| {
             self.run.gaps.note(format!(
-                "the damage to the disk of {} was not simulated: {error}",
+                "the disk corruption on {} was not simulated: {error}",
                 self.run.name(node)
             ));
             None

@@ -1,15 +1,15 @@
-//! The part of a program's output that explains its end: the last characters, and the head of a panic.
+//! Keeps the output that explains why a program exited: its last log lines and the start of any panic message.
 //!
-//! Go and Java write the cause first and then many stacks, so the last characters alone do not show it.
+//! Go and Java print the cause before long stack traces, so the tail alone would not include it.
 
 use std::time::Duration;
 
-/// The most bytes that are shown of the end, and of the head of a panic.
+/// The maximum number of trailing output bytes to show. `HEAD_BYTES_MAX` limits the start of a panic message.
 const TAIL_BYTES_MAX: usize = 600;
 const HEAD_BYTES_MAX: usize = 400;
-/// The time after which a program that goes on writing has survived its panic.
+/// A program that is still writing output this long after a panic is considered to have survived it.
 const PANIC_MAX: Duration = Duration::from_secs(1);
-/// The words by which the first line of a panic is found.
+/// Substrings that identify the first line of a panic.
 const SIGNS: [&str; 12] = [
     "Traceback (most recent call last)",
     "Sanitizer:",
@@ -29,17 +29,17 @@ const SIGNS: [&str; 12] = [
 #[derive(Debug, Default)]
 pub(crate) struct LastWords {
     tail: String,
-    /// The beginning of a panic, its time, and the number of bytes since then.
+    /// The start of the panic message, its timestamp, and the number of bytes written since.
     panic: Option<(String, Duration, usize)>,
 }
 
 impl LastWords {
-    /// Adds what the program has written at this time.
+    /// Appends output that the program wrote at time `now`.
     pub(crate) fn add(&mut self, bytes: &[u8], now: Duration) {
         if bytes.is_empty() {
             return;
         }
-        // Go and Java indent the frames of a stack by a tab.
+        // Skip stack frames, which Go and Java indent with a tab.
         let text: String = String::from_utf8_lossy(bytes)
             .split_inclusive('\n')
             .filter(|line| !line.starts_with('\t'))
@@ -60,13 +60,13 @@ impl LastWords {
         self.tail += &text;
         let excess = self.tail.len().saturating_sub(TAIL_BYTES_MAX);
         if excess > 0 {
-            self.tail.drain(..(excess..).find(|at| self.tail.is_char_boundary(*at)).expect("a text ends"));
-            // The rest of a line is kept only if it is the last one.
+            self.tail.drain(..(excess..).find(|at| self.tail.is_char_boundary(*at)).expect("the end is a char boundary"));
+            // Drop the truncated first line, unless it is the only line.
             self.tail.drain(..self.tail.trim_end().find('\n').map_or(0, |end| end + 1));
         }
     }
 
-    /// Returns the words, to follow a sentence about the program.
+    /// Formats the saved output as a suffix for a message about the program.
     pub(crate) fn text(&self) -> String {
         match (self.tail.trim(), &self.panic) {
             ("", _) => String::new(),

@@ -1,28 +1,28 @@
-//! Tells a program that has ended in order from one that has met a defect of its own, by its status and its last output.
+//! Classifies a program's exit as orderly or as caused by a bug, based on its exit status and recent output.
 //!
-//! Many correct servers answer a failed fsync with a panic or an abort: PostgreSQL and etcd do. So a panic is a defect only if the
-//! program has not named an error of its disk. A bad access to memory is a defect in any case.
+//! Many correct servers, including PostgreSQL and etcd, panic or abort after a failed fsync. A panic therefore counts
+//! as a bug only if the program did not report a disk error. An invalid memory access is always a bug.
 
 use std::time::Duration;
 
 use squall_tracer::End;
 
-/// The time before its end in which the output of a program counts.
+/// Only output written this recently before an exit is used to classify it.
 const RECENT: Duration = Duration::from_secs(1);
 
-/// SIGILL, SIGTRAP, SIGBUS, SIGFPE and SIGSEGV, and SIGABRT, by their numbers on Linux.
+/// The Linux signal numbers of SIGILL, SIGTRAP, SIGBUS, SIGFPE and SIGSEGV.
 const TRAPS: [i32; 5] = [4, 5, 7, 8, 11];
 const ABORT: i32 = 6;
-/// The number that a shell adds to a signal, for its own status.
+/// A shell reports death by signal as this value plus the signal number.
 const SHELL_OFFSET: i32 = 128;
 
-/// The words with which runtimes and sanitizers report such a signal, or a check that stands for one.
+/// Substrings with which runtimes and sanitizers report a CPU trap or an equivalent runtime check failure.
 const TRAP_WORDS: [&str; 5] =
     ["panic: runtime error", "Sanitizer:", "SIGSEGV", "got signal 11", "fatal error: concurrent map"];
-/// The words with which a panic or a failed assertion begins.
+/// Substrings that indicate a panic or failed assertion.
 const PANIC_WORDS: [&str; 6] =
     ["panic: ", "panicked at", "Assertion", "ASSERTION", "assertion failed", "Check failed"];
-/// The words for the errors of a disk, without a first letter whose case varies.
+/// Substrings that indicate a disk error. The first letter is omitted where its case varies.
 const DISK_ERROR_WORDS: [&str; 8] = [
     "o space left",
     "nput/output error",
@@ -34,18 +34,18 @@ const DISK_ERROR_WORDS: [&str; 8] = [
     "isk is full",
 ];
 
-/// The way in which a program has ended by itself.
+/// Why a program exited, when it was not killed by Squall.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MannerOfEnd {
-    /// It has exited, with any status.
+    /// The program exited normally, with any exit code.
     Orderly,
-    /// It has aborted, or has panicked about its disk. That is right only after a disk error.
+    /// The program aborted, or panicked and reported a disk error. This is acceptable only after a disk error.
     Abrupt,
-    /// It has got a signal of the CPU, has failed a sanitizer, or has panicked for another reason.
+    /// The program hit a CPU trap, failed a sanitizer check, or panicked without reporting a disk error.
     Defect,
 }
 
-/// The signs in the recent output of a program, each with its last time.
+/// When a program's output last mentioned a CPU trap, a panic or a disk error.
 #[derive(Debug, Default)]
 pub(crate) struct SignsOfEnd {
     trap: Option<Duration>,
@@ -54,7 +54,7 @@ pub(crate) struct SignsOfEnd {
 }
 
 impl SignsOfEnd {
-    /// Notes what the program has written in its turn at this time, which may be nothing.
+    /// Scans the output, possibly empty, of the program's time slice at `now`.
     pub(crate) fn add(&mut self, bytes: &[u8], now: Duration) {
         let text = String::from_utf8_lossy(bytes);
         let signs: [(_, &[&str]); 3] = [

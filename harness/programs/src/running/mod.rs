@@ -1,4 +1,4 @@
-//! What every program needs while it runs, whatever it speaks: its time, its hardware, its output and its assertions.
+//! Protocol-independent runtime support for programs: time, simulated hardware, output capture and assertions.
 
 pub(crate) mod activity;
 pub(crate) mod assertion_file;

@@ -1,4 +1,4 @@
-//! The program of a node, in simulated or in real time: what it wrote to its standard error last, and its end.
+//! Runs a node's program in simulated or real time, and tracks its recent stderr output and exit status.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,12 +16,12 @@ use crate::running::stream_log::StreamLog;
 use crate::snapshots::taped::TapedMachine;
 use crate::snapshots::taped_program::TapedProgram;
 
-/// The time of a node.
+/// The current time on a node's monotonic and wall clocks.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct NodeTime {
-    /// The time by a clock that never jumps.
+    /// The monotonic time.
     pub(crate) steady: Duration,
-    /// The time by which the wall clock is ahead, in nanoseconds.
+    /// The wall clock's offset from the monotonic clock, in nanoseconds.
     wall_ahead_ns: i64,
 }
 
@@ -31,7 +31,7 @@ impl NodeTime {
         Self { steady: io.steady(), wall_ahead_ns: nanoseconds(io.now()) - nanoseconds(io.steady()) }
     }
 
-    /// Returns this time with a wall clock that is further ahead by so many nanoseconds.
+    /// Returns this time with the wall clock advanced by `nanoseconds`.
     pub(crate) fn ahead(self, nanoseconds: i64) -> Self {
         Self { wall_ahead_ns: self.wall_ahead_ns + nanoseconds, ..self }
     }
@@ -41,24 +41,24 @@ impl NodeTime {
     }
 }
 
-/// The program of a node, before, while and after it runs.
+/// A program on a node, which may be not yet started, running or stopped.
 #[derive(Debug)]
 pub(crate) struct NodeProgram {
     run: Arc<ProgramRun>,
     node: u64,
-    /// The log of its streams, unless they have a meaning for the caller.
+    /// The log for stdout and stderr, or `None` if the caller interprets the output itself.
     log: Option<StreamLog>,
-    /// True if its standard output is a log like its standard error.
+    /// True if stdout is log output, like stderr, rather than protocol messages.
     is_server: bool,
     running: Option<Running>,
-    /// The files of its container, if it runs in one.
+    /// The container's file system, if the program runs in a container.
     pub(crate) container: Option<Arc<ContainerFiles>>,
-    /// The end of what the program has written to its standard error, and a server to both streams.
+    /// The tail of the program's stderr, including stdout for a server.
     errors: LastWords,
     signs: SignsOfEnd,
-    /// What it has written there in its last turn.
+    /// The stderr output (including stdout for a server) from the last time slice.
     pub(crate) new_errors: Vec<u8>,
-    /// The lines that its last turn has added to its log.
+    /// The log lines added during the last time slice.
     pub(crate) new_lines: Vec<String>,
 }
 
@@ -84,17 +84,17 @@ impl NodeProgram {
         }
     }
 
-    /// Logs the streams under a name. `is_server` is false if the standard output has answers.
+    /// Enables output logging under `name`. Pass false for `is_server` if stdout carries protocol responses.
     pub(crate) fn logged(mut self, name: String, is_server: bool) -> Self {
         (self.log, self.is_server) = (Some(StreamLog::new(name)), is_server);
         self
     }
 
-    /// Starts a program of this node on a machine, which it has in simulated time only.
+    /// Starts the program on `machine`, which is `None` in real-time mode.
     ///
     /// # Errors
     ///
-    /// The reason why it does not start.
+    /// Returns a message that explains why the program failed to start.
     pub(crate) fn start_on(
         &mut self,
         machine: Option<&TapedMachine>,
@@ -146,10 +146,10 @@ impl NodeProgram {
         }
     }
 
-    /// Lets the program run at a time until it waits, and returns what it has written to its standard output.
+    /// Runs the program at time `now` until it blocks, and returns what it wrote to stdout.
     pub(crate) fn run(&mut self, now: NodeTime) -> Vec<u8> {
         let mut standing = self.run.standing();
-        // The time of a setup begins at 0.
+        // A setup command's clock starts at 0.
         (standing.node, standing.time) =
             (self.node, now.steady.checked_sub(CLOCK_START).unwrap_or(now.steady));
         drop(standing);
@@ -205,13 +205,13 @@ impl NodeProgram {
         output
     }
 
-    /// Returns the number of turns that the program has had in simulated time. Without a new one, it has done nothing. In real time,
-    /// it may do something at any time.
+    /// Returns the number of time slices that the program has run. If the count is unchanged, the program has been
+    /// idle. Returns `None` in real-time mode, where the program can run at any time.
     pub(crate) fn turns(&self) -> Option<u64> {
         if let Some(Running::Simulated(program)) = &self.running { Some(program.status.turns) } else { None }
     }
 
-    /// Returns the time at which the program continues by itself. `None` if it waits for others.
+    /// Returns the program's next timer wake-up, or `None` if it is waiting only for external events.
     pub(crate) fn continues_at(&self, now: NodeTime) -> Option<Duration> {
         match self.running.as_ref()? {
             Running::Simulated(program) => program.status.next_deadline_ns.map(Duration::from_nanos),
@@ -219,7 +219,7 @@ impl NodeProgram {
         }
     }
 
-    /// Returns the way in which the program ended by itself.
+    /// Returns the program's exit status, or `None` if it has not exited on its own.
     pub(crate) fn end(&self) -> Option<&End> {
         match self.running.as_ref()? {
             Running::Simulated(program) => Some(&program.status.ending.as_ref()?.end),
@@ -227,7 +227,7 @@ impl NodeProgram {
         }
     }
 
-    /// Returns the way in which the program ended by itself: the name of the failure, and a description.
+    /// Returns the failure kind and a description if the program has exited on its own.
     pub(crate) fn failure(&self) -> Option<(&'static str, String)> {
         if self.run.is_cut_off() {
             return Some(("stuck", "was ended with its run".into()));
@@ -246,12 +246,12 @@ impl NodeProgram {
         }
     }
 
-    /// Judges the end of a server; `None` while it runs.
+    /// Classifies why a server exited. Returns `None` while it is running.
     pub(crate) fn manner_of_end(&self) -> Option<MannerOfEnd> {
         self.end().map(|end| self.signs.judge(end))
     }
 
-    /// Ends the program after a failure. Returns what it wrote last, to follow the description of the failure.
+    /// Kills the program after a failure. Returns its last log lines as a suffix for the failure message.
     pub(crate) fn stop(&mut self) -> String {
         self.finish();
         self.last_words()
@@ -265,7 +265,7 @@ impl NodeProgram {
         self.run.note_end();
     }
 
-    /// Returns what the program wrote last, to follow a sentence about it.
+    /// Returns the program's last log lines, formatted as a message suffix.
     pub(crate) fn last_words(&self) -> String {
         self.errors.text()
     }

@@ -1,4 +1,4 @@
-//! What the programs of one run share: the time of the world, if they need it, and what the outcome says about them.
+//! State shared by all programs in a run: the real-time clock, if used, and the data collected for the run result.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -21,32 +21,32 @@ use crate::running::sealed_machines::SealedMachines;
 use crate::running::sights::Sights;
 use crate::running::standing::{Standing, lock};
 
-/// The most loops for which a run begins again.
+/// The maximum number of spin loops for which a run is restarted.
 const LOOPS_MAX: usize = 8;
 
-/// The directories of a machine that never show files of the host.
+/// Sandbox directories that never expose host files.
 const OWN_DIRECTORIES: [&str; 4] = ["/squall", "/proc", "/sys", "/dev"];
 
 /// The state that all programs of a run share.
 #[derive(Debug)]
 pub(crate) struct ProgramRun {
-    /// The time of the world; `None` if the programs have simulated time.
+    /// The real-time clock, or `None` if the programs run in simulated time.
     pub(crate) real_time: Option<RealTime>,
     pub(crate) gaps: Gaps,
     pub(crate) machines: SealedMachines,
     pub(crate) calls: Option<CallRecord>,
     pub(crate) debugger: Option<DebuggerStop>,
     pub(crate) sights: Sights,
-    /// The loops in which threads have waited in earlier attempts at this run.
+    /// The spin loops detected in earlier attempts at this run.
     pub(crate) loops: Vec<WaitingLoop>,
-    /// The thing that the plan undoes, if there is one.
+    /// The suspected cause that this counterfactual run removes, if any.
     pub(crate) undone: OnceLock<Undoing>,
-    /// The snapshots of the run, if it may have some.
+    /// The run's snapshot session, if snapshots are enabled.
     pub(crate) session: Option<Arc<Mutex<Session>>>,
     standing: Arc<Mutex<Standing>>,
-    /// The reason why the run ends early, although its programs have done nothing wrong.
+    /// Why the run was aborted for a reason other than a program failure, if it was.
     cutoff: OnceLock<Cutoff>,
-    /// The first computation that was interrupted, with its node.
+    /// The first preemption of a long-running computation, and the node where it occurred.
     preemption: OnceLock<(u64, Preemption)>,
     pub(crate) files_read: Mutex<BTreeSet<PathBuf>>,
     processor_us: AtomicU64,
@@ -55,8 +55,8 @@ pub(crate) struct ProgramRun {
 }
 
 impl ProgramRun {
-    /// Makes a run by calling `attempt`. If a thread has waited in a loop at a place that differs from run to run, the run begins
-    /// again, and the thread then pauses at a fixed place.
+    /// Executes a run by calling `attempt`. If a thread was stopped at a nondeterministic point in a spin loop, retries
+    /// the run with that thread pausing at a fixed point.
     pub(crate) fn make<T>(
         is_in_real_time: bool,
         context: &RunContext,
@@ -65,7 +65,7 @@ impl ProgramRun {
         Self::make_with(None, is_in_real_time, context, attempt)
     }
 
-    /// Does the same with snapshots. The run also begins again if it has left the way of the one that has taken them.
+    /// Like `make`, but uses snapshots. Also retries if the run diverges from the run that took the snapshots.
     pub(crate) fn make_with<T>(
         session: Option<&Arc<Mutex<Session>>>,
         is_in_real_time: bool,
@@ -116,21 +116,21 @@ impl ProgramRun {
         })
     }
 
-    /// Begins a turn of a node at this time. In real time, this waits for it.
+    /// Begins a node's time slice at `now`. In real-time mode, sleeps until then.
     pub(crate) fn begin_turn(&self, node: u64, now: Duration) {
         if let Some(time) = &self.real_time {
             time.begin_turn(node, now);
         }
     }
 
-    /// Returns true if the plan undoes the stalls that the node with this number would begin now.
+    /// Returns true if this counterfactual run suppresses stalls that would start on `node` now.
     pub(crate) fn skips_stalls(&self, node: u64) -> bool {
         let skips =
             |undone: &Undoing| undone.skips_stalls(usize::try_from(node - 1).expect("few nodes"), now_ms());
         self.undone.get().is_some_and(skips)
     }
 
-    /// Returns the changes that the plan lets survive a power loss now.
+    /// Returns the disk changes that this counterfactual run preserves if power is lost now.
     pub(crate) fn spared(&self) -> Option<Spared> {
         self.undone.get()?.spared(now_ms()).cloned()
     }
@@ -139,7 +139,7 @@ impl ProgramRun {
         lock(&self.standing)
     }
 
-    /// Notes that a program of a node was ended although it has done nothing wrong. The run then ends without a verdict.
+    /// Records that a program was killed through no fault of its own. The run then ends without a verdict.
     pub(crate) fn note_cutoff(&self, node: u64, cutoff: &Cutoff) {
         if self.cutoff.set(cutoff.clone()).is_err() {
             return;
@@ -150,7 +150,8 @@ impl ProgramRun {
                 "the files of {node} have reached the limit that protects the host; raise `disk_mib` in [limits]"
             ),
             Cutoff::Output => format!(
-                "a program of {node} has reached the limit of its output; let it log less, or raise `output_mib` in [limits]"
+                "a program of {node} has reached its output limit; make it log less, or raise \
+                 `output_mib` in [limits]"
             ),
             Cutoff::Threads => format!(
                 "a program of {node} has {THREADS_MAX} threads and processes, which is the limit; let it start fewer"
@@ -167,7 +168,7 @@ impl ProgramRun {
         self.standing().names.of(node)
     }
 
-    /// Notes that a program of a node was ended because it uses something that is not simulated.
+    /// Records that a program was killed because it used a feature that is not simulated.
     pub(crate) fn note_unsupported(&self, node: u64, what: &str) {
         let node = self.name(node);
         self.gaps.note(format!(
@@ -175,7 +176,7 @@ impl ProgramRun {
         ));
     }
 
-    /// Notes that a program of a node did not start, if the host is to blame. Returns the text of the error.
+    /// Records a launch failure as a simulation gap if the host is at fault. Returns the error message.
     pub(crate) fn note_launch(&self, node: u64, error: &LaunchError) -> String {
         if matches!(error, LaunchError::Untraceable(_)) {
             let node = self.name(node);
@@ -188,7 +189,7 @@ impl ProgramRun {
         self.cutoff.get().is_some()
     }
 
-    /// Notes what a program of a node has shown, just before it ends.
+    /// Collects a program's syscall digest, preemption and list of files read, just before it is stopped.
     pub(crate) fn note_program(&self, node: u64, program: &TapedProgram, container: Option<&ContainerFiles>) {
         let (digest, preemption, files_read) = program.ask((), |program| {
             (program.digest(), program.preemption().cloned(), program.files_read().to_vec())
@@ -204,13 +205,13 @@ impl ProgramRun {
         lock(&self.files_read).extend(files_read.iter().filter_map(on_host));
     }
 
-    /// Counts the CPU time of the programs that have ended.
+    /// Adds the CPU time of exited programs to the run's total.
     pub(crate) fn note_end(&self) {
         let time = u64::try_from(take_processor_time().as_micros()).unwrap_or(u64::MAX);
         self.processor_us.fetch_add(time, Ordering::Relaxed);
     }
 
-    /// Notes a line about an assertion in a program. Returns a sentence if the assertion is broken.
+    /// Processes one line of assertion output. Returns a failure message if the assertion was violated.
     pub(crate) fn note_assertion(&self, line: &str) -> Option<String> {
         self.assertions.lock().expect("no panic while they are in use").note(line)
     }
@@ -220,7 +221,7 @@ impl ProgramRun {
         self.assertions.lock().expect("no panic while they are in use").is_set_up
     }
 
-    /// Adds to the outcome of the run what the programs have shown.
+    /// Adds the findings and statistics collected from the programs to the run result.
     pub(crate) fn complete(&self, mut outcome: RunResult) -> RunResult {
         let was_interrupted =
             self.preemption.get().is_some() || self.cutoff.get() == Some(&Cutoff::Interrupt);
@@ -228,7 +229,7 @@ impl ProgramRun {
         outcome.files_read = std::mem::take(&mut lock(&self.files_read));
         outcome.stops = self.standing().calls;
         outcome.calls_digest = self.calls_digest.load(Ordering::Relaxed);
-        // A further attempt at the run also counts the time of this one's thread.
+        // Carry this thread's CPU time over to any later attempt at the run.
         let own_us = u64::try_from(outcome.processor_time.as_micros()).expect("a time of this century");
         outcome.processor_time +=
             Duration::from_micros(self.processor_us.fetch_add(own_us, Ordering::Relaxed));
@@ -236,7 +237,8 @@ impl ProgramRun {
             let node = self.name(*node);
             let place = if stack.is_empty() { String::new() } else { format!(" in {}", stack.join(" < ")) };
             outcome.findings.add_remarks([format!(
-                "thread {thread} of {node} computed for seconds{place} while others waited, and was interrupted: the run may not repeat"
+                "thread {thread} of {node} computed for seconds{place} while others waited, and was \
+                 interrupted: the run may not be reproducible"
             )]);
         }
         self.assertions.lock().expect("no panic while they are in use").complete(&mut outcome);

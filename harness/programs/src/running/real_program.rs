@@ -1,7 +1,7 @@
-//! A program in real time: an ordinary process.
+//! Runs a program in real time, as an ordinary process.
 //!
-//! A shell guards it: it passes signals on, and kills the program with its children as soon as its own input ends. So nothing is left
-//! behind, however Squall ends.
+//! A guard shell forwards signals to the program, and kills the program and its children when the guard's stdin closes.
+//! This leaves no stray processes, no matter how Squall exits.
 
 use std::io::{self, Read, Write};
 use std::process::{Child, ChildStdin, Command as Process, ExitStatus, Stdio};
@@ -12,18 +12,18 @@ use std::thread::{self, JoinHandle};
 
 use squall_tracer::{Command, End, LaunchError};
 
-/// The script of the guard.
+/// The shell script that forwards signals to a program and kills it when Squall exits.
 const GUARD: &str = include_str!("guard.sh");
 
-/// The variable by which the guard finds the processes of its program that have lost their parents.
+/// The environment variable that lets the guard script find a program's orphaned processes.
 const MARK: &str = "SQUALL_PROGRAM";
 
 /// The number of programs that this process has started.
 static STARTED: AtomicU64 = AtomicU64::new(0);
-/// The most bytes that are read at once.
+/// The maximum number of bytes to read at once.
 const READ_BYTES: usize = 1 << 16;
 
-/// Starts a process as the first of a new group.
+/// Spawns a process as the leader of a new process group.
 #[cfg(unix)]
 fn spawn_group(process: &mut Process) -> io::Result<Child> {
     std::os::unix::process::CommandExt::process_group(process, 0).spawn()
@@ -45,7 +45,7 @@ fn signal(_: ExitStatus) -> i32 {
     0
 }
 
-/// The way to send signals to a program.
+/// A handle for sending signals to a program through its guard script.
 #[derive(Clone, Debug)]
 pub(crate) struct Signals(Arc<Mutex<Option<ChildStdin>>>);
 
@@ -58,13 +58,13 @@ impl Signals {
     /// Sends the signal with this name, if the program still runs.
     pub(crate) fn send(&self, name: &str) {
         if let Some(guard) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner) {
-            // An error says that the guard was killed, by the end of which the program ends, too.
+            // A write error means that the guard was killed, in which case the program terminates too.
             let _ = writeln!(guard, "{name}");
         }
     }
 }
 
-/// What a program writes to one of its streams.
+/// Buffers a program's stdout or stderr on a background thread.
 #[derive(Debug)]
 struct Stream {
     bytes: Arc<Mutex<Vec<u8>>>,
@@ -88,14 +88,14 @@ impl Stream {
         std::mem::take(&mut *self.bytes.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Waits until nothing more comes.
+    /// Waits until the stream reaches EOF.
     fn finish(&mut self) {
         // The thread does not panic.
         self.reader.take().map(JoinHandle::join);
     }
 }
 
-/// A program in real time. It ends when this value is dropped.
+/// A program running in real time. Dropping this value kills it.
 #[derive(Debug)]
 pub(crate) struct RealProgram {
     child: Child,
@@ -117,7 +117,7 @@ impl RealProgram {
         let program = process.get_program().to_string_lossy().into_owned();
         let failed = |error| LaunchError::Start { program: program.clone(), error };
         let mut child = spawn_group(&mut process).map_err(failed)?;
-        // The number of the group is that of its first process.
+        // The process group ID is the leader's PID.
         let group = child.id().to_string();
         let guard = spawn_group(
             Process::new("/bin/sh")
@@ -128,7 +128,7 @@ impl RealProgram {
         let signals = Signals(Arc::new(Mutex::new(guard.stdin.take())));
         let (input, lines) = channel::<Vec<u8>>();
         let mut pipe = child.stdin.take().expect("it has a pipe");
-        // A program that does not read must not stop the run.
+        // Write from another thread, so that a program that does not read stdin cannot block the run.
         thread::spawn(move || lines.into_iter().all(|bytes| pipe.write_all(&bytes).is_ok()));
         let output = Stream::new(child.stdout.take().expect("it has a pipe"));
         let errors = Stream::new(child.stderr.take().expect("it has a pipe"));
@@ -140,7 +140,7 @@ impl RealProgram {
     }
 
     pub(crate) fn write_input(&self, bytes: &[u8]) {
-        // An error says that the program has closed its input.
+        // An error means that the program has closed its stdin.
         let _ = self.input.send(bytes.to_owned());
     }
 

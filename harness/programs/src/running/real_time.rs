@@ -1,7 +1,8 @@
-//! The time of the world, for runs whose programs cannot have simulated time.
+//! Real-time mode, for programs that cannot run in simulated time.
 //!
-//! The simulated world waits for real time to pass, so that clients, faults and messages keep the times of the plan. A node that the
-//! world pauses has no turns. The others notice that, and stop its program by a signal.
+//! The simulation is paced to the real clock, so that clients, faults and messages follow the plan's timing. A paused
+//! node gets no time slices. This is detected during other nodes' time slices, and its programs are then stopped with a
+//! signal.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -11,12 +12,12 @@ use std::time::{Duration, Instant};
 
 use crate::running::real_program::Signals;
 
-/// The time between two turns of a node.
+/// The interval between a node's time slices.
 pub(crate) const TURN: Duration = Duration::from_millis(1);
-/// The number of turns that all others have before a node without one counts as paused.
+/// A node is considered paused once the other nodes have each run this many time slices without it.
 const MISSED_TURNS_MAX: usize = 10;
 
-/// The clock of a run in real time, and its programs.
+/// Paces a run to the real clock, and suspends the programs of paused nodes.
 #[derive(Debug)]
 pub(crate) struct RealTime(Mutex<State>);
 
@@ -26,14 +27,14 @@ struct State {
     nodes: BTreeMap<u64, Participant>,
 }
 
-/// A node, as the others see it.
+/// The pacing and pause state of one node.
 #[derive(Debug)]
 struct Participant {
-    /// The ways to its programs.
+    /// Signal handles for the node's programs.
     programs: Vec<Signals>,
-    /// The time of the node when it began, and that of the world.
+    /// The node's clock and the real clock at the time the node started.
     began: (Duration, Duration),
-    /// The turns of others since its last one.
+    /// The number of time slices that other nodes have run since this node last ran.
     missed: usize,
     is_stopped: bool,
 }
@@ -43,7 +44,7 @@ impl RealTime {
         Self(Mutex::new(State { clock: WorldClock::new(), nodes: BTreeMap::new() }))
     }
 
-    /// Lets a program take part, which starts at this time of its node.
+    /// Registers a program that starts at time `now` on its node's clock.
     pub(crate) fn join(&self, node: u64, program: Signals, now: Duration) {
         let State { clock, nodes } = &mut *self.0.lock().expect("no panic while the clock is in use");
         let participant = nodes.entry(node).or_insert_with(|| {
@@ -54,7 +55,7 @@ impl RealTime {
         participant.programs.push(program);
     }
 
-    /// Waits until the world has come to this time of a node.
+    /// Sleeps until real time catches up with `now` on the node's clock.
     pub(crate) fn begin_turn(&self, node: u64, now: Duration) {
         let State { clock, nodes } = &mut *self.0.lock().expect("no panic while the clock is in use");
         let others = nodes.len().saturating_sub(1);
@@ -73,7 +74,7 @@ impl RealTime {
     }
 }
 
-/// The clock of the world. It belongs to a thread of its own, because the thread of a run sees only simulated time.
+/// The real clock. It is read on a dedicated thread, because the run's thread sees only simulated time.
 #[derive(Debug)]
 struct WorldClock {
     ask: Sender<Duration>,
@@ -84,7 +85,7 @@ impl WorldClock {
     fn new() -> Self {
         let (ask, asked) = channel::<Duration>();
         let (answer, answers) = channel();
-        #[expect(clippy::disallowed_methods, reason = "programs in real time need the time of the world")]
+        #[expect(clippy::disallowed_methods, reason = "real-time mode needs the real clock")]
         thread::spawn(move || {
             let began = Instant::now();
             for time in asked {
@@ -97,7 +98,7 @@ impl WorldClock {
         Self { ask, answers }
     }
 
-    /// Waits until a time since the start of the run, and returns the time then.
+    /// Sleeps until `time` after the start of the run, and returns the actual elapsed time.
     fn wait_until(&self, time: Duration) -> Duration {
         self.ask.send(time).expect("the thread lives as long as the clock");
         self.answers.recv().expect("every question has an answer")

@@ -8,7 +8,7 @@ use squall_tracer::{Command, HostFiles, LaunchError, SealedMachine};
 use crate::snapshots::tape::Slot;
 use crate::snapshots::taped::TapedMachine;
 
-/// The machines of a run, by their names.
+/// A run's sandboxes, keyed by machine name.
 #[derive(Debug, Default)]
 pub(crate) struct SealedMachines {
     files: OnceLock<HostFiles>,
@@ -16,7 +16,8 @@ pub(crate) struct SealedMachines {
 }
 
 impl SealedMachines {
-    /// Returns the machine with this name. `commands` returns all commands of the run, whose files the machines must show.
+    /// Returns the named sandbox, creating it if needed. `commands` lists the commands whose host files must be visible
+    /// in it.
     pub(crate) fn get(
         &self,
         name: &str,

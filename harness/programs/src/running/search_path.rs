@@ -1,16 +1,17 @@
-//! The `PATH` that programs get, and the search for a program in it.
+//! Builds the `PATH` for programs under test, and looks up executables in it.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-/// The length of a program's `PATH` is a multiple of this.
+/// A program's `PATH` is padded to a multiple of this length.
 const LENGTH_BYTES: usize = 2_048;
-/// The beginning of the entry that fills it up.
+/// The prefix of the dummy entry that pads `PATH`.
 const FILLER: &str = "/nonexistent";
 
-/// Returns the `PATH` of Squall with a last entry that leads nowhere, so that its length is the same in every shell.
+/// Returns Squall's `PATH`, padded with a nonexistent entry so that its length is the same in every shell.
 ///
-/// A runtime copies its environment. One more directory would move its garbage collections, and a stored run would not repeat.
+/// Language runtimes copy their environment, so a longer `PATH` would shift garbage collections and make stored runs
+/// irreproducible.
 pub fn search_path() -> OsString {
     let mut path = std::env::var_os("PATH").unwrap_or_default();
     if !path.is_empty() {
@@ -21,7 +22,7 @@ pub fn search_path() -> OsString {
     path
 }
 
-/// Returns the file behind a word of a command: one that it names, or a program in `PATH`.
+/// Resolves a command argument to a file, either directly as a path or by searching `PATH`.
 pub fn find_program(word: &str) -> Option<PathBuf> {
     let path = Path::new(word);
     if path.is_file() {

@@ -1,5 +1,5 @@
-//! The kinds of things that the programs of a run have shown: lines of logs, messages and assertions. A guided search keeps the
-//! plans whose runs show new ones.
+//! Collects coverage features from programs: the kinds of log lines, messages and assertions seen in a run. Guided
+//! search keeps the plans that produce new features.
 
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
@@ -9,12 +9,12 @@ use siphasher::sip::SipHasher13;
 use squall_engine::facts::line_shape;
 use squall_engine::trial::RunResult;
 
-/// The most kinds that are kept of one run.
+/// The maximum number of coverage features per run.
 const SIGHTS_MAX: usize = 4_096;
-/// The bytes of a message that count.
+/// The number of leading message bytes used to derive a coverage feature.
 const MESSAGE_BYTES: usize = 24;
 
-/// The fingerprints of what a run has shown.
+/// The hashes of the coverage features seen in a run.
 #[derive(Debug, Default)]
 pub(crate) struct Sights(Mutex<BTreeSet<u64>>);
 
@@ -32,7 +32,7 @@ impl Sights {
         self.note(("line", line_shape(line)));
     }
 
-    /// Notes the bytes of a message between servers: its size in octaves, and its first words if it is text.
+    /// Records a feature for a server-to-server message: the log2 of its size, and its first words if it is text.
     pub(crate) fn note_message(&self, bytes: &[u8]) {
         let head = str::from_utf8(&bytes[..bytes.len().min(MESSAGE_BYTES)]).ok();
         let head = head
@@ -40,7 +40,7 @@ impl Sights {
         self.note(("message", bytes.len().checked_ilog2(), head.map(line_shape)));
     }
 
-    /// Adds everything to the coverage of the run, with its kinds of messages and the assertions that it has met.
+    /// Adds the collected features to the run's coverage, along with its message kinds and satisfied assertions.
     pub(crate) fn complete(&self, outcome: &mut RunResult) {
         outcome
             .messages

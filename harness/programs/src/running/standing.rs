@@ -1,4 +1,4 @@
-//! The points that the runs of this process have reached. A run may take minutes, so the command shows them while it waits.
+//! Tracks the progress of active runs in this process. A run can take minutes, so the CLI displays this while waiting.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
@@ -6,38 +6,38 @@ use std::time::Duration;
 
 use squall_engine::facts::without_colours;
 
-/// The most characters of a line of output that are kept.
+/// The maximum number of characters to keep from an output line.
 const LINE_CHARS_MAX: usize = 160;
 
-/// The runs that have not ended, the oldest first.
+/// The active runs, oldest first.
 static ALL: Mutex<Vec<Weak<Mutex<Standing>>>> = Mutex::new(Vec::new());
 
-/// The point that a run has reached.
+/// The current progress of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Standing {
     pub(crate) stage: Stage,
     pub(crate) names: squall_engine::nemesis::ServerNames,
-    /// The node whose program runs, and the simulated time then.
+    /// The node whose program is currently running.
     pub(crate) node: u64,
     pub(crate) time: Duration,
-    /// The system calls at which programs were stopped.
+    /// The number of system calls intercepted so far.
     pub(crate) calls: u64,
     /// The last line of a server's output, with its node.
     last_line: Option<(u64, String)>,
 }
 
-/// The work of a run.
+/// The current phase of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Stage {
     Setup,
-    /// The servers start, and clients wait for them.
+    /// The servers are starting, and clients are waiting for them.
     Boot,
     #[default]
     Work,
 }
 
 impl Standing {
-    /// Returns the standing of a new run, which [`standings`] shows for as long as it lives.
+    /// Registers a progress record for a new run. [`standings`] reports it until it is dropped.
     pub(crate) fn begin() -> Arc<Mutex<Self>> {
         let (standing, mut all) = (Arc::default(), lock(&ALL));
         all.retain(|other| other.strong_count() > 0);
@@ -50,7 +50,7 @@ impl Standing {
     }
 }
 
-/// Returns the points that the runs of programs in this process have reached, that of the oldest run first.
+/// Returns the progress of all active program runs in this process, oldest first.
 pub fn standings() -> Vec<Standing> {
     lock(&ALL).iter().filter_map(Weak::upgrade).map(|standing| lock(&standing).clone()).collect()
 }

@@ -1,14 +1,14 @@
-//! The output streams of a program as lines in the log of its node, which a stored run and its report keep.
+//! Writes a program's stdout and stderr to its node's log, which is included in the stored run and its report.
 //!
-//! The log is no part of the digest. `SQUALL_LOG=trace` adds every system call to it.
+//! The log does not affect the run digest. With `SQUALL_LOG=trace`, it also includes every system call.
 
 use squall_engine::facts::Stream;
 use squall_engine::sim::log_output;
 
-/// The longest line, in bytes. A longer one continues in the next.
+/// The maximum log line length in bytes. Longer lines are split.
 const LINE_BYTES_MAX: usize = 2_000;
 
-/// The name of the main program of a node that is a server.
+/// The log name of a node's main server process.
 pub(crate) const SERVER: &str = "server";
 
 /// The log of one program.
@@ -16,7 +16,7 @@ pub(crate) const SERVER: &str = "server";
 pub(crate) struct StreamLog {
     /// The name of the program on its node, such as `server`.
     name: String,
-    /// The unfinished last line of the standard output, and that of the standard error.
+    /// Buffered partial lines from stdout and stderr.
     unfinished: [Vec<u8>; 2],
 }
 
@@ -25,8 +25,7 @@ impl StreamLog {
         Self { name, unfinished: Default::default() }
     }
 
-    /// Logs what the program has written to its two streams. With `is_last`, that includes lines without an end. Returns the
-    /// lines.
+    /// Logs new stdout and stderr output and returns the logged lines. If `is_last` is set, also flushes partial lines.
     pub(crate) fn add(&mut self, streams: [&[u8]; 2], is_last: bool) -> Vec<String> {
         let (mut lines, is_of_server) = (Vec::new(), self.is_of_server());
         for ((unfinished, bytes), stream) in
@@ -55,12 +54,12 @@ impl StreamLog {
         self.name == SERVER
     }
 
-    /// Returns true if the log takes system calls.
+    /// Returns true if system call logging is enabled.
     pub(crate) fn wants_calls() -> bool {
         tracing::enabled!(target: "call", tracing::Level::TRACE)
     }
 
-    /// Returns the name of the program that has this log, or none.
+    /// Returns the program name for a log, or `node` if there is no log.
     pub(crate) fn name(log: Option<&Self>) -> &str {
         log.map_or("node", |log| &log.name)
     }

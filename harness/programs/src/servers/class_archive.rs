@@ -1,7 +1,8 @@
-//! The archive of the classes that a server in Java loads. With it, a restart takes about half the time.
+//! Builds a class data sharing (CDS) archive for Java servers, which roughly halves their restart time.
 //!
-//! The first server runs alone for a moment, and its JVM writes the archive when it is asked to end. That has simulated time and fixed
-//! random numbers, so every command gets the same archive. If it fails, as before Java 13, the servers start without one.
+//! The first server runs briefly on its own, and its JVM writes the archive on shutdown. This uses simulated time and
+//! fixed randomness, so every Squall invocation gets the same archive. If it fails, as it does before Java 13, servers
+//! start without an archive.
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -17,11 +18,11 @@ use crate::running::program_run::ProgramRun;
 use crate::running::standing::Stage;
 use crate::servers::setup::{STEP, Setup, lone_machine};
 
-/// The place of the archive on a machine, which is on no disk.
+/// The archive's path inside a sandbox. It is outside the simulated disk.
 const PATH: &str = "/squall/classes.jsa";
-/// These options keep a JVM from asking for the free memory all the time, which never changes here.
+/// JVM options that stop it from constantly polling free memory, which never changes in the simulation.
 const OPTIONS: [&str; 2] = ["-XX:-UseDynamicNumberOfCompilerThreads", "-XX:-UseContainerSupport"];
-/// The time at which the server is asked to end, and the time by which it must have.
+/// When the server is asked to shut down. It must exit by `ENDED_AT`.
 const ASKED_AT: Duration = Duration::from_secs(2);
 const ENDED_AT: Duration = Duration::from_secs(20);
 const SIGTERM: i32 = 15;
@@ -30,13 +31,13 @@ const SIGTERM: i32 = 15;
 pub(crate) struct ClassArchive(OnceLock<Option<Vec<u8>>>);
 
 impl ClassArchive {
-    /// Returns the command of the first server, if it starts a JVM of the host.
+    /// Returns the first server's command if it starts a JVM installed on the host.
     pub(crate) fn command_of(cluster: &ClusterFile) -> Option<&[String]> {
         let words = cluster.services(1, false).first()?.words();
         (cluster.role(1).container.is_none() && Path::new(words.first()?).ends_with("java")).then_some(words)
     }
 
-    /// Returns a command with the options for the archive; `None` if it has none.
+    /// Returns the command with the JVM options that load the archive, or `None` if no archive is available for it.
     pub(crate) fn added_to(
         &self,
         words: &[String],
@@ -49,13 +50,13 @@ impl ClassArchive {
                 record(programs, words, cluster, setup)
             })
         };
-        // The network and the CPU of a thread are those of its programs.
+        // Use a separate thread, because programs share their network namespace and CPU with the launching thread.
         let on_own_thread =
             || std::thread::scope(|scope| scope.spawn(make).join().expect("the recording does not panic"));
         self.0.get_or_init(on_own_thread).as_ref().map(|_| with_option(words, "SharedArchiveFile"))
     }
 
-    /// Gives the archive to a machine, unless that has it since its boot.
+    /// Copies the archive into a sandbox, unless it has already been installed since the last boot.
     pub(crate) fn install(&self, machine: &SealedMachine) -> io::Result<()> {
         let path = machine.path(PATH.as_ref());
         self.0
@@ -67,7 +68,7 @@ impl ClassArchive {
     }
 }
 
-/// Puts options before those of the user, which override them.
+/// Inserts JVM options before the user's options, so that the user's take precedence.
 fn with_option(words: &[String], name: &str) -> Vec<String> {
     [&words[..1], &[format!("-XX:{name}={PATH}")], &OPTIONS.map(String::from), &words[1..]].concat()
 }
@@ -100,7 +101,7 @@ fn record(
         let last = if is_asked { ENDED_AT } else { ASKED_AT };
         now.steady = server.continues_at(now).map_or(last, |next| next.min(last)).max(now.steady + STEP);
     }
-    // A JVM that was killed may have written a part.
+    // A JVM that was killed may have left a partial archive.
     let has_exited = matches!(server.end(), Some(squall_tracer::End::Exited(_)));
     fs::read(machine.real().path(PATH.as_ref())).ok().filter(|bytes| has_exited && !bytes.is_empty())
 }

@@ -1,7 +1,7 @@
-//! A flag that halves the cost of starting a server in Erlang.
+//! Sets an Erlang VM flag that halves the cost of starting a server.
 //!
-//! Erlang hands each operation on a file to another thread. If its scheduler waits for that in `epoll`, the operation costs ten stops.
-//! If it leaves `epoll` to the thread that is made for it, four remain.
+//! Erlang hands each file operation to another thread. If the scheduler waits for the result in `epoll`, the operation
+//! costs ten ptrace stops. Leaving `epoll` to the dedicated poll thread reduces that to four.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -12,15 +12,15 @@ use squall_tracer::Command;
 use crate::cluster::cluster_file::ClusterFile;
 use crate::running::search_path::find_program;
 
-/// The flags in this variable come first, so those of the user prevail.
+/// Erlang prepends the flags in this environment variable, so the user's flags take precedence.
 const VARIABLE: &str = "ERL_AFLAGS";
 const FLAG: &str = "+IOs false";
-/// The first release of Erlang/OTP that always knows the flag.
+/// The first Erlang/OTP release in which every version supports `+IOs`.
 const RELEASE_MIN: u32 = 22;
-/// The most bytes of a start script that are searched.
+/// The maximum number of bytes to scan in a start script.
 const SCRIPT_BYTES_MAX: u64 = 64 << 10;
 
-/// Returns true if the first server is started by a script that names `erl`, and the host's Erlang knows the flag.
+/// Returns true if the first server's start script mentions `erl` and the host's Erlang supports `+IOs`.
 pub(crate) fn is_used_by(cluster: &ClusterFile) -> bool {
     let script = || -> Option<PathBuf> { find_program(cluster.programs().first()?) };
     cluster.role(1).container.is_none()
@@ -28,14 +28,14 @@ pub(crate) fn is_used_by(cluster: &ClusterFile) -> bool {
         && script().is_some_and(|script| names_erl(&script))
 }
 
-/// Returns the command of a server with the flag, unless the server has its own Erlang or its own value of the variable.
+/// Adds the `+IOs` flag to a server command, unless the server runs in a container or sets `ERL_AFLAGS` itself.
 pub(crate) fn with_flag(command: Command, cluster: &ClusterFile, node: u32) -> Command {
     let role = cluster.role(node);
     let is_set = cluster.environment.contains_key(VARIABLE) || role.environment.contains_key(VARIABLE);
     if is_set || role.container.is_some() { command } else { command.env(VARIABLE, FLAG) }
 }
 
-/// Returns the release of the installation that has this file as `bin/erl`.
+/// Returns the OTP release number of the installation whose `bin/erl` is `erl`.
 fn release_of(erl: &Path) -> Option<u32> {
     let releases = fs::read_dir(erl.canonicalize().ok()?.parent()?.with_file_name("releases")).ok()?;
     releases.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).min()

@@ -1,4 +1,4 @@
-//! A short command on the machine of a server, such as a check of its readiness, which may have to be repeated.
+//! Runs short helper commands on a server's machine, such as readiness checks, with retries.
 
 use std::time::Duration;
 
@@ -8,28 +8,28 @@ use crate::clients::client_protocol::Words;
 use crate::cluster::life_cycle::Pace;
 use crate::servers::machine::{Machine, MachineProgram};
 
-/// A command that runs, or waits for its next attempt.
+/// A helper command that is running or waiting for its next attempt.
 #[derive(Debug, Default)]
 pub(crate) struct Errand {
     running: Option<Box<MachineProgram>>,
-    /// The time of the next attempt, or that of the current one.
+    /// The start time of the current attempt, or of the next one if none is running.
     time: Duration,
-    /// True if the command has done something since this was taken last.
+    /// True if the command has made progress since this flag was last cleared.
     pub(crate) has_acted: bool,
 }
 
 impl Errand {
-    /// Returns an errand whose first attempt waits for this time.
+    /// Creates a helper command whose first attempt is due at `time`.
     pub(crate) fn due_at(time: Duration) -> Self {
         Self { time, ..Self::default() }
     }
 
-    /// Lets the next attempt begin at this time at the latest.
+    /// Reschedules the next attempt to start no later than `time`.
     pub(crate) fn hasten(&mut self, time: Duration) {
         self.time = self.time.min(time);
     }
 
-    /// Starts the command if it is due, and lets it run. Returns the result of an attempt that has ended.
+    /// Starts the command if it is due and runs it. Returns the result once an attempt finishes.
     pub(crate) fn advance(
         &mut self,
         machine: &mut Machine,
@@ -53,7 +53,7 @@ impl Errand {
         Some(result)
     }
 
-    /// Returns the time at which the command continues or starts.
+    /// Returns when the command next wakes up or starts.
     pub(crate) fn continues_at(&self, machine: &Machine) -> Option<Duration> {
         self.running.as_ref().map_or(Some(self.time), |running| running.program.continues_at(machine.now))
     }

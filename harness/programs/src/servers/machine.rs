@@ -1,4 +1,4 @@
-//! The machine of a server: its files and its network, and the start of programs there.
+//! A server's machine: manages its files and network, and starts programs on it.
 
 use std::io;
 use std::sync::Arc;
@@ -34,12 +34,12 @@ use crate::servers::setup::set_up_on_host;
 use crate::servers::site::Site;
 use crate::snapshots::taped::TapedAssertions;
 
-/// The time between two attempts to reach a server in real time that has shown no sign of life.
+/// In real-time mode, the interval between connection probes to a server that is not yet known to be up.
 const PROBE: Duration = Duration::from_millis(500);
-/// One of so many connections between machines with addresses does not survive a cut of the network.
+/// When machines have their own IP addresses, one in this many connections is reset rather than surviving a partition.
 const CONNECTIONS_PER_RESET: u64 = 4;
 
-/// A program on the machine of a server or of its clients, with its assertions.
+/// A program on a server or client machine, with its assertion file.
 #[derive(Debug)]
 pub(crate) struct MachineProgram {
     pub(crate) program: NodeProgram,
@@ -48,27 +48,27 @@ pub(crate) struct MachineProgram {
     tuning: Tuning,
 }
 
-/// The machine of a server.
+/// The machine that runs a server, including its network and clock.
 #[derive(Debug)]
 pub(crate) struct Machine {
     run: Arc<ServerRun>,
     pub(crate) number: u32,
     pub(crate) restarts: u64,
-    /// The network, from the moment at which the machine [boots](Self::boot).
+    /// The machine's network, or `None` until it [boots](Self::boot).
     network: Option<Box<dyn Network>>,
     /// True if a program has sent something to another node.
     has_reached_others: bool,
-    /// The time of the last attempt to reach the server, in real time.
+    /// The time of the last connection probe to the server, in real-time mode.
     probed: Duration,
-    /// The number of the run's election that the server has won last; 0 for none.
+    /// The run-wide sequence number of the last election that this server won, or 0 if none.
     pub(crate) election: u64,
     /// The number of programs that were started.
     started: u64,
-    /// The time of the current turn.
+    /// The node's clock during the current time slice.
     pub(crate) now: NodeTime,
     /// True if a program may have sent something since the connections were read.
     pub(crate) may_have_sent: bool,
-    /// A failure of a program besides its end: a broken assertion.
+    /// A program failure other than an exit, such as a violated assertion.
     failure: Option<(Blame, &'static str, String)>,
 }
 
@@ -97,7 +97,7 @@ impl Machine {
         self.cluster().role(self.number)
     }
 
-    /// Returns true if the server has done its work when it exits with 0.
+    /// Returns true if exit code 0 counts as successful completion for this server.
     pub(crate) fn may_end(&self) -> bool {
         match self.role().ending {
             Ending::Never => false,
@@ -106,7 +106,7 @@ impl Machine {
         }
     }
 
-    /// Returns true while the first start must wait for other nodes, and notes what the node lacks.
+    /// Returns true while the node's first start is blocked on other nodes, and records why it is not ready.
     pub(crate) fn waits_for_others(&self) -> bool {
         let awaited = self.readiness().awaited_by(self.number, self.cluster());
         let missing = match &awaited {
@@ -130,7 +130,7 @@ impl Machine {
         self.network.as_deref().map_or(&self.run.ports, Network::ports)
     }
 
-    /// Begins a turn at this time. In real time, this waits for it.
+    /// Begins a time slice at `now`. In real-time mode, sleeps until then.
     pub(crate) fn begin_turn(&mut self, now: NodeTime) {
         self.set_time(now);
         self.run.programs.begin_turn(self.number.into(), now.steady);
@@ -144,7 +144,7 @@ impl Machine {
         &self.run.readiness
     }
 
-    /// Notes that a client has got a result from this node.
+    /// Records that a client received a result from this node.
     pub(crate) fn note_result<T>(&self, result: &Result<T, OpError>) {
         self.signs(|signs| signs.note_result(result));
         if result.is_ok() {
@@ -153,24 +153,24 @@ impl Machine {
         }
     }
 
-    /// Takes what the kernel has sent when the processes of the server were killed.
+    /// Collects the packets that the kernel sent when the server's processes were killed.
     pub(crate) fn note_kill(&mut self) {
         let now = self.now.steady;
         self.network().note_kill(now);
         self.may_have_sent = true;
     }
 
-    /// Returns true if the server, which has exited, is to start again at once because of its disk.
+    /// Returns true if the exited server should restart immediately as part of a disk fault.
     pub(crate) fn take_restart(&self) -> bool {
         self.run.hardware.take_restart(self.number)
     }
 
-    /// Returns a number below a bound, which depends only on the plan and on this place in a connection.
+    /// Returns a random number below `bound`, determined only by the plan and the given position in a connection.
     pub(crate) fn draw_for_stream(&self, place: &[u64], bound: u64) -> u64 {
         self.run.hardware.decide().at("server.parts", place).below(bound)
     }
 
-    /// Gives the machine its network, and its disk what the setup or the last crash has left.
+    /// Boots the machine: creates its network, and prepares its disk with the state from setup or the last crash.
     pub(crate) fn boot(&mut self) -> Result<(), String> {
         let (run, number) = (Arc::clone(&self.run), self.number);
         let network: Result<Box<dyn Network>, _> = if run.ports.has_own_addresses() {
@@ -195,7 +195,7 @@ impl Machine {
         set_up.inspect_err(|error| run.programs.gaps.note(error.clone()))
     }
 
-    /// Starts the server, or the sidecar with this number.
+    /// Starts the server if `index` is 0, and otherwise the sidecar with that number.
     pub(crate) fn start_service(&mut self, index: usize) -> Result<MachineProgram, String> {
         let name = if index == 0 { SERVER.into() } else { format!("sidecar {index}") };
         let is_upgraded = self.run.hardware.agenda(self.number, |agenda| agenda.is_upgraded);
@@ -210,13 +210,13 @@ impl Machine {
             None => command,
         };
         let mut service = self.start_at(Side::Server, name, command)?;
-        // A container ends with its first process.
+        // A container stops when its main process exits.
         let is_on_host = self.role().container.is_none();
         service.program.simulated().into_iter().for_each(|program| program.allow_background(is_on_host));
         Ok(service)
     }
 
-    /// Returns the command of a server, with the options for its runtime that the plan asks for.
+    /// Builds a server's command, adding any language runtime options that the plan enables.
     fn service_command(&self, words: &[String]) -> Result<Command, String> {
         let ServerRun { cluster, setup, classes, hardware, .. } = &*self.run;
         if hardware.rules.class_archive
@@ -234,21 +234,21 @@ impl Machine {
         })
     }
 
-    /// Starts the process in which the clients of a Rust system ask this node.
+    /// Starts the process that runs a Rust system's clients for this node.
     pub(crate) fn start_rust_clients(&mut self, role: own_process::Role) -> Result<MachineProgram, String> {
         let nodes = self.cluster().rust.as_ref().expect("only a Rust system has such clients");
         let command = nodes.assign(self.command(Side::Clients, &nodes.plain_words())?, self.number, role);
         self.start(command)
     }
 
-    /// Starts the command of this key of the cluster's file.
+    /// Starts the helper command configured under `key` in the cluster file.
     pub(crate) fn start_errand(&mut self, key: &str, words: &Words) -> Result<MachineProgram, String> {
         let command =
             self.site(Side::Server)?.with_python_module(self.command(Side::Server, words.words())?)?;
         self.start_at(Side::Server, key.into(), command)
     }
 
-    /// Returns the command of a client's program: these words, with the names and addresses of this server.
+    /// Builds a client program's command, expanding placeholders with this server's names and addresses.
     pub(crate) fn client_command(&self, words: &[String]) -> Result<Command, String> {
         self.site(Side::Clients)?.with_python_module(self.command(Side::Clients, words)?)
     }
@@ -263,7 +263,7 @@ impl Machine {
         self.run.site(self.number, side)
     }
 
-    /// Starts a test command: in the container of this node, or else beside the clients.
+    /// Starts a test command, either in this node's container or on the client machine.
     pub(crate) fn start_test(&mut self, name: &str) -> Result<MachineProgram, String> {
         let path = self.cluster().test_command(self.number, name).expect("other commands are refused");
         let side = if self.cluster().has_test_folder() { Side::Clients } else { Side::Server };
@@ -272,7 +272,7 @@ impl Machine {
         if side == Side::Server { self.start_at(side, name.into(), command) } else { self.start(command) }
     }
 
-    /// Starts the program of a client.
+    /// Starts a client program.
     pub(crate) fn start(&mut self, command: Command) -> Result<MachineProgram, String> {
         self.start_at(Side::Clients, format!("client {}", self.started), command)
     }
@@ -302,7 +302,7 @@ impl Machine {
         Ok(MachineProgram { program, side, assertions, tuning: self.run.hardware.tuning() })
     }
 
-    /// Tells a program that the run has another timing, if it does not know that yet.
+    /// Updates a program's timing settings if the run's settings have changed.
     fn retune(&self, running: &mut MachineProgram) {
         let (hardware, tuning) = (&self.run.hardware, self.run.hardware.tuning());
         if std::mem::replace(&mut running.tuning, tuning) != tuning
@@ -318,7 +318,7 @@ impl Machine {
         }
     }
 
-    /// Lets a program run until it waits. Returns what it has written to its standard output, and whether it has done anything.
+    /// Runs a program until it blocks. Returns its stdout output and whether it made any progress.
     pub(crate) fn run(&mut self, running: &mut MachineProgram) -> (Vec<u8>, bool) {
         self.retune(running);
         let before = running.program.turns();
@@ -349,37 +349,37 @@ impl Machine {
         (output, has_acted)
     }
 
-    /// Returns what programs have begun to send to other machines since the last call.
+    /// Drains and returns the new outbound connections and datagrams.
     pub(crate) fn take_outgoing(&mut self) -> Vec<Outgoing> {
         let outgoing = self.network().take_outgoing();
         self.has_reached_others |= !outgoing.is_empty();
         outgoing
     }
 
-    /// Returns true if something may have reached a program since the last call.
+    /// Returns true if a program may have received network data since the last call.
     pub(crate) fn take_has_delivered(&mut self) -> bool {
         let has_delivered = self.network().take_has_delivered();
         self.may_have_sent |= has_delivered;
         has_delivered
     }
 
-    /// Delivers a datagram of another machine.
+    /// Delivers a datagram from another machine.
     pub(crate) fn deliver(&mut self, datagram: &Datagram) {
         self.network().deliver(datagram);
     }
 
-    /// Returns true if the connection with this identity sends bytes again that a cut of the network has lost.
+    /// Returns true if connection `id` retransmits data lost in a partition.
     pub(crate) fn repeats_lost_bytes(&self, id: [u64; 3]) -> bool {
         self.run.ports.has_own_addresses()
             && self.run.hardware.decide().at("server.repeats", &id).below(CONNECTIONS_PER_RESET) > 0
     }
 
-    /// Reads or changes the signs of life of the server.
+    /// Calls `act` with mutable access to the server's readiness state.
     pub(crate) fn signs<R: Default>(&self, act: impl FnOnce(&mut Signs) -> R) -> R {
         self.run.readiness.with(self.number, act).unwrap_or_default()
     }
 
-    /// Notes that the server listens, if it has begun to.
+    /// Checks whether the server has started listening, and updates its readiness state.
     pub(crate) fn check_listening(&mut self) {
         if !self
             .signs(|signs| signs.meets(Condition::Started) && matches!(signs.lack, Some(Lack::Listener(_))))
@@ -391,7 +391,7 @@ impl Machine {
         let mut is_listening =
             run.routes(node).has_listened(node, port) || port.is_none() && self.has_reached_others;
         let is_checked = self.role().check.is_some();
-        // A role that no client asks need not use the network.
+        // A role that serves no clients is not required to use the network.
         is_listening |= port.is_none()
             && run.cluster.has_roles
             && (is_checked || self.signs(|signs| signs.has_settled()));
@@ -404,7 +404,7 @@ impl Machine {
             run.ports.has_own_addresses() && run.routes(node).ask(port, |routes| routes.is_only_local(*port))
         }) {
             let words = format!(
-                "listened at {}:{port}, only at localhost; bind 0.0.0.0 or {{host}}",
+                "listened on {}:{port}, only on localhost; bind 0.0.0.0 or {{host}}",
                 run.ports.host(node)
             );
             self.signs(|signs| signs.lack = Some(Lack::Listener(words)));
@@ -413,22 +413,22 @@ impl Machine {
         }
     }
 
-    /// Returns the task that this node has now.
+    /// Returns the readiness check or `after_start` task that this node should run now, if any.
     pub(crate) fn task(&self) -> Option<Task> {
         self.run.readiness.task(self.number)
     }
 
-    /// Notes the end of an attempt at a task: its success, or words about its failure.
+    /// Records the result of one attempt at a task: success or an error message.
     pub(crate) fn note_attempt(&self, task: Task, result: Result<(), String>) {
         self.run.readiness.note_attempt(self.number, task, result);
     }
 
-    /// Returns true if this server is the last one that has said that it has become the leader.
+    /// Returns true if this server was the most recent one to report becoming the leader.
     pub(crate) fn is_leader(&self) -> bool {
         self.election > 0 && self.election == self.run.elections.load(Ordering::Relaxed)
     }
 
-    /// Notes whether the server says that it leads.
+    /// Records whether the server claims to be the leader.
     pub(crate) fn set_leading(&mut self, is_leading: bool) {
         if !is_leading {
             self.election = 0;
@@ -442,14 +442,14 @@ impl Machine {
         lock(&self.run.activity).note_leader(self.number);
     }
 
-    /// Removes and returns the next task of maintenance, which begins now.
+    /// Dequeues the next maintenance task and counts it as started.
     pub(crate) fn begin_maintenance(&self) -> Option<String> {
         let task = self.run.hardware.take_maintenance(self.number)?;
         lock(&self.run.activity).note_maintenance_begun();
         Some(task)
     }
 
-    /// Notes the end of a task of maintenance: its success, or words about its failure.
+    /// Records the result of a maintenance task: success or an error message.
     pub(crate) fn end_maintenance(&self, task: &str, result: Result<(), String>) {
         match result {
             Ok(()) => lock(&self.run.activity).note_maintenance_done(),
@@ -457,18 +457,18 @@ impl Machine {
         }
     }
 
-    /// Notes that a program has ended by a defect of its own.
+    /// Records that a program crashed due to its own bug.
     pub(crate) fn note_defect(&self) {
         self.run.hardware.note_defect(self.number);
     }
 
-    /// Notes bytes that another node has sent to this one.
+    /// Records data received from another node, for coverage and leader detection.
     pub(crate) fn note_bytes(&self, from: u64, bytes: &[u8]) {
         self.run.programs.sights.note_message(bytes);
         self.run.hardware.note_traffic(from, self.number, bytes.len());
     }
 
-    /// Returns the step that the operator takes on this node now.
+    /// Returns the current operator step for this node, if any.
     pub(crate) fn step(&self) -> Option<Step> {
         self.run.hardware.agenda(self.number, Agenda::step)
     }
@@ -487,27 +487,27 @@ impl Machine {
         self.run.readiness.is_forming()
     }
 
-    /// Adds a note about this node to the outcome of the run, in words that follow its name.
+    /// Adds a note to the run result, prefixed with this node's name.
     pub(crate) fn remark(&self, words: &str) {
         self.run.programs.gaps.remark(format!("{} {words}", self.cluster().name(self.number)));
     }
 
-    /// Returns the failure of a program that still runs.
+    /// Removes and returns the recorded failure of a program that is still running.
     pub(crate) fn take_failure(&mut self) -> Option<(Blame, &'static str, String)> {
         self.failure.take()
     }
 
-    /// Notes that a program which Squall needs has failed.
+    /// Records the failure of a required program and attributes it to this node.
     pub(crate) fn fail(&mut self, kind: &'static str, text: String) {
         self.fail_for(Blame::Node, kind, text);
     }
 
-    /// Notes a failure for which the server may not be to blame.
+    /// Records a failure and attributes it to `blame`, which need not be the server.
     pub(crate) fn fail_for(&mut self, blame: Blame, kind: &'static str, text: String) {
         self.failure.get_or_insert((blame, kind, text));
     }
 
-    /// Opens a connection to one of the server's two ports.
+    /// Opens a connection to the server's peer port or client port.
     pub(crate) fn connect(&mut self, kind: PortKind) -> io::Result<Connection> {
         self.connect_to(Target::Port(kind))
     }

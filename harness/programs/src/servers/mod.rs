@@ -1,4 +1,4 @@
-//! A server as a node of the simulated world: its machine, its processes, and its setup.
+//! Runs a server as a simulated node, including its machine, processes and setup.
 
 pub(crate) mod class_archive;
 pub(crate) mod erlang;

@@ -1,6 +1,6 @@
-//! Operations, results and clients of any workload, as the nodes of servers pass them on.
+//! Type-erased operations, results and clients for server nodes.
 //!
-//! The simulated world is compiled once for each type of node. With these types, all workloads of servers share one.
+//! The simulator is monomorphized for each node type. Type erasure lets all server workloads share one instantiation.
 
 use std::any::Any;
 use std::fmt::{self, Debug};
@@ -20,7 +20,7 @@ trait AnyValue: Any + Debug + Send + Sync {}
 
 impl<T: Any + Debug + Send + Sync> AnyValue for T {}
 
-/// An operation or a result. It is shown, compared and written by the text of its `Debug`.
+/// A type-erased operation or result. It is displayed, compared and serialized through its `Debug` output.
 #[derive(Clone)]
 pub(crate) struct Packed(Arc<dyn AnyValue>);
 
@@ -59,8 +59,8 @@ impl<'de> Deserialize<'de> for Packed {
     }
 }
 
-/// Names the types of a node's operations and results. The workload's own specification judges the history, so this one
-/// allows nothing.
+/// A placeholder spec that only declares the operation and result types. It rejects every step, since the history is
+/// checked against the workload's real spec.
 #[derive(Debug)]
 pub(crate) struct PackedSpec;
 
@@ -76,7 +76,7 @@ impl Spec for PackedSpec {
     }
 }
 
-/// The clients on one server, whatever their workload is. See [`Clients`].
+/// A type-erased version of [`Clients`], for one server's clients under any workload.
 pub(crate) trait AnyClients: Debug {
     fn request(&mut self, id: RequestId, op: Packed, machine: &mut Machine) -> Result<(), OpError>;
 

@@ -1,4 +1,4 @@
-//! The processes on the machine of a server: the server, its sidecars, and the commands that check it and that its operator runs.
+//! Supervises the processes on a server's machine: the server, its sidecars, health checks and operator commands.
 
 use std::time::Duration;
 
@@ -14,46 +14,46 @@ use crate::servers::errand::Errand;
 use crate::servers::machine::{Machine, MachineProgram};
 use crate::servers::readiness::Signs;
 
-/// The time after which a process that has ended starts again, if the cluster's file says so.
+/// The delay before restarting an exited process, if the cluster file enables restarts.
 const RESTART: Duration = Duration::from_secs(1);
-/// The time after which a server starts again that has ended because a sync has failed, if the fault says so.
+/// The delay before restarting a server that exited after a failed fsync, if the fault calls for a quick restart.
 const QUICK_RESTART: Duration = Duration::from_millis(10);
 
-/// The time between two attempts of a check after the faults.
+/// The retry interval for health checks after faults have ended.
 const RECHECK: Duration = Duration::from_secs(1);
-/// The times of the question whether a server leads.
+/// The timeout and polling interval for the leader check command.
 const LEADER_CHECK: Pace = Pace { limit: Duration::from_secs(2), pause: Duration::from_millis(500) };
-/// The times of a command of maintenance.
+/// The timeout for a maintenance command, with no delay between commands.
 const MAINTENANCE: Pace = Pace { limit: Duration::from_secs(60), pause: Duration::ZERO };
-/// The time in which a server must end when it is asked to.
+/// The grace period for a server to shut down before it is killed.
 const STOP_MAX: Duration = Duration::from_secs(5);
-/// The time between two looks at the step of an operator, or at the nodes for which a start waits.
+/// The polling interval for operator steps and startup dependencies.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// The name of a failure and its description.
+/// A failure's kind and description.
 pub(crate) type Failure = (&'static str, String);
 
-/// A process that runs, or the time at which it starts.
+/// The state of a supervised process: running, scheduled to start, or done.
 #[derive(Debug)]
 enum Process {
     Running(Box<MachineProgram>),
     Due(Duration),
-    /// It has done its work.
+    /// The process completed successfully and will not restart.
     Done,
 }
 
-/// The processes of a node, from its start to its crash.
+/// Supervises a node's processes from boot until the node crashes.
 #[derive(Debug)]
 pub(crate) struct Processes {
     /// The server, then its sidecars.
     services: Vec<Process>,
-    /// The commands for the task that the node has, for the question whether it leads, and for the step of its operator.
+    /// The helper command for the node's current readiness check or `after_start` task.
     task: Errand,
     leader_check: Errand,
     operator: Errand,
-    /// The task of maintenance that is in progress, and its command.
+    /// The name and command of the maintenance task in progress.
     maintenance: Option<(String, Errand)>,
-    /// The time at which the server was asked to end, and true if the command for that is done.
+    /// When the server was asked to shut down, and whether the `stop` command has finished.
     stopping: Option<(Duration, bool)>,
 }
 
@@ -74,7 +74,7 @@ impl Processes {
         }
     }
 
-    /// Starts the processes that are due, and lets all run. Returns true if one may have woken another.
+    /// Starts any processes that are due and runs all processes. Returns true if one may have woken another.
     pub(crate) fn advance(&mut self, machine: &mut Machine) -> Result<bool, Failure> {
         if self.must_wait(machine) {
             return Ok(false);
@@ -100,7 +100,7 @@ impl Processes {
         Ok(has_woken)
     }
 
-    /// Returns true while the first start waits for other nodes.
+    /// Returns true while the node's first start is blocked on other nodes.
     fn must_wait(&mut self, machine: &Machine) -> bool {
         if !machine.signs(|signs| signs.up_since.is_none()) {
             return false;
@@ -118,7 +118,7 @@ impl Processes {
         false
     }
 
-    /// Runs the command of the node's task until it succeeds.
+    /// Retries the node's readiness check or `after_start` command until it succeeds.
     fn attempt_task(&mut self, machine: &mut Machine) {
         let Some(task) = machine.task() else { return };
         let cluster = machine.shared_cluster();
@@ -150,7 +150,7 @@ impl Processes {
         }
     }
 
-    /// Runs the commands of maintenance that are due, one after the other and each once. Returns true if one has done something.
+    /// Runs queued maintenance commands sequentially, without retries. Returns true if one made progress.
     fn maintain(&mut self, machine: &mut Machine) -> bool {
         if self.maintenance.is_none() {
             self.maintenance = machine.begin_maintenance().map(|task| (task, Errand::default()));
@@ -167,7 +167,7 @@ impl Processes {
         has_acted
     }
 
-    /// Works on the step of the operator. Returns true if that has changed something.
+    /// Advances the current operator step. Returns true if it made progress.
     fn operate(&mut self, machine: &mut Machine) -> bool {
         let Some(step) = machine.step() else { return false };
         let cluster = machine.shared_cluster();
@@ -188,7 +188,7 @@ impl Processes {
         false
     }
 
-    /// Asks the server to end, and ends its sidecars when it has. Returns true if that has changed something.
+    /// Shuts the server down gracefully, then kills its sidecars. Returns true if it made progress.
     fn stop(&mut self, machine: &mut Machine) -> bool {
         let (cluster, now) = (machine.shared_cluster(), machine.now.steady);
         let (operator, is_first) = (&cluster.life_cycle.operator, self.stopping.is_none());
@@ -218,7 +218,7 @@ impl Processes {
         true
     }
 
-    /// Returns the failure of a process that has ended. One that has ended in order and starts again is no failure.
+    /// Returns a failure if a process has exited. An orderly exit followed by a restart is not a failure.
     pub(crate) fn failure(&mut self, machine: &Machine) -> Option<Failure> {
         let may_end = matches!(machine.step(), Some(Step::Remove | Step::Stop));
         for (index, process) in self.services.iter_mut().enumerate() {
@@ -232,7 +232,7 @@ impl Processes {
                 continue;
             }
             let text = if index == 0 { text } else { format!("has a sidecar that {text}") };
-            // Many services panic until those that they need are up, and rely on being started again.
+            // Many services panic until their dependencies are up, and rely on being restarted.
             let is_early =
                 machine.role().restarts && machine.role().container.is_some() && machine.is_cluster_forming();
             let manner = if is_early { Some(MannerOfEnd::Orderly) } else { running.program.manner_of_end() };
@@ -258,7 +258,7 @@ impl Processes {
         None
     }
 
-    /// Returns the time at which a process continues by itself.
+    /// Returns the earliest time at which any process wakes up or starts.
     pub(crate) fn continues_at(&self, machine: &Machine) -> Option<Duration> {
         let (step, soon) = (machine.step(), machine.now.steady + LOOK);
         let next = |process: &Process| match process {
@@ -282,7 +282,7 @@ impl Processes {
         self.services.iter().filter_map(next).chain(errands).chain(of_maintenance).chain(of_operator).min()
     }
 
-    /// Returns what the server wrote last, to follow a sentence about it.
+    /// Returns the server's last log lines, formatted as a message suffix.
     pub(crate) fn last_words(&self) -> Option<String> {
         if let Some(Process::Running(server)) = self.services.first() {
             Some(server.program.last_words())

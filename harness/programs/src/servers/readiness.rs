@@ -1,7 +1,7 @@
-//! The readiness of the servers in a run. A run says nothing about a cluster of which a part never came up.
+//! Tracks server readiness. A run is inconclusive if part of the cluster never came up.
 //!
-//! A server is ready when it has listened and passed its check, and has not stayed silent on everything that clients have asked it.
-//! Clients begin when the cluster has taken a write to a key that no history has.
+//! A server is ready once it listens and passes its readiness check, unless it ignores every client request. Clients
+//! start once the cluster has accepted a probe write to a key that is not part of the history.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -18,21 +18,21 @@ use crate::cluster::life_cycle::Task;
 use crate::cluster::ports::Ports;
 use crate::cluster::role::Condition;
 
-/// The number of requests from which a server that has answered none counts as silent, in a run with faults. Without faults, one
-/// is enough.
+/// In a run with faults, a server that has never responded counts as unresponsive after this many requests. Without
+/// faults, one request is enough.
 const SILENT_REQUESTS_MIN: u64 = 8;
 
-/// The time for which a program must have run to count as settled, if nothing else shows that.
+/// How long a program must stay up to count as stable when there is no other readiness signal.
 const SETTLING: Duration = Duration::from_secs(5);
 
-/// The signs of life that the servers of a run have shown.
+/// The readiness state of all servers in a run.
 #[derive(Debug)]
 pub(crate) struct Readiness {
-    /// The time for which clients and faults wait until all is ready; `None` if they do not.
+    /// How long clients and faults wait for the cluster to become ready, or `None` if they do not wait.
     timeout: Option<Duration>,
     /// The time after which a client gives up on an operation.
     operation_timeout: Duration,
-    /// False under the workload `health`, in which no client asks the servers themselves.
+    /// True if every server must serve requests. False in the `health` workload, which sends none to the servers.
     must_all_serve: bool,
     state: Mutex<State>,
 }
@@ -40,20 +40,20 @@ pub(crate) struct Readiness {
 #[derive(Debug)]
 struct State {
     nodes: BTreeMap<u32, Signs>,
-    /// The lack of the step after the start.
+    /// Why the `after_start` command is still pending, if it is.
     after_start: Option<Lack>,
-    /// The number of writes that were tried; `None` once the cluster has taken one.
+    /// The number of probe writes attempted, or `None` once the cluster has accepted one.
     trial_writes: Option<i64>,
-    /// True once the checks have been asked for again.
+    /// True once the post-fault health checks have been requested.
     is_rechecked: bool,
 }
 
-/// The thing that has yet to happen.
+/// A readiness condition that has not been met yet.
 #[derive(Clone, Debug)]
 pub(crate) enum Lack {
-    /// The server must listen, in words such as "listened at 127.0.0.1:22002".
+    /// The server must start listening. Holds a description such as "listened on 127.0.0.1:22002".
     Listener(String),
-    /// A command must succeed. The words are about its last attempt.
+    /// A command must succeed. Holds the error from its last attempt, if any.
     Success(Option<String>),
 }
 
@@ -67,22 +67,23 @@ impl Lack {
     }
 }
 
-/// The signs of life of one server, over all its starts.
+/// The readiness and health of one server, tracked across restarts.
 #[derive(Debug, Default)]
 pub(crate) struct Signs {
     name: String,
     pub(crate) lack: Option<Lack>,
-    /// The lack of its check after the faults.
+    /// Why the post-fault health check is still pending, if it is.
     recheck: Option<Lack>,
-    /// The time of the run since which it has not failed, or at which it starts again; `None` before its first start.
+    /// The simulated time since which the server has been up, or at which it will restart. `None` before its first
+    /// start.
     pub(crate) up_since: Option<Duration>,
-    /// The way in which it has failed before it was last started again, in words that follow its name.
+    /// How the server failed before its latest restart, phrased to follow the node name.
     pub(crate) last_exit: Option<String>,
-    /// True if it has done its work, and starts no more.
+    /// True if the program completed successfully and will not restart.
     has_ended: bool,
-    /// The failure of one of its programs, in words that follow its name.
+    /// A description of a program failure on this node, phrased to follow the node name.
     pub(crate) failure: Option<String>,
-    /// The end of its output, to follow a sentence.
+    /// The server's last log lines, formatted as a message suffix.
     pub(crate) last_words: String,
     pub(crate) requests: u64,
     has_answered: bool,
@@ -91,7 +92,7 @@ pub(crate) struct Signs {
 }
 
 impl Signs {
-    /// Notes that the node has done its work.
+    /// Records that the node's program completed successfully.
     pub(crate) fn note_end(&mut self) {
         (self.has_ended, self.lack, self.recheck) = (true, None, None);
     }
@@ -120,14 +121,14 @@ impl Signs {
         }
     }
 
-    /// Notes the result of a request.
+    /// Records the result of a client request.
     pub(crate) fn note_result<T>(&mut self, result: &Result<T, OpError>) {
         self.has_served |= result.is_ok();
         self.has_answered |= !matches!(result, Err(OpError::Indeterminate(_)));
         self.note_error(result.as_ref().err());
     }
 
-    /// Notes the error of a client, which need not have reached the server.
+    /// Records a client error. The request may not have reached the server.
     pub(crate) fn note_error(&mut self, error: Option<&OpError>) {
         if let Some(OpError::Definite(text) | OpError::Indeterminate(text)) =
             error.filter(|_| !self.has_served)
@@ -176,7 +177,7 @@ impl Readiness {
         self.state.lock().expect("no panic while the signs are in use")
     }
 
-    /// Reads or changes the signs of a node. `None` if it is no server.
+    /// Calls `act` with mutable access to a node's readiness state. Returns `None` if the node is not a server.
     pub(crate) fn with<R>(&self, node: u32, act: impl FnOnce(&mut Signs) -> R) -> Option<R> {
         self.lock().nodes.get_mut(&node).map(act)
     }
@@ -187,7 +188,7 @@ impl Readiness {
         self.timeout.is_some() && (state.after_start.is_some() || !state.are_all_ready())
     }
 
-    /// Returns the name of a node for which the first start of this one still waits.
+    /// Returns the name of a dependency that is still blocking the first start of `node`.
     pub(crate) fn awaited_by(&self, node: u32, cluster: &ClusterFile) -> Option<String> {
         let is_awaited = |(other, signs): &(&u32, &Signs)| {
             cluster
@@ -199,7 +200,7 @@ impl Readiness {
         self.lock().nodes.iter().find(is_awaited).map(|(_, signs)| signs.name.clone())
     }
 
-    /// Returns the reason why a node is not healthy. The first call lets all checks run again.
+    /// Returns why some node is unhealthy, if any is. The first call schedules all health checks to run again.
     pub(crate) fn illness(&self, cluster: &ClusterFile) -> Option<String> {
         let mut state = self.lock();
         if !std::mem::replace(&mut state.is_rechecked, true) {
@@ -210,7 +211,8 @@ impl Readiness {
         state.nodes.values().find_map(Signs::illness)
     }
 
-    /// Returns the write with which to try the cluster, unless it has taken one. `write` gets a number that is new each time.
+    /// Returns the next probe write, or `None` if the cluster has already accepted one. `write` receives a unique
+    /// number.
     pub(crate) fn trial_write<T>(&self, write: impl FnOnce(i64) -> Option<T>) -> Option<T> {
         let mut state = self.lock();
         let tried = state.trial_writes.as_mut()?;
@@ -221,7 +223,7 @@ impl Readiness {
         self.lock().trial_writes = None;
     }
 
-    /// Returns the task that a node has now. The first node takes the step after the start.
+    /// Returns the task that `node` should run now, if any. Only the first node runs `after_start`.
     pub(crate) fn task(&self, node: u32) -> Option<Task> {
         let state = self.lock();
         if matches!(state.nodes.get(&node)?.lack, Some(Lack::Success(_))) {
@@ -233,7 +235,7 @@ impl Readiness {
         (node == 1 && state.after_start.is_some() && state.are_all_ready()).then_some(Task::AfterStart)
     }
 
-    /// Notes the end of an attempt at a task: its success, or words about its failure.
+    /// Records the result of one attempt at a task: success or an error message.
     pub(crate) fn note_attempt(&self, node: u32, task: Task, result: Result<(), String>) {
         let lack = result.err().map(|words| Lack::Success(Some(words)));
         match task {
@@ -243,13 +245,13 @@ impl Readiness {
         }
     }
 
-    /// Adds a gap to a run in which a server never became ready, unless the run has shown a bug nonetheless.
+    /// Marks a run as inconclusive if a server never became ready, unless the run found a bug anyway.
     pub(crate) fn complete(&self, mut outcome: RunResult) -> RunResult {
         let (state, mut sentences) = (self.lock(), Vec::new());
-        // No fault has happened and no operation has succeeded, so the file is the likely cause of a failure.
+        // No fault was injected and no operation succeeded, so any failure is probably caused by the cluster file.
         let never_formed =
             self.timeout.filter(|_| outcome.phases.iter().all(|(phase, _)| *phase == RunPhase::Start));
-        // A server that ends once it has been ready and has got a write is at fault, whatever the file says.
+        // A server that exits after becoming ready and receiving a write is at fault, regardless of its configuration.
         let is_at_work = |violation: &Violation| violation.kind == "exit" && state.has_refused_writes();
         let is_of_start = |violation: &Violation| {
             violation.check == "start"
@@ -273,7 +275,7 @@ impl Readiness {
                     signs.last_error.as_ref().filter(|_| self.must_all_serve && !signs.has_served)
                 {
                     outcome.findings.add(Finding::remark(format!(
-                        "{node} has served no operation; the last error of a client: {error}"
+                        "{node} has served no operation; last client error: {error}"
                     )));
                 }
             }
@@ -286,8 +288,8 @@ impl Readiness {
     }
 }
 
-/// Describes a function that has never succeeded in a run without faults, if the run has failed only by waiting for it. The likely
-/// cause is then the client or the configuration.
+/// If a fault-free run failed only on liveness, describes a client function that never succeeded. The likely cause is
+/// then the client or the configuration.
 fn never_served(outcome: &RunResult, timeout: Duration) -> Option<String> {
     let is_waiting = |violation: &Violation| violation.check == "recovery";
     if !outcome.faults.is_empty()
@@ -315,15 +317,15 @@ impl State {
         self.trial_writes.is_some_and(|tried| tried > 0)
     }
 
-    /// Says why clients have not begun although all servers are ready.
+    /// Explains why clients have not started even though all servers are ready.
     fn silence(&self) -> String {
         let missing =
-            if self.has_refused_writes() { "it has taken no write" } else { "no request was answered" };
+            if self.has_refused_writes() { "it has not accepted any write" } else { "no request was answered" };
         let last_error = self.nodes.values().find_map(|signs| signs.last_error.as_deref()).unwrap_or("none");
-        format!("{missing}; the last error of a client: {last_error}")
+        format!("{missing}; last client error: {last_error}")
     }
 
-    /// Returns the reasons why a cluster has not begun to serve within a time.
+    /// Returns the reasons why the cluster did not start serving within `timeout`.
     fn obstacles(&self, timeout: Duration) -> Vec<String> {
         let failed = |signs: &Signs| {
             let node = &signs.name;

@@ -1,4 +1,4 @@
-//! A Rust system whose nodes are processes, and so get everything that servers get.
+//! Runs a Rust system's nodes as separate processes, with all the faults and features available to servers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,17 +15,17 @@ use crate::cluster::cluster_file::ClusterFile;
 use crate::cluster::rust_nodes::RustNodes;
 use crate::running::program_run::ProgramRun;
 
-/// The note about a system with checks of its own.
+/// The note reported when a system defines `probe` or `settled` checks, which cannot run across processes.
 pub const WITHOUT_CHECKS: &str = "`probe` and `settled` are not called, because the nodes are processes of their own, and share nothing with them";
 
-/// A Rust system in processes.
+/// A Rust system under test whose nodes run as separate processes.
 #[derive(Clone, Debug)]
 pub struct ProcessSystem {
     /// The command that runs only this test.
     pub words: Vec<String>,
-    /// The number of earlier trials with processes in the test.
+    /// The number of process-based trials that ran earlier in the same test.
     pub trial: u32,
-    /// The system.
+    /// A description of the system under test, including its node names.
     pub outline: Arc<SystemOutline>,
 }
 

@@ -1,5 +1,5 @@
-//! A node of the simulated world that is a server: it lets its processes and its clients run, and its [connections](Peers) to other
-//! machines travel as messages.
+//! A simulated node backed by a real server. It runs the server's processes and clients, and carries their
+//! [connections](Peers) to other machines as simulated messages.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,15 +17,17 @@ use crate::servers::processes::{Failure, Processes};
 use crate::servers::server_run::ServerRun;
 use crate::servers::survivors;
 
-/// The most turns of a program at one time, while it has more to send than a socket holds, or clients on its machine.
+/// The maximum number of time slices at one simulated instant. A program needs several if it fills its socket buffer or
+/// talks to local clients.
 const TURNS_MAX: usize = 1_000;
 
-/// A server as a node of the simulated world. Connections close before their program ends.
+/// A simulated node that runs a server. The field order ensures that connections close before their programs are
+/// killed.
 #[derive(Debug)]
 pub(crate) struct ServerNode {
     peers: Peers,
     clients: Box<dyn AnyClients>,
-    /// The processes, from the moment at which the machine has booted.
+    /// The node's processes, or `None` until the machine has booted.
     processes: Option<Processes>,
     machine: Machine,
     has_failed: bool,
@@ -43,7 +45,7 @@ impl ServerNode {
         }
     }
 
-    /// Lets the programs run at this time, and passes on what they send.
+    /// Runs the node's programs at the current simulated time and forwards their traffic.
     fn advance(&mut self, io: &mut Io<Self>) {
         if !self.has_failed
             && let Err((blame, (kind, text))) = self.take_turns(io)
@@ -85,7 +87,7 @@ impl ServerNode {
         Self::dispatch(peers, machine, io);
         let failure = processes.failure(machine).map(of_node).or_else(|| {
             let (blame, kind, text) = machine.take_failure()?;
-            // The output of the server says nothing about a client.
+            // The server's output is irrelevant to a client failure.
             Some((
                 blame,
                 (kind, text + &processes.last_words().filter(|_| kind == "assertion").unwrap_or_default()),
@@ -97,7 +99,8 @@ impl ServerNode {
         failure.map_or(Ok(()), Err)
     }
 
-    /// Sends the messages that wait. Those between the node's own machines arrive at once; returns true if there was one.
+    /// Sends queued messages. Messages between this node's own machines arrive immediately; returns true if there were
+    /// any.
     fn dispatch(peers: &mut Peers, machine: &mut Machine, io: &mut Io<Self>) -> bool {
         let mut has_received = false;
         while let Some((to, piece)) = peers.outbox.pop_front() {

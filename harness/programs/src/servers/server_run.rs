@@ -1,4 +1,4 @@
-//! The things that the servers of one run have in common.
+//! State shared by all servers in one run.
 
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
@@ -15,21 +15,21 @@ use crate::servers::setup::Setup;
 use crate::snapshots::tape::Slot;
 use crate::snapshots::taped::TapedRoutes;
 
-/// The things that the servers of a run have in common.
+/// The configuration and state shared by all servers in a run.
 #[derive(Debug)]
 pub(crate) struct ServerRun {
     pub(crate) cluster: Arc<ClusterFile>,
     pub(crate) setup: Arc<Setup>,
     pub(crate) classes: Arc<ClassArchive>,
     pub(crate) programs: Arc<ProgramRun>,
-    /// The ports at which the servers listen.
+    /// The ports that the servers listen on.
     pub(crate) ports: Ports,
     /// The addresses that programs have bound in the network of each node, in simulated time.
     pub(crate) routes: OnceLock<Vec<TapedRoutes>>,
     pub(crate) readiness: Arc<Readiness>,
-    /// The directory with the data of all servers, in real time. In simulated time, each machine has its own.
+    /// The directory for all servers' data in real-time mode. In simulated time, each machine has its own.
     pub(crate) folder: Option<PathBuf>,
-    /// The number of times that a server has said that it has become the leader.
+    /// The number of times that any server has reported becoming the leader.
     pub(crate) elections: AtomicU64,
     pub(crate) hardware: Arc<Hardware>,
     pub(crate) activity: Arc<Mutex<Activity>>,
@@ -37,7 +37,7 @@ pub(crate) struct ServerRun {
 
 impl ServerRun {
     pub(crate) fn routes(&self, node: u32) -> &TapedRoutes {
-        // They are made on the thread of the run, which has the tape.
+        // Routes must be created on the run's thread, which owns the replay log.
         let create = || self.ports.routes(self.cluster.machines()).into_iter().map(Slot::of_routes).collect();
         &self.routes.get_or_init(create)[node as usize - 1]
     }

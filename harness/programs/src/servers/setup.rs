@@ -1,7 +1,7 @@
-//! The first content of the servers' disks: the files that the cluster's file describes, and what its command `setup` makes of them.
+//! Builds the servers' initial disk contents from the cluster file's templates and its `setup` command.
 //!
-//! The command runs once, before all runs and without faults. It has simulated time and fixed random numbers, so that its files are
-//! the same in every process and a stored run repeats.
+//! `setup` runs once, before any run and without faults. It uses simulated time and fixed randomness, so it produces
+//! the same files in every process and stored runs stay reproducible.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
@@ -22,28 +22,28 @@ use crate::running::standing::{Stage, lock};
 use crate::snapshots::tape::Slot;
 use crate::snapshots::taped::TapedMachine;
 
-/// The time that the command may take.
+/// The timeout for the `setup` command.
 const SETUP_MAX: Duration = Duration::from_secs(600);
-/// The time by which the clock of the command is behind that of a run, in nanoseconds.
+/// How far the `setup` command's clock is behind the run's clock, in nanoseconds.
 const EARLIER_NS: i64 = 3_600_000_000_000;
-/// The time between the beginnings of the commands of two servers, in nanoseconds.
+/// The clock offset between the `setup` commands of consecutive servers, in nanoseconds.
 const BETWEEN_NODES_NS: i64 = 61_001_001_000;
-/// The steady time at which a run starts, in nanoseconds. That of the command starts at 0.
+/// The monotonic time at the start of a run, in nanoseconds. The `setup` command's clock starts at 0.
 #[expect(clippy::cast_possible_wrap, reason = "twelve days")]
 const CLOCK_START_NS: i64 = CLOCK_START.as_secs() as i64 * 1_000_000_000;
 
-/// The least time between two turns of the command.
+/// The minimum interval between the `setup` command's time slices.
 pub(crate) const STEP: Duration = Duration::from_micros(100);
 
-/// The results of the setup of a cluster, in simulated time.
+/// The cached results of running a cluster's `setup` command in simulated time.
 #[derive(Debug, Default)]
 pub(crate) struct Setup {
     contents: OnceLock<Result<Vec<Arc<Content>>, String>>,
-    /// The files of the host that the commands have read.
+    /// The host files that the `setup` commands read.
     pub(crate) files_read: Mutex<BTreeSet<PathBuf>>,
 }
 
-/// The entries of a directory and of those below it, each after its parent.
+/// An in-memory directory tree, ordered with parents before their children.
 #[derive(Debug, Default)]
 struct Content(BTreeMap<PathBuf, (Permissions, Entry)>);
 
@@ -51,12 +51,12 @@ struct Content(BTreeMap<PathBuf, (Permissions, Entry)>);
 enum Entry {
     Directory,
     Link(PathBuf),
-    /// The bytes of a file without the zeros at its end, and its length.
+    /// A file's contents without trailing zeros, and its full length.
     File(Vec<u8>, u64),
 }
 
 impl Setup {
-    /// Runs the command for each server, unless that has happened. Servers with the same command and files share the result.
+    /// Runs `setup` for each server and caches the results. Servers with the same command and files share one result.
     fn contents(&self, cluster: &ClusterFile) -> Result<&[Arc<Content>], String> {
         let run_all = || {
             let (ports, mut done) = (cluster.simulated_ports(), Vec::<(_, Arc<Content>)>::new());
@@ -79,7 +79,7 @@ impl Setup {
             }
             Ok(done.into_iter().map(|(_, content)| content).collect())
         };
-        // The network and the CPU of a thread are those of its programs.
+        // Use a separate thread, because programs share their network namespace and CPU with the launching thread.
         let on_own_thread =
             || std::thread::scope(|scope| scope.spawn(run_all).join().expect("the setup does not panic"));
         self.contents.get_or_init(on_own_thread).as_deref().map_err(Clone::clone)
@@ -90,7 +90,7 @@ impl Setup {
         self.contents(cluster).map(drop)
     }
 
-    /// Gives the new machine of a node its first files.
+    /// Writes a node's initial files to its new machine.
     pub(crate) fn install(
         &self,
         cluster: &ClusterFile,
@@ -106,7 +106,7 @@ impl Setup {
     }
 }
 
-/// Sets up a directory of the host for a node, in real time.
+/// Sets up a node's data directory on the host, for real-time mode.
 pub(crate) fn set_up_on_host(
     cluster: &ClusterFile,
     node: u32,
@@ -132,7 +132,7 @@ fn write_files(cluster: &ClusterFile, node: u32, ports: &Ports, data: &Path) -> 
     })
 }
 
-/// Creates a machine that reaches no other, in a new network of the current thread.
+/// Creates an isolated sandbox, moving the current thread into a new network namespace.
 pub(crate) fn lone_machine(cluster: &ClusterFile, ports: &Ports) -> Result<TapedMachine, String> {
     let files = HostFiles::new(&cluster.all_commands(ports));
     let machine = isolate_network().and_then(|()| {
@@ -141,7 +141,7 @@ pub(crate) fn lone_machine(cluster: &ClusterFile, ports: &Ports) -> Result<Taped
     machine.map_err(|error| format!("has no machine: {error}"))
 }
 
-/// Runs the command of a node on a machine of its own, and returns the files that it leaves.
+/// Runs a node's `setup` command in its own sandbox, and returns the resulting files.
 fn run_sealed(
     programs: &Arc<ProgramRun>,
     cluster: &ClusterFile,
@@ -165,7 +165,7 @@ fn run_sealed(
     Ok(content)
 }
 
-/// Runs a command to its end: in simulated time on a machine, or else in real time.
+/// Runs a command to completion: in simulated time if `machine` is given, and in real time otherwise.
 fn run(
     programs: &Arc<ProgramRun>,
     machine: Option<&TapedMachine>,
@@ -175,7 +175,7 @@ fn run(
 ) -> Result<(), String> {
     programs.standing().stage = Stage::Setup;
     programs.standing().names = cluster.names();
-    // Identifiers that the command makes from random numbers or from the time must differ between the servers.
+    // IDs that the command derives from randomness or the clock must differ between servers.
     let (seed, later_ns) = (u64::from(node - 1), i64::from(node - 1) * BETWEEN_NODES_NS);
     let node = node.into();
     let mut now = NodeTime::default().ahead(cluster.date.ahead_ns() + CLOCK_START_NS - EARLIER_NS + later_ns);
@@ -205,7 +205,7 @@ fn run(
 }
 
 impl Content {
-    /// Adds the entries of a directory below a root. Sockets and pipes are left out.
+    /// Recursively adds the entries of `directory`, which is relative to `root`. Skips sockets and pipes.
     fn read(&mut self, root: &Path, directory: &Path) -> io::Result<()> {
         for entry in fs::read_dir(root.join(directory))? {
             let entry = entry?;

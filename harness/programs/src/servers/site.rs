@@ -1,4 +1,4 @@
-//! The place at which programs run: a sandbox, or the host in real time.
+//! The environment in which programs run: a sandbox, or the host in real-time mode.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,15 +10,15 @@ use crate::running::assertion_file::FILE_NAME;
 use crate::snapshots::tape::Slot;
 use crate::snapshots::taped::{TapedAssertions, TapedMachine};
 
-/// The directory of a sandbox in which programs report their assertions.
+/// The directory inside a sandbox where programs write their assertions.
 const ASSERTIONS: &str = "/squall/assertions";
 
 #[derive(Debug)]
 pub(crate) struct Site {
     pub(crate) machine: Option<TapedMachine>,
-    /// The files of that machine, if it is a container.
+    /// The container's file system, if the machine is a container.
     pub(crate) container: Option<Arc<ContainerFiles>>,
-    /// The directories for data and for assertions, as programs see them.
+    /// The data directory, as seen by the programs.
     pub(crate) data: PathBuf,
     assertions: PathBuf,
 }
@@ -37,7 +37,7 @@ impl Site {
         Self { machine: None, container: None, data, assertions }
     }
 
-    /// Lets the program of a command import the Python module `squall_client`.
+    /// Makes the Python module `squall_client` importable by `command`.
     pub(crate) fn with_python_module(&self, command: Command) -> Result<Command, String> {
         let folder = self.assertions.with_file_name("python");
         let write = |reached: &Path| {
@@ -55,8 +55,8 @@ impl Site {
         Ok(command.append_path("PYTHONPATH", &folder))
     }
 
-    /// Creates the file for the assertions of the program with this name. Names it in the environment of the program's command,
-    /// as the libraries and scripts for Antithesis expect it.
+    /// Creates the assertion file for the program `name`, and sets the environment variables through which Antithesis
+    /// SDKs and scripts find it.
     pub(crate) fn with_assertions(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! Creates the machines of a run when their first programs start, and tells each the names of the others.
+//! Creates each machine when its first program starts, and configures its host name resolution.
 
 use std::fs;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use crate::network::Side;
 use crate::servers::server_run::ServerRun;
 use crate::servers::site::Site;
 
-/// The name of the machine that all clients of a run have in common.
+/// The name of the machine shared by all clients in a run.
 const CLIENTS: &str = "clients";
 
 impl ServerRun {
-    /// Returns the site of a node or of its clients, and creates it if it is new.
+    /// Returns the execution environment for a node's server or clients, creating it on first use.
     pub(crate) fn site(&self, node: u32, side: Side) -> Result<Site, String> {
         let Self { cluster, programs, ports, .. } = self;
         let member = (side == Side::Server).then(|| cluster.member(node));
@@ -46,7 +46,7 @@ impl ServerRun {
         Ok(site)
     }
 
-    /// Returns the `/etc/hosts` of a node, or else that of the clients.
+    /// Returns the `/etc/hosts` contents for a node, or for the client machine if `own` is `None`.
     fn hosts(&self, own: Option<&Member>) -> String {
         let mut lines = vec!["127.0.0.1 localhost".to_owned()];
         if own.is_none() || !self.cluster.has_roles {

@@ -1,4 +1,4 @@
-"""A client of a server in a few lines. Squall puts this module on the path of every client program.
+"""Base classes for writing clients. Squall puts this module on the path of every client program.
 
     class Store(Client):
         def connect(self):
@@ -12,7 +12,7 @@
 
     Store().serve()
 
-Each function of a workload is a method. An exception makes an operation indeterminate, unless it certainly had no effect.
+Each workload function is a method. An exception makes an operation indeterminate, unless it definitely had no effect.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ _MISTAKES = (AttributeError, ImportError, NameError, TypeError)
 
 
 class Fail(Exception):
-    """The operation certainly had no effect, and the connection is still usable."""
+    """The operation definitely had no effect, and the connection is still usable."""
 
 
 class Client:
-    """The base of a client. It connects before the first operation, and again after an error."""
+    """Base class for clients. Connects before the first operation, and reconnects after an error."""
 
     connection: Any = None
     """The result of `connect`."""
@@ -42,18 +42,18 @@ class Client:
     _may_take_effect = False
 
     def connect(self) -> Any:
-        """Opens a connection to the server. A client without connections needs no such method."""
+        """Opens a connection to the server. Optional for connectionless clients."""
 
     def close(self) -> None:
         """Closes the connection after an error."""
         self.connection.close()
 
     def is_rejection(self, error: Exception) -> bool:
-        """Returns true if an operation that raised this error certainly had no effect."""
+        """Returns true if an operation that raised this error definitely had no effect."""
         return False
 
     def serve(self) -> None:
-        """Answers the operations on standard input. From now on, `print` writes to standard error, which is the log."""
+        """Executes operations read from stdin. Redirects `print` to stderr, which goes to the log."""
         answers, sys.stdout = sys.stdout, sys.stderr
         for line in sys.stdin:
             request = json.loads(line)
@@ -97,7 +97,7 @@ class Client:
                 self.close()
 
     def _is_mistake(self, error: Exception) -> bool:
-        """Returns true for a mistake in the client's own code. It ends the client, so that the server is not blamed."""
+        """Returns true for a bug in the client's own code. The client then exits, so that the server is not blamed."""
         trace = error.__traceback__
         while trace and trace.tb_next:
             trace = trace.tb_next
@@ -106,10 +106,10 @@ class Client:
 
 
 class QueueClient(Client):
-    """The base of a client of queues. It needs `enqueue`, `receive` and `ack`."""
+    """Base class for queue clients. Subclasses implement `enqueue`, `receive` and `ack`."""
 
     def dequeue(self, key: str, acknowledges: bool) -> list[Any] | None:
-        """Takes a message, and may acknowledge it. The history gets the message even if that fails."""
+        """Receives a message and optionally acknowledges it. The history records it even if the ack fails."""
         client: Any = self
         self._may_take_effect = False
         delivery = client.receive(key)
@@ -127,17 +127,17 @@ class QueueClient(Client):
         return [message, False]
 
     def abandon(self, key: str, receipt: Any) -> None:
-        """Gives a message back. A server that delivers it again after a timeout needs no such method."""
+        """Returns a message to the queue. Optional if the server redelivers messages after a timeout."""
 
 
 class SqlClient(Client):
-    """The base of a client whose `connect` returns a connection of Python's DB-API, without autocommit.
+    """Base class for SQL clients. `connect` must return a DB-API connection with autocommit off.
 
     Each operation is one transaction, so an error before its commit is a failure.
     """
 
     changed = 0
-    """The number of rows that the last statement has changed."""
+    """The number of rows affected by the last statement."""
 
     def sql(self, statement: str, *parameters: object) -> list[Any]:
         """Runs a statement, and returns the first column of its rows."""
@@ -147,7 +147,7 @@ class SqlClient(Client):
         return [row[0] for row in cursor.fetchall()] if cursor.description else []
 
     def txn(self, steps: list[list[Any]]) -> list[list[Any]]:
-        """Runs the steps of a transaction by the methods `append` and `read_list`."""
+        """Runs the steps of a transaction using the `append` and `read_list` methods."""
         client: Any = self
         for step in steps:
             if step[0] == "r":
@@ -158,7 +158,7 @@ class SqlClient(Client):
         return steps
 
     def is_rejection(self, error: Exception) -> bool:
-        """Returns true for a serialization failure or a deadlock, by its SQLSTATE or by MySQL's number."""
+        """Returns true for a serialization failure or a deadlock, based on the SQLSTATE or MySQL error code."""
         state = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
         return state in ("40001", "40P01") or error.args[:1] == (1213,)
 
@@ -181,7 +181,7 @@ class SqlClient(Client):
 
 
 def _plain(value: Any) -> Any:
-    """Converts a result that JSON does not know: bytes, a decimal, or any collection."""
+    """Converts a result that is not JSON-serializable: bytes, a decimal, or any collection."""
     if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value).decode(errors="replace")
     return list(value) if hasattr(value, "__iter__") else int(value)

@@ -1,7 +1,8 @@
-//! The client programs of crashed servers, until these start again. A crash only resets their connections. Starting them anew would
-//! often cost more than all their operations.
+//! Keeps client programs alive while their server is down. A server crash only resets their connections, because
+//! restarting them would often cost more than all their operations.
 //!
-//! The simulated world drops a node at its crash, and programs cannot leave their thread. So the thread of the run keeps them.
+//! The simulator drops a node when it crashes, and programs cannot move between threads, so they are kept in a
+//! thread-local.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,7 +24,7 @@ pub(crate) fn take(node: u32) -> Option<Survivors> {
     BY_NODE.with_borrow_mut(|all| all.remove(&node))
 }
 
-/// Ends those that are left at the end of a run.
+/// Kills the client programs that remain at the end of a run.
 pub(crate) fn end_all() {
     drop(BY_NODE.take());
 }

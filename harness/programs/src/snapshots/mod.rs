@@ -1,11 +1,12 @@
-//! Runs that begin like an earlier one resume its snapshot, and do not execute that beginning again.
+//! Lets a run that shares a prefix with an earlier run resume from its snapshot instead of re-executing the prefix.
 //!
-//! A snapshot of the tracer has only programs and machines. The rest of a run, from the nemesis to the ends of connections, is cheap
-//! to compute. So every run begins at its beginning, and a [`tape`] of the earlier run answers for the tracer until the moment of the
-//! snapshot. That also proves that the snapshot fits: a run that asks anything else begins again, with an earlier one.
+//! A tracer snapshot contains only programs and machines. The remaining state, such as the nemesis and connection
+//! endpoints, is cheap to recompute. Every run therefore starts from the beginning, with the earlier run's [`tape`]
+//! standing in for the tracer up to the snapshot. This also validates the snapshot: a run that makes a different tracer
+//! call has diverged, and is retried from an earlier snapshot.
 //!
-//! For this, the crate reaches the tracer only through [`taped_program`] and [`taped`]. A [`session`] takes and resumes the snapshots
-//! of one run, and the [`shelf`] keeps them between runs.
+//! To make this work, the crate accesses the tracer only through [`taped_program`] and [`taped`]. A [`session`] takes
+//! and resumes the snapshots of one run, and the [`shelf`] keeps them between runs.
 
 pub(crate) mod session;
 pub(crate) mod shelf;

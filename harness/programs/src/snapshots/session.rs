@@ -1,4 +1,4 @@
-//! The snapshots of one run: which it resumes, when it takes new ones, and which of them are kept.
+//! Manages snapshots for one run: which to resume, when to take new ones, and which to keep.
 
 use std::hash::{Hash, Hasher};
 use std::io;
@@ -13,45 +13,47 @@ use squall_engine::trial::{RunResult, RunSpec, SnapshotUse};
 use crate::snapshots::shelf::{Label, Moments, Shelf};
 use crate::snapshots::tape::{Recording, TAPE, Tape};
 
-/// The work between two snapshots of a run: one stop of a program for so many bytes of the last one, and at least so many stops.
-/// Snapshots then take about a tenth of the time.
+/// Sets the interval between snapshots: one ptrace stop per this many bytes of the previous snapshot, and at least
+/// `STOPS_MIN` stops. This keeps snapshots at about 10% of the run time.
 const BYTES_PER_STOP: u64 = 8 << 10;
 const STOPS_MIN: u64 = 3_000;
-/// The most snapshots along a run. Fewer are taken if they would fill more than half of the shelf.
+/// The maximum number of snapshots per run. Fewer are taken if they would fill more than half the snapshot cache.
 const MOMENTS_MAX: u32 = 8;
-/// The stops after which a snapshot that has failed is tried again. Further waits grow, because some obstacles stay.
+/// The number of ptrace stops before retrying a failed snapshot. Later retries back off, since some failures persist.
 const RETRY_STOPS: u64 = 500;
 
-/// The snapshots of a run, over all attempts at it.
+/// The snapshot state of one run, across all its attempts.
 #[derive(Debug)]
 pub(crate) struct Session {
     shelf: Arc<Shelf>,
-    /// The moments of the earlier run. They stay on the shelf while this one needs them.
+    /// The earlier run's checkpoints. Holding them prevents their eviction from the cache.
     known: Moments,
-    /// Those that the current attempt is to reach, then its own. It has reached so many.
+    /// The checkpoints that this attempt should reach, followed by those it has taken. The first `reached` have been
+    /// passed.
     moments: Moments,
     reached: usize,
-    /// The boot that this run has promised to the shelf.
+    /// The cache key of the boot snapshot that this run is responsible for creating.
     owed_boot: Option<Label>,
-    /// The label under which the moments of the whole run are kept, if it takes such, and true if only a failure is worth that.
+    /// The cache key for this run's checkpoints, if it takes any after boot, and whether to keep them only if the run
+    /// fails.
     kept_as: Option<(Label, bool)>,
-    /// The number of stops and the time from which the next of these is due.
+    /// The ptrace stop count at which the next checkpoint is due. `due_from` is the earliest time for it.
     due_at: u64,
     due_from: Duration,
     /// The length of the chaos phase.
     duration: Duration,
     has_resumed: bool,
-    /// The number of snapshots that have failed since the last one that has succeeded.
+    /// The number of consecutive failed snapshot attempts.
     failures: u32,
-    /// The number of steps since the end of the boot.
+    /// The number of simulation steps since the boot finished.
     calm_steps: u32,
     has_derailed: bool,
-    /// The reason why the boot has no snapshot.
+    /// Why the boot snapshot could not be taken.
     obstacle: Option<String>,
 }
 
 impl Session {
-    /// Returns the session of a run on so many servers; `None` if it is to have no snapshots.
+    /// Creates the snapshot session for a run. Returns `None` if the run should not use snapshots.
     pub(crate) fn new<T>(
         shelf: &Arc<Shelf>,
         plan: &RunSpec<T>,
@@ -84,7 +86,7 @@ impl Session {
         if wanted == SnapshotUse::Moments {
             let label = Label::Key(plan.key);
             found = shelf.get(label);
-            // A run that undoes something is a side branch, from which no other begins.
+            // A counterfactual run is a side branch, so no other run resumes from it.
             session.kept_as =
                 (found.is_none() || plan.config.undone.is_none()).then_some((label, found.is_some()));
         }
@@ -111,13 +113,14 @@ impl Session {
         }
     }
 
-    /// Ends an attempt on its thread. If it has derailed, the next one resumes the last moment that it has reached.
+    /// Ends the attempt on the current thread. If it diverged, the next attempt resumes from the last checkpoint it
+    /// reached.
     pub(crate) fn end(&mut self) {
         self.has_derailed = matches!(TAPE.take(), Tape::Plays(..) | Tape::Derailed);
         self.moments.truncate(self.reached);
     }
 
-    /// Lets the next attempt try all known moments again, because its programs get other orders.
+    /// Makes the next attempt retry all known checkpoints, because its programs will run with different settings.
     pub(crate) fn begin_anew(&mut self) {
         self.moments.clone_from(&self.known);
     }
@@ -126,7 +129,8 @@ impl Session {
         self.has_derailed
     }
 
-    /// Takes or resumes a snapshot if one is due, after so many stops of programs. Returns false if the attempt has derailed.
+    /// Takes or resumes a snapshot if one is due. `stops` is the ptrace stop count so far. Returns false if the attempt
+    /// diverged.
     pub(crate) fn pause(&mut self, pause: Pause, stops: u64) -> bool {
         let tape = match TAPE.take() {
             tape if tape.has_played_all() => self.reach_moment(stops),
@@ -144,7 +148,7 @@ impl Session {
     fn reach_moment(&mut self, stops: u64) -> Tape {
         if let [last] = &self.moments[self.reached..] {
             if let Err(error) = last.resume() {
-                // What fails at a later moment may not be there at an earlier one.
+                // If a later checkpoint fails to resume, an earlier one may still work.
                 if self.reached == 0 {
                     self.shelf.close(format!("a snapshot could not be resumed ({error})"));
                 }
@@ -199,7 +203,7 @@ impl Session {
         }
         self.failures += 1;
         self.due_at = stops + RETRY_STOPS * u64::from(self.failures.pow(2));
-        // The snapshots that other runs still need may be gone when the next one tries.
+        // Snapshots that other runs are using may have been freed by the time the next run tries.
         if is_full
             && !self.shelf.is_empty()
             && let Some(boot) = self.owed_boot.take()
@@ -209,14 +213,14 @@ impl Session {
         if is_full { Tape::Off } else { Tape::Records(recording) }
     }
 
-    /// Tells the runs that wait for the boot that it has no snapshot.
+    /// Notifies runs waiting for this run's boot snapshot that there will be none.
     fn settle_boot(&mut self) {
         if let Some(boot) = self.owed_boot.take() {
             self.shelf.settle(boot, self.obstacle.clone().map_or(Ok(Vec::new()), Err));
         }
     }
 
-    /// Keeps the moments of the run if later ones may need them, and says in its outcome where it has begun.
+    /// Caches the run's checkpoints if later runs may need them, and records in `outcome` where the run resumed.
     pub(crate) fn complete(&mut self, outcome: &mut RunResult) {
         if let Some((label, needs_failure)) = self.kept_as
             && (!needs_failure || outcome.verdict() == Verdict::Invalid)
@@ -231,7 +235,7 @@ impl Session {
         }
         outcome
             .findings
-            .add_remarks(reason.map(|reason| format!("each run boots the servers anew, because {reason}")));
+            .add_remarks(reason.map(|reason| format!("each run boots the servers from scratch, because {reason}")));
     }
 }
 
@@ -241,7 +245,7 @@ impl Drop for Session {
     }
 }
 
-/// Returns the label of a plan's boot, if it shares that with other plans.
+/// Returns the cache key for a plan's boot snapshot, if the boot can be shared with other plans.
 fn boot_label<T>(RunSpec { config, .. }: &RunSpec<T>, servers: u32) -> Option<Label> {
     let mut hasher = SipHasher13::new();
     (

@@ -1,4 +1,4 @@
-//! The snapshots that a cluster keeps between its runs, within a bound on their memory.
+//! A memory-bounded cache of a cluster's snapshots, shared between runs.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,23 +12,24 @@ use crate::running::assertion_file::{AssertionFile, Reading};
 use crate::snapshots::tape::{Recording, Slots};
 use crate::snapshots::taped::PlacedAssertions;
 
-/// The most runs whose moments are kept.
+/// The maximum number of runs whose checkpoints are cached.
 const RUNS_MAX: usize = 6;
 
-/// A snapshot of a run, with the tape since the one before.
+/// A checkpoint: a snapshot of a run, plus the replay log since the previous checkpoint.
 pub(crate) struct Moment {
     pub(crate) at: Duration,
     pub(crate) recording: Arc<Recording>,
     snapshot: Snapshot,
-    /// Each file of assertions: the id of its machine, its directory, and how far it was read.
+    /// The machine ID, directory and read position of each assertion file.
     assertions: Vec<(Option<u64>, PathBuf, Reading)>,
     used_bytes: Arc<AtomicU64>,
 }
 
-/// The moments of a run, in their order.
+/// A run's checkpoints, in chronological order.
 pub(crate) type Moments = Vec<Arc<Moment>>;
 
-/// The runs that may begin alike: those with one shared boot, or those with one key. The tape decides whether they do.
+/// A cache key for runs that may share a prefix: those with the same boot or plan key. The replay log verifies the
+/// match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Label {
     Boot(u64),
@@ -41,17 +42,17 @@ pub(crate) struct Shelf {
     used_bytes: Arc<AtomicU64>,
     content: Mutex<Content>,
     changed: Condvar,
-    /// Held while a snapshot is taken, so that two do not count on the same room.
+    /// Held while taking a snapshot, so that concurrent snapshots do not claim the same free memory.
     taking: Mutex<()>,
-    /// The reason why no further run uses a snapshot.
+    /// Why snapshots have been disabled for all later runs, if they have.
     closed_by: OnceLock<String>,
 }
 
 #[derive(Default)]
 struct Content {
-    /// The run that was used last comes last. A boot that cannot be saved has the reason.
+    /// Cached runs, least recently used first. An `Err` says why a boot could not be snapshotted.
     runs: Vec<(Label, Result<Moments, String>)>,
-    /// The boots that a run is about to bring.
+    /// Boot snapshots that another run is still creating.
     promised: Vec<Label>,
 }
 
@@ -68,7 +69,8 @@ impl Shelf {
         self.content().get(label)
     }
 
-    /// Returns a boot, and waits if another run is about to bring it. After `None`, the caller must [`settle`](Self::settle) it.
+    /// Returns a boot snapshot, waiting if another run is creating it. On `None`, the entry is reserved and the caller
+    /// must [`settle`](Self::settle) it.
     pub(crate) fn get_or_promise(&self, label: Label) -> Option<Result<Moments, String>> {
         let content = self.changed.wait_while(self.content(), |content| content.promised.contains(&label));
         let mut content = content.expect("no panic while it is in use");
@@ -77,7 +79,7 @@ impl Shelf {
         found
     }
 
-    /// Keeps the moments of a run in place of those with the same label.
+    /// Stores a run's checkpoints, replacing any entry or reservation with the same label.
     pub(crate) fn settle(&self, label: Label, moments: Result<Moments, String>) {
         let mut content = self.content();
         content.promised.retain(|other| *other != label);
@@ -89,7 +91,7 @@ impl Shelf {
         self.changed.notify_all();
     }
 
-    /// Leaves a promised boot to the next run that needs it.
+    /// Releases a boot snapshot reservation, so that the next run that needs the snapshot creates it.
     pub(crate) fn withdraw(&self, label: Label) {
         self.content().promised.retain(|other| *other != label);
         self.changed.notify_all();
@@ -108,7 +110,7 @@ impl Shelf {
         self.closed_by.get()
     }
 
-    /// Takes a snapshot of the current run, and empties its recording if that succeeds. Other runs make room.
+    /// Takes a snapshot of the current run, evicting other runs if needed. On success, empties `recording`.
     pub(crate) fn take(&self, recording: &mut Recording) -> io::Result<Arc<Moment>> {
         let (slots, _alone) = (Slots::all(), self.taking.lock());
         let equipment = Equipment { machines: slots.things(), cards: slots.things(), routes: slots.things() };
@@ -143,7 +145,7 @@ impl Content {
         self.runs.last().map(|(_, moments)| moments.clone())
     }
 
-    /// Forgets the oldest run whose last moment no current run needs. Returns false if there is none.
+    /// Evicts the least recently used run whose last checkpoint is not in use. Returns false if there is none.
     fn make_room(&mut self) -> bool {
         let all: Vec<&Arc<Moment>> = self.runs.iter().flat_map(|(_, moments)| moments).flatten().collect();
         let places = |moment| all.iter().filter(|other| Arc::as_ptr(other) == moment).count();
@@ -160,7 +162,7 @@ impl Moment {
         self.snapshot.bytes() + self.recording.bytes
     }
 
-    /// Gives the current run, whose tape has played up to this moment, its programs and machines.
+    /// Restores programs and machines into the current run, which must have replayed its log up to this checkpoint.
     pub(crate) fn resume(&self) -> io::Result<()> {
         let (slots, (Equipment { machines, cards, routes }, programs)) =
             (Slots::all(), self.snapshot.resume()?);

@@ -1,4 +1,4 @@
-//! The questions of a run to the tracer, and their answers. A run has a thread of its own, and the tape is that of the thread.
+//! Records and replays a run's calls to the tracer. Each run has its own thread, so the replay log is thread-local.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use siphasher::sip::SipHasher13;
 
-/// The hash of each question of a part of a run, with its answer.
+/// The tracer calls recorded during one segment of a run, as (call hash, result) pairs.
 #[derive(Default)]
 pub(crate) struct Recording {
     entries: Vec<(u64, Box<dyn Any + Send + Sync>)>,
@@ -20,9 +20,9 @@ pub(crate) enum Tape {
     #[default]
     Off,
     Records(Recording),
-    /// The tracer has nothing, and so many answers of a recording were given in its place.
+    /// Results are replayed from this recording instead of calling the tracer. The index is that of the next entry.
     Plays(Arc<Recording>, usize),
-    /// The run has asked something else than the recorded one. It gets no further answer.
+    /// The run made a call that differs from the recording, so no more results are replayed.
     Derailed,
 }
 
@@ -54,8 +54,8 @@ impl Tape {
 pub(crate) trait Answer: Clone + Send + Sync + 'static {}
 impl<T: Clone + Send + Sync + 'static> Answer for T {}
 
-/// Returns the result of `act`, or the recorded one; `None` if the run has derailed. `arguments` must have everything that `act` takes
-/// from the run. The place of the call tells one question from another.
+/// Calls `act`, or replays its recorded result. Returns `None` if the run has diverged. `arguments` must include every
+/// run-dependent input to `act`. Calls are also distinguished by call site.
 #[track_caller]
 fn ask<R: Answer>(arguments: impl Hash, act: impl FnOnce() -> R) -> Option<R> {
     if TAPE.with_borrow(|tape| matches!(tape, Tape::Off)) {
@@ -72,7 +72,7 @@ fn ask<R: Answer>(arguments: impl Hash, act: impl FnOnce() -> R) -> Option<R> {
     Some(answer)
 }
 
-/// Counts bytes that an answer has on the heap.
+/// Adds a result's heap size to the memory usage of the current recording.
 pub(crate) fn charge(bytes: usize) {
     with_recording(|recording| recording.bytes += bytes as u64);
 }
@@ -85,7 +85,7 @@ fn with_recording(act: impl FnOnce(&mut Recording)) {
     });
 }
 
-/// The place of a thing of the tracer. It is empty while a tape plays, and a snapshot then fills it.
+/// Holds a tracer object, such as a program or machine. Empty during replay, until a snapshot is restored into it.
 #[derive(Debug)]
 pub(crate) struct Slot<T> {
     pub(crate) id: u64,
@@ -101,7 +101,7 @@ impl<T: 'static> Slot<T> {
         slot
     }
 
-    /// Creates a thing. An error ends the recording, because it may not come again.
+    /// Creates a tracer object in a new slot. An error stops the recording, because it may not be reproducible.
     #[track_caller]
     pub(crate) fn create<E>(
         arguments: impl Hash,
@@ -116,22 +116,23 @@ impl<T: 'static> Slot<T> {
         self.thing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the thing for a question to another one.
+    /// Returns a clone of the tracer object, for use as an argument in another tracer call.
     pub(crate) fn real(&self) -> T
     where
         T: Clone,
     {
-        self.thing().clone().expect("things exist unless a tape plays")
+        self.thing().clone().expect("slots are empty only during replay")
     }
 
-    /// Asks the thing. `arguments` must have everything that `act` takes from the run.
+    /// Calls `act` on the tracer object, or replays its result. `arguments` must include every run-dependent input to
+    /// `act`.
     #[track_caller]
     pub(crate) fn ask<R: Answer + Default>(&self, arguments: impl Hash, act: impl FnOnce(&mut T) -> R) -> R {
-        let act = || act(self.thing().as_mut().expect("things exist unless a tape plays"));
+        let act = || act(self.thing().as_mut().expect("slots are empty only during replay"));
         ask((self.id, arguments), act).unwrap_or_default()
     }
 
-    /// Asks the thing something that may fail, and returns the words of the error.
+    /// Like `ask`, but for fallible calls. Converts the error to a string.
     #[track_caller]
     pub(crate) fn attempt<R: Answer + Default, E: ToString>(
         &self,
@@ -155,7 +156,7 @@ impl<T> Drop for Slot<T> {
     }
 }
 
-/// The slots of the current run, in the order of their creation.
+/// The current run's tracer object slots, in creation order.
 pub(crate) struct Slots(Vec<Arc<dyn Any>>);
 
 impl Slots {
@@ -172,7 +173,7 @@ impl Slots {
     }
 
     pub(crate) fn fill<T: 'static>(&self, things: Vec<T>) {
-        assert_eq!(self.of::<T>().count(), things.len(), "runs with equal questions have equal things");
+        assert_eq!(self.of::<T>().count(), things.len(), "runs with the same tracer calls have the same slots");
         self.of().zip(things).for_each(|(slot, thing)| *slot.thing() = Some(thing));
     }
 }

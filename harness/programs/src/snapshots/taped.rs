@@ -1,4 +1,5 @@
-//! The machines, cards and routes of the tracer, behind the [tape](crate::snapshots::tape).
+//! Wrappers that access the tracer's sandboxes, network interfaces and routes through the [replay
+//! log](crate::snapshots::tape).
 
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
@@ -31,7 +32,7 @@ impl Slot<NetworkCard> {
         Self::create(address, || NetworkCard::new(address))
     }
 
-    /// Calls a function in the network of the card, if that exists.
+    /// Calls `act` inside the interface's network namespace, or directly if the slot is empty.
     pub(crate) fn enter<R>(&self, act: impl FnOnce() -> R) -> R {
         match &*self.thing() {
             Some(card) => card.enter(act),
@@ -48,7 +49,7 @@ impl Slot<NetworkCard> {
     }
 }
 
-/// The file of a program's assertions, with its directory as the program sees it, and the id of its machine's slot if it has one.
+/// A program's assertion file, its directory as seen by the program, and the slot ID of its machine, if any.
 #[derive(Debug)]
 pub(crate) struct PlacedAssertions {
     pub(crate) file: AssertionFile,

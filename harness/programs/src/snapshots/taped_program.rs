@@ -1,5 +1,5 @@
-//! A program of the tracer, behind the [tape](crate::snapshots::tape). A node looks at its program far more often than it lets
-//! it run, so each turn brings all answers along.
+//! Accesses a traced program through the [replay log](crate::snapshots::tape). A node queries its program far more
+//! often than it runs it, so the status is cached after each time slice.
 
 use std::hash::Hash;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub(crate) struct TapedProgram {
     pub(crate) status: Status,
 }
 
-/// The answers of a program that only its turns change.
+/// Cached program state that changes only when the program runs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Status {
     pub(crate) turns: u64,
@@ -61,7 +61,8 @@ impl TapedProgram {
         Ok(Self { status: slot.ask((), |program| Status::of(program)), slot })
     }
 
-    /// Asks or sets something that leaves the status as it is. `arguments` must have everything that `act` takes from the run.
+    /// Makes a recorded tracer call that must not change `status`. `arguments` must include every run-dependent input
+    /// to `act`.
     #[track_caller]
     pub(crate) fn ask<R: Answer + Default>(
         &self,
@@ -79,7 +80,7 @@ impl TapedProgram {
         self.ask(bytes, |program| program.limit_output(bytes));
     }
 
-    /// Lets the program run. Returns its output and its errors, and the calls that it has logged.
+    /// Runs the program. Returns its stdout, its stderr and the logged system calls.
     pub(crate) fn run(
         &mut self,
         now_ns: u64,

@@ -1,4 +1,4 @@
-//! The keys of Compose that Squall does not honour. Each is harmless, is named in a note of every run, or is refused.
+//! Handles unsupported Compose keys. Each one is silently ignored, ignored with a note on every run, or rejected.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::project::{Others, Project};
 
-/// The keys that change nothing for the programs in a simulation.
+/// Keys that are silently ignored because they make no difference in a simulation.
 const HARMLESS: [&str; 24] = [
     "annotations",
     "attach",
@@ -34,7 +34,8 @@ const HARMLESS: [&str; 24] = [
     "volumes.name",
 ];
 
-/// The beginnings of the keys without which most programs work: limits, rights and details of the network.
+/// Prefixes of keys that are ignored with a note, since most programs work without them: limits, privileges and network
+/// details.
 const LEFT_OUT: [&str; 23] = [
     "blkio_config",
     "cap_",
@@ -61,7 +62,7 @@ const LEFT_OUT: [&str; 23] = [
     "volumes.",
 ];
 
-/// Returns a note if keys are left out. The error names all that are refused.
+/// Checks for unsupported keys. Returns a note listing the ignored keys, or an error listing the rejected ones.
 pub(super) fn check(project: &Project) -> Result<Vec<String>, String> {
     let (mut left_out, mut refused) = (BTreeSet::new(), Vec::new());
     left_out.extend(project.networks.values().flat_map(|network| telling("networks.", &network.others)));
@@ -83,7 +84,7 @@ pub(super) fn check(project: &Project) -> Result<Vec<String>, String> {
     if !refused.is_empty() {
         let refused = refused.join(", ");
         return Err(format!(
-            "Squall cannot honour {refused}; remove each, or write `KEY: !reset null` in a file of overrides"
+            "Squall does not support {refused}; remove each, or write `KEY: !reset null` in an override file"
         ));
     }
     let keys = Vec::from_iter(left_out).join(", ");
@@ -94,7 +95,7 @@ pub(super) fn check(project: &Project) -> Result<Vec<String>, String> {
     })
 }
 
-/// Returns the keys of a table that have a value, and are not harmless.
+/// Returns the keys in `table` that are set and are not listed in `HARMLESS`.
 fn telling(prefix: &str, table: &Others) -> Vec<String> {
     let is_blank = |value: &Value| {
         value.is_null() || *value == false || value.as_object().is_some_and(|table| table.is_empty())

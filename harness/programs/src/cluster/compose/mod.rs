@@ -1,7 +1,7 @@
-//! The services of a Compose file as roles.
+//! Translates the services in a Compose file into roles.
 //!
-//! Compose itself resolves variables, anchors, `extends`, profiles and `env_file`, and prints the result as JSON. That is all that
-//! Squall reads: see [`project`] for its shape, and [`keys`] for what is not honoured.
+//! Compose itself resolves variables, anchors, `extends`, profiles and `env_file`, and Squall reads only the resulting
+//! JSON. See [`project`] for the schema and [`keys`] for unsupported keys.
 
 mod keys;
 mod mounts;
@@ -18,7 +18,7 @@ use crate::cluster::role::{Condition, Ending, Role};
 
 use project::{Awaited, Project, Service};
 
-/// Returns true if the name of a file is that of a Compose file, or of its JSON.
+/// Returns true if the file extension indicates a Compose file, in YAML or JSON.
 pub(crate) fn is_compose_file(path: &Path) -> bool {
     path.extension().is_some_and(|ending| ["yaml", "yml", "json"].iter().any(|known| ending == *known))
 }
@@ -27,13 +27,13 @@ pub(crate) fn is_compose_file(path: &Path) -> bool {
 ///
 /// # Errors
 ///
-/// If Compose is missing, or rejects the file.
+/// Returns an error if Compose is not installed or rejects the file.
 pub fn compose_services(path: &Path) -> Result<Vec<(String, Option<u16>)>, String> {
     let services = Project::read(path)?.services.into_iter();
     Ok(services.map(|(name, service)| (name, service.ports.first().map(|port| port.target))).collect())
 }
 
-/// Returns the roles of a Compose file, whose path is absolute, and notes about what they leave out.
+/// Converts a Compose file into roles, and returns notes about ignored settings. `path` must be absolute.
 pub(super) fn roles(path: &Path) -> Result<(Vec<Role>, Vec<String>), String> {
     let project = Project::read(path)?;
     let mut remarks = keys::check(&project)?;
@@ -76,7 +76,7 @@ fn role(project: &Project, name: &str, service: &Service, images: &mut Images) -
         check: container.check(&health_check(service)?),
         container: Some(container),
         after: awaited.map(|(other, on)| (other.clone(), condition(on.condition))).collect(),
-        // It has ended before the first fault.
+        // A one-off job finishes before the first fault.
         has_faults: !is_job,
         restarts,
         ending: if is_job { Ending::Always } else { ending },
@@ -98,7 +98,7 @@ fn health_check(service: &Service) -> Result<HealthCheck, String> {
     let nanoseconds = |text: &Option<String>| {
         let text = text.as_deref().unwrap_or("0s");
         let time = humantime::parse_duration(text).ok().and_then(|time| u64::try_from(time.as_nanos()).ok());
-        time.ok_or_else(|| format!("healthcheck: {text:?} is no time; write one such as 5s"))
+        time.ok_or_else(|| format!("healthcheck: {text:?} is not a duration; write one such as 5s"))
     };
     Ok(HealthCheck {
         test: if check.disable { vec!["NONE".into()] } else { check.test.clone() },

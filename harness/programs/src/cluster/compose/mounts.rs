@@ -9,7 +9,7 @@ use crate::cluster::container::host_mount;
 
 use super::project::{Content, Project, Service, VolumeKind};
 
-/// Returns the mounts of a service by their paths.
+/// Returns a service's mounts, each with its path in the container.
 pub(super) fn of(project: &Project, service: &Service) -> Result<Vec<(String, Mount)>, String> {
     let mut mounts = Vec::new();
     for volume in &service.volumes {
@@ -54,8 +54,8 @@ fn file(project: &Project, Content { file, text, environment }: &Content) -> Opt
     }
 }
 
-/// Checks that no machines talk through a volume, because each has a disk of its own. Returns a note if some may do so through a
-/// directory of the host.
+/// Rejects volumes through which machines could communicate, because each machine has its own disk. Returns a note if
+/// machines might try to communicate through a bind mount.
 pub(super) fn check_sharing(project: &Project) -> Result<Option<String>, String> {
     let mut uses: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (name, service) in &project.services {

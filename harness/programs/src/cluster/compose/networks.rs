@@ -1,4 +1,4 @@
-//! The names and the address of a service.
+//! Derives a Compose service's host names and IP address.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
@@ -44,7 +44,8 @@ fn hosts_line(entry: &str) -> Result<String, String> {
     match entry.split_once(['=', ':']) {
         Some((name, address)) if address.parse::<IpAddr>().is_ok() => Ok(format!("{address} {name}")),
         _ => Err(format!(
-            "extra_hosts: {entry:?} names no address, and no machine reaches the host; remove it"
+            "extra_hosts: {entry:?} does not specify an IP address, and machines cannot reach the \
+             host; remove it"
         )),
     }
 }

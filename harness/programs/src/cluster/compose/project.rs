@@ -1,4 +1,4 @@
-//! A project as `docker compose config --format json` prints it. The fields have the names of Compose's keys.
+//! The schema of the output of `docker compose config --format json`. Field names match the Compose keys.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,10 +9,10 @@ use std::process::{Command, Stdio};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// The commands under which Compose may be installed.
+/// The possible ways to invoke Compose.
 const COMPOSE: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
 
-/// The keys of a table that have no field.
+/// The remaining keys of a table, which map to no struct field.
 pub(super) type Others = BTreeMap<String, Value>;
 
 #[derive(Debug, Default, Deserialize)]
@@ -125,7 +125,7 @@ pub(super) struct Pool {
     pub(super) subnet: Option<String>,
 }
 
-/// The place of a service in a network.
+/// A service's settings for one network that it joins.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Attachment {
@@ -156,7 +156,7 @@ pub(super) enum VolumeKind {
     Tmpfs,
 }
 
-/// A secret or a config that a service gets.
+/// A secret or config granted to a service.
 #[derive(Debug, Deserialize)]
 pub(super) struct Grant {
     pub(super) source: String,
@@ -186,7 +186,7 @@ impl Service {
     }
 }
 
-/// Reads the services, and names the one that has an error.
+/// Deserializes the services, adding the service name to any error.
 fn services<'de, D: serde::Deserializer<'de>>(
     deserializer: D,
 ) -> Result<BTreeMap<String, Service>, D::Error> {
@@ -198,12 +198,12 @@ fn services<'de, D: serde::Deserializer<'de>>(
 }
 
 impl Project {
-    /// Reads a Compose file, or its JSON.
+    /// Reads a Compose file, or the JSON that Compose generated from one.
     pub(super) fn read(path: &Path) -> Result<Self, String> {
         let own = fs::read(path).map_err(|error| error.to_string())?;
         let bytes =
             if path.extension().is_some_and(|ending| ending == "json") { own } else { resolve(path)? };
-        // Compose doubles each dollar sign, so that its output is a Compose file again.
+        // Compose escapes `$` as `$$` so that its output is itself a valid Compose file.
         let text = String::from_utf8_lossy(&bytes).replace("$$", "$");
         let expected = "Squall reads the output of `docker compose config --format json`";
         let mut project: Self = serde_json::from_str(text.trim_start_matches('\u{feff}'))
@@ -216,7 +216,7 @@ impl Project {
     }
 }
 
-/// Lets Compose resolve a file, together with its file of overrides if there is one.
+/// Runs `docker compose config` to resolve a file, along with its override file if there is one.
 fn resolve(path: &Path) -> Result<Vec<u8>, String> {
     let command = |words: &[&str]| {
         let mut command = Command::new(words[0]);

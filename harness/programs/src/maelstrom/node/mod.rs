@@ -1,7 +1,8 @@
-//! A node of the simulated world that is a program: its messages go through standard input and output.
+//! A simulated node backed by a Maelstrom program, which exchanges messages over stdin and stdout.
 //!
-//! The node gets `init` when it starts, and requests only after its answer; with the workload `broadcast`, after `topology`, which
-//! follows when all nodes have answered. Requests to services travel like messages, but suffer no faults.
+//! A node receives `init` on startup, and gets requests only after it replies. In the `broadcast` workload, requests
+//! also wait for `topology`, which is sent once all nodes have replied to `init`. Requests to services are delivered
+//! like messages but are exempt from faults.
 
 mod names;
 mod routing;
@@ -29,15 +30,15 @@ pub(crate) use shared::NodeRun;
 use shared::{OpenRequest, Shared};
 use squall_engine::driven::Blame;
 
-/// The time in which a node must answer `init` and `topology`, and that at Maelstrom's pace.
+/// The timeout for replying to `init` and `topology`. `PACED_INIT_MAX` applies when using Maelstrom's timing.
 const INIT_MAX: Duration = Duration::from_secs(5);
 const PACED_INIT_MAX: Duration = Duration::from_secs(10);
-/// The longest time between two looks at a program.
+/// The maximum interval between polls of a program.
 const LOOK_MAX: Duration = Duration::from_secs(1);
-/// The longest line that a failure shows, and that a log keeps, in characters.
+/// The maximum line length in failure messages, in characters. `LOGGED_LINE_MAX` applies to the log.
 const SHOWN_LINE_MAX: usize = 200;
 const LOGGED_LINE_MAX: usize = 2_000;
-/// The name under which clients appear that only prepare the nodes.
+/// The client ID used for setup messages (`init` and `topology`).
 const PREPARING_CLIENT: &str = "c0";
 
 /// A line that one program sends to another.
@@ -53,21 +54,21 @@ impl fmt::Debug for Line {
     }
 }
 
-/// The progress of a node until it takes requests.
+/// A node's lifecycle stage, which determines whether it accepts requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// The program has been sent `init` at this time.
     Initializing(Duration),
-    /// It waits until all nodes have answered `init`.
+    /// The node is waiting for all nodes to reply to `init`.
     Initialized,
-    /// It has been sent `topology` at this time.
+    /// The program was sent `topology` at this time.
     Connecting(Duration),
     Ready,
-    /// It has ended or has never started. That is reported once.
+    /// The program exited or failed to start. This is reported only once.
     Ended,
 }
 
-/// A program as a node of the simulated world.
+/// A simulated node that runs a Maelstrom program.
 #[derive(Debug)]
 pub(crate) struct ProgramNode {
     run: Arc<NodeRun>,
@@ -77,20 +78,20 @@ pub(crate) struct ProgramNode {
     assertions: Option<TapedAssertions>,
     stage: Stage,
     now: NodeTime,
-    /// The beginning of a line that the program has not finished, in its standard output and in its standard error.
+    /// Buffered partial lines from the program's stdout and stderr.
     unfinished: [Vec<u8>; 2],
     last_id: u64,
     transits: BTreeMap<(Duration, u64), Transit>,
     transits_begun: u64,
-    /// The last millisecond in which random numbers were drawn, and how often before in it.
+    /// The millisecond of the most recent random decision, and the number of earlier decisions in that millisecond.
     drawn: (u64, u64),
-    /// True if the program has sent another node a message before it was ready. It may need the answer to become so.
+    /// True if the program messaged another node before becoming ready. It may need the reply to finish initializing.
     has_asked_nodes: bool,
-    /// True if the program was given a line after its last turn.
+    /// True if the program has received input since its last time slice.
     has_new_input: bool,
-    /// The lines of other nodes and of clients that wait until the node is ready. True for those of nodes.
+    /// Messages held back until the node is ready. The flag is true if the sender is a node rather than a client.
     held: Vec<(bool, String)>,
-    /// The lines that the program was given in this turn, if the run records them.
+    /// The lines delivered to the program in this time slice, if they are being logged.
     received: Vec<String>,
 }
 
@@ -154,7 +155,7 @@ impl ProgramNode {
         Ok(())
     }
 
-    /// Sends the program a message that prepares it, whether it is ready or not.
+    /// Sends a setup message to the program without waiting for it to be ready.
     fn prepare(&mut self, mut body: Json) {
         body["msg_id"] = json!(self.next_id());
         self.write(&self.run.line(PREPARING_CLIENT, &self.name(), &body));
@@ -173,7 +174,7 @@ impl ProgramNode {
         self.program.write_input(format!("{line}\n").as_bytes());
     }
 
-    /// Passes a line of a node or a client to the program, now or when it is ready.
+    /// Delivers a message from a node or client to the program, or holds it until the program is ready.
     fn pass(&mut self, line: &str, is_of_node: bool) {
         if self.stage == Stage::Ready || (is_of_node && self.has_asked_nodes) {
             self.write(line);
@@ -182,14 +183,14 @@ impl ProgramNode {
         }
     }
 
-    /// Passes on the lines that need not wait any longer.
+    /// Delivers any held messages that the program can now accept.
     fn release(&mut self) {
         for (is_of_node, line) in std::mem::take(&mut self.held) {
             self.pass(&line, is_of_node);
         }
     }
 
-    /// Lets the program run at this time, and handles what it writes.
+    /// Runs the program at the current simulated time and processes its output.
     fn advance(&mut self, io: &mut Io<Self>) {
         self.now = NodeTime::of(io);
         if self.stage == Stage::Ended {
@@ -222,7 +223,7 @@ impl ProgramNode {
         self.schedule(io);
     }
 
-    /// Records what the program was given and what it wrote to its standard error, as far as the user has asked for that.
+    /// Logs the program's input and stderr output, if the user enabled that.
     fn log(&mut self, io: &mut Io<Self>) {
         let mut lines: Vec<String> = self.received.drain(..).map(|line| format!("receives {line}")).collect();
         if self.pace().is_some_and(|pace| pace.logs_errors) {
@@ -243,14 +244,14 @@ impl ProgramNode {
         }
     }
 
-    /// Sends `topology` when all nodes have answered `init`, and reports a node that does not answer.
+    /// Sends `topology` once all nodes have replied to `init`, and fails a node that does not reply in time.
     fn prepare_further(&mut self, io: &mut Io<Self>) {
         let limit = if self.pace().is_some() { PACED_INIT_MAX } else { INIT_MAX };
         match self.stage {
             Stage::Initializing(since) if self.now.steady - since > limit => {
                 self.fail("init", format!("has not answered the message `init` within {limit:?}"), io);
             }
-            // A node that restarts may be cut off or paused meanwhile.
+            // The timeout does not apply after a restart, when the node may be partitioned or paused.
             Stage::Connecting(since) if self.now.steady - since > limit && self.restarts == 0 => {
                 self.fail("init", format!("has not answered the message `topology` within {limit:?}"), io);
             }
@@ -262,7 +263,7 @@ impl ProgramNode {
         }
     }
 
-    /// Sets the time of the next look at the program: when it continues by itself, or a message arrives.
+    /// Schedules the next poll of the program for its next wake-up or message arrival.
     fn schedule(&self, io: &mut Io<Self>) {
         if self.stage == Stage::Ended {
             return;
@@ -274,14 +275,14 @@ impl ProgramNode {
             .chain(transit)
             .min()
             .map_or(LOOK_MAX, |next| next.saturating_sub(self.now.steady));
-        // Programs that wait for others, or have something to read, are looked at soon.
+        // Poll soon if the program is waiting for other nodes or has unread input.
         let has_input = self.has_new_input && !self.run.test.is_first_revision();
         let longest =
             if self.stage == Stage::Initialized || has_input { Duration::from_millis(1) } else { LOOK_MAX };
         io.tick_after(next.clamp(Duration::from_micros(100), longest));
     }
 
-    /// Reports a failure of the program, with what it wrote last, and ends it.
+    /// Reports a program failure along with its last log lines, and kills the program.
     fn fail(&mut self, kind: &'static str, text: String, io: &mut Io<Self>) {
         self.fail_for(Blame::Node, kind, text, io);
     }
@@ -314,9 +315,9 @@ impl DrivenNode for ProgramNode {
             let is_ready = self.shared().ready.len() == self.run.names.count();
             return io.reply(id, is_ready.then_some(Json::Null).ok_or(OpError::Definite("not ready".into())));
         }
-        // Each connection of a client has a name of its own, beside the one that prepares the nodes.
+        // Each client connection gets its own ID. `c0` is reserved for setup messages.
         let client = format!("c{}", (id.0 >> 32) + 1);
-        // In Maelstrom, each client counts its messages.
+        // In Maelstrom, message IDs are numbered per client.
         let (counting, message_id) = match self.pace() {
             Some(_) => (client.clone(), id.0 & u64::from(u32::MAX)),
             None => (self.name(), self.next_id()),
@@ -343,7 +344,7 @@ impl DrivenNode for ProgramNode {
     }
 }
 
-/// Adds bytes to the beginning of a line, and takes the lines that are finished and not empty.
+/// Appends `bytes` to the partial-line buffer, then drains and returns the complete, non-empty lines.
 fn finished_lines(unfinished: &mut Vec<u8>, bytes: Vec<u8>) -> Vec<String> {
     let end = bytes.iter().rposition(|byte| *byte == b'\n').map(|end| unfinished.len() + end);
     unfinished.extend(bytes);

@@ -1,12 +1,12 @@
-//! The names of the nodes: from `n1`, as in the simulated world, or from `n0`, as with Maelstrom's `--node-count`.
+//! Node naming. The simulator numbers nodes from `n1`, while Maelstrom's `--node-count` numbers them from `n0`.
 //!
-//! With names from `n0`, the last node of the world is `n0`, and all others keep their names. So only one name differs, and
-//! programs never use the world's name for it: replacing it in an outcome cannot change what a program has written.
+//! When numbering starts at `n0`, the simulator's last node becomes `n0` and all others keep their names. Programs
+//! never see the simulator's name for that node, so replacing the name in a result cannot alter program output.
 
 use squall_engine::facts::{Finding, Happening, TraceStep};
 use squall_engine::trial::{RunResult, RunSpec};
 
-/// The names of the nodes of a run.
+/// Maps between simulator node numbers and the node names that programs see.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Names {
     /// The number in the first name: 0 or 1.
@@ -19,7 +19,7 @@ impl Names {
         usize::try_from(self.nodes).expect("few nodes")
     }
 
-    /// Returns the name of the node that has this number in the world.
+    /// Returns the program-visible name for a simulator node number.
     pub(super) fn of(self, node: u64) -> String {
         format!("n{}", if self.first == 0 { node % self.nodes } else { node })
     }
@@ -29,14 +29,14 @@ impl Names {
         (self.first..self.first + self.nodes).map(|number| format!("n{number}")).collect()
     }
 
-    /// Returns the number that the node with this name has in the world.
+    /// Returns the simulator node number for a program-visible name.
     pub(super) fn number(self, name: &str) -> Option<u64> {
         let number: u64 = name.strip_prefix('n')?.parse().ok()?;
         let exists = (self.first..self.first + self.nodes).contains(&number);
         exists.then_some(if number == 0 { self.nodes } else { number })
     }
 
-    /// Returns the words that follow the sentence about a name that does not exist.
+    /// Returns a hint to append to the error message for an unknown node name.
     pub(super) fn advice(self, name: &str) -> String {
         if name != "n0" {
             return String::new();
@@ -47,7 +47,7 @@ impl Names {
         )
     }
 
-    /// Gives the nodes of single lost messages their names in the world.
+    /// Translates the node names in the plan's `lost_messages` to simulator names.
     pub(crate) fn to_world<T: Clone>(self, plan: &RunSpec<T>) -> RunSpec<T> {
         let mut plan = plan.clone();
         let ends = plan.lost_messages.iter_mut().flat_map(|message| [&mut message.from, &mut message.to]);
@@ -56,7 +56,7 @@ impl Names {
         plan
     }
 
-    /// Gives the nodes in an outcome the names that the programs know.
+    /// Translates the node names in a run result to the names that the programs use.
     pub(crate) fn rename(self, outcome: &mut RunResult) {
         if self.first != 0 {
             return;
@@ -100,7 +100,7 @@ impl Names {
     }
 }
 
-/// Replaces a name by `n0` where it is a word. A name in quotes is a program's, and stays.
+/// Replaces whole-word occurrences of `name` with `n0`. Quoted names come from program output and are left unchanged.
 fn replace_name(text: &mut String, name: &str) {
     let is_part = |letter: char| letter.is_alphanumeric() || letter == '"';
     let is_word =

@@ -1,7 +1,7 @@
-//! The way of the lines that a program writes: to nodes, to services and to clients.
+//! Routes the messages that a program writes to other nodes, services and clients.
 //!
-//! As in Maelstrom, the sender that a message names need only exist, and any node may answer a client. So a node can forward a
-//! request to its leader, or to a service, under the name of the client.
+//! As in Maelstrom, a message's `src` may be any existing name, and any node may reply to a client. A node can
+//! therefore forward a request to its leader or to a service on the client's behalf.
 
 use std::time::Duration;
 
@@ -17,15 +17,15 @@ use crate::maelstrom::messages::{kind, result};
 use crate::maelstrom::services::Services;
 use crate::running::assertions::is_library_output;
 
-/// The time of a message to a service, or from one, in milliseconds, unless the user has set the latency.
+/// The default one-way latency between a node and a service, in milliseconds.
 const SERVICE_MS: std::ops::RangeInclusive<u64> = 1..=3;
 
-/// A message between a node and a service, or of a node to itself.
+/// An in-flight message between a node and a service, or from a node to itself.
 #[derive(Debug)]
 pub(super) enum Transit {
-    /// It arrives at the node.
+    /// A message addressed to this node.
     ToNode(String),
-    /// It arrives at a service. The random numbers decide about the answer.
+    /// A request addressed to a service. `draw` supplies the randomness for the response.
     ToService { service: String, source: String, body: Json, draw: Draw },
 }
 
@@ -37,7 +37,7 @@ impl ProgramNode {
         }
         let Ok(message @ Json::Object(_)) = serde_json::from_str(line) else {
             let text = format!(
-                "wrote a line to its standard output that is no message: {}; write logs to standard error",
+                "wrote a line to its standard output that is not a message: {}; write logs to standard error",
                 shortened(line)
             );
             return self.fail("output", text, io);
@@ -55,7 +55,7 @@ impl ProgramNode {
         }
         if let Some(text) = self.run.count_message() {
             return match self.pace() {
-                // The user has chosen the rate and the topology, so many messages are no mistake of the program.
+                // The user chose the rate and topology, so the message volume is not the program's fault.
                 Some(_) => self.fail_for(Blame::Bound, "storm", text + "; lower --rate or --time-limit", io),
                 None => self.fail("storm", text, io),
             };
@@ -67,7 +67,7 @@ impl ProgramNode {
             );
             return self.fail("destination", text, io);
         }
-        // Some libraries answer `init` before they have noted their name.
+        // Some libraries reply to `init` before they have stored their node ID.
         let is_init_ok = matches!(self.stage, Stage::Initializing(_)) && body["type"] == "init_ok";
         if !self.exists(source) && (self.pace().is_some() || !is_init_ok) {
             let text = format!(
@@ -88,7 +88,7 @@ impl ProgramNode {
             || self.shared().requests.contains_key(name)
     }
 
-    /// Sends a message on its way to a target that exists.
+    /// Routes a message to `target`, which must exist.
     fn route(&mut self, source: &str, target: &str, body: &Json, line: &str, io: &mut Io<Self>) {
         match self.run.names.number(target) {
             Some(node) if node == self.number => {
@@ -115,7 +115,7 @@ impl ProgramNode {
         }
     }
 
-    /// Handles the answer to `init` or `topology`.
+    /// Handles the program's reply to `init` or `topology`.
     fn handle_preparation(&mut self, body: &Json, io: &mut Io<Self>) {
         let request = match self.stage {
             Stage::Initializing(_) => "init",
@@ -151,14 +151,14 @@ impl ProgramNode {
         }
     }
 
-    /// Handles the answer to a request of a client.
+    /// Handles the program's reply to a client request.
     fn handle_answer(&mut self, client: &str, body: &Json, io: &mut Io<Self>) {
         let shown = || shortened(&body.to_string());
         let Some(message_id) = body["in_reply_to"].as_u64() else {
             let text = "sent a client a message without `in_reply_to`, which says what it answers";
             return self.fail("answer", format!("{text}: {}", shown()), io);
         };
-        // Nodes may answer twice, or after the client has given up.
+        // Nodes may reply twice, or after the client has timed out.
         let open = self.shared().requests.get_mut(client).and_then(|requests| requests.remove(&message_id));
         let Some(OpenRequest { id, node, op, body: request }) = open else { return };
         let result = result(&self.run.test, &op, &request, body).unwrap_or_else(|mistake| {
@@ -172,8 +172,8 @@ impl ProgramNode {
         }
     }
 
-    /// Returns the random numbers for a message that is sent now. They do not depend on earlier messages, so that a smaller plan
-    /// decides as before.
+    /// Returns the random source for a message sent now. It is independent of earlier messages, so a shrunk plan makes
+    /// the same random choices.
     fn draw(&mut self) -> Draw {
         let now_ms = u64::try_from(self.now.steady.as_millis()).expect("a time of this century");
         self.drawn = if self.drawn.0 == now_ms { (now_ms, self.drawn.1 + 1) } else { (now_ms, 0) };
@@ -193,7 +193,7 @@ impl ProgramNode {
         self.transits.insert((at, self.transits_begun), transit);
     }
 
-    /// Delivers a message whose time has come. The program gets those of services even before it has answered `init`.
+    /// Delivers a message that is due. Service replies are delivered even before the program has replied to `init`.
     pub(super) fn arrive(&mut self, transit: Transit, io: &mut Io<Self>) {
         let (service, source, body, mut draw) = match transit {
             Transit::ToNode(line) => return self.write(&line),

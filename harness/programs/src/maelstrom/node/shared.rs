@@ -1,4 +1,4 @@
-//! What the nodes of a run share: the test, the services, and the requests that wait for an answer.
+//! State shared by all Maelstrom nodes in a run: the test, the services and the outstanding requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use crate::maelstrom::services::Services;
 use crate::running::hardware::Hardware;
 use crate::running::program_run::ProgramRun;
 
-/// The number of messages at which a run ends. At Maelstrom's pace, the user chooses how many there are.
+/// The message limit for a run. It is higher with Maelstrom's timing, where the user controls the message volume.
 const MESSAGES_MAX: u64 = 500_000;
 const PACED_MESSAGES_MAX: u64 = 5_000_000;
 
@@ -29,31 +29,31 @@ pub(crate) struct NodeRun {
     pub(crate) names: Names,
     pub(crate) clients: u32,
     pub(crate) decide: Decide,
-    /// The directory in which the programs write their assertions, in real time.
+    /// The directory where programs write their assertions in real-time mode.
     pub(crate) folder: PathBuf,
     pub(crate) shared: Mutex<Shared>,
 }
 
-/// The state that the nodes of a run change.
+/// The mutable state shared by all nodes in a run.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     pub(super) services: Services,
-    /// The nodes that have answered `init`, and those that take requests.
+    /// The nodes that have replied to `init`. `ready` holds the nodes that accept requests.
     pub(super) initialized: BTreeSet<u64>,
     pub(super) ready: BTreeSet<u64>,
-    /// The requests without an answer, by the name of each client so far and the id of the message.
+    /// Outstanding requests, keyed by client name and message ID. Every client seen so far has an entry.
     pub(super) requests: BTreeMap<String, BTreeMap<u64, OpenRequest>>,
-    /// The number of messages that the simulated network does not carry, by the name of their service.
+    /// Counts of the messages that bypass the simulated network, keyed by service name.
     pub(crate) transits: BTreeMap<String, u64>,
     messages: u64,
     last_id: u64,
 }
 
-/// A request without an answer.
+/// A client request that is awaiting a reply.
 #[derive(Debug)]
 pub(super) struct OpenRequest {
     pub(super) id: RequestId,
-    /// The node that has received it.
+    /// The node that received the request.
     pub(super) node: u64,
     pub(super) op: MaelstromOp,
     pub(super) body: Json,
@@ -64,12 +64,13 @@ impl NodeRun {
         self.shared.lock().expect("no panic while the nodes use it")
     }
 
-    /// Returns the line of a message.
+    /// Encodes a message as a JSON line.
     pub(super) fn line(&self, source: &str, target: &str, body: &Json) -> String {
         self.with_id(&json!({"src": source, "dest": target, "body": body}).to_string())
     }
 
-    /// Adds the field `id` to the line of a message, as Maelstrom does, if the test has its pace. The other bytes stay.
+    /// Adds an `id` field to an encoded message, as Maelstrom does, if the test uses Maelstrom's timing. Other bytes
+    /// are unchanged.
     pub(super) fn with_id(&self, line: &str) -> String {
         if self.test.pace().is_none() {
             return line.to_owned();
@@ -79,7 +80,7 @@ impl NodeRun {
         line.replacen('{', &format!("{{\"id\":{},", shared.last_id), 1)
     }
 
-    /// Counts a message of a program. Returns a sentence if it is the last that a run may have.
+    /// Counts a message sent by a program. Returns an error message when the run reaches its message limit.
     pub(super) fn count_message(&self) -> Option<String> {
         let mut shared = self.shared();
         shared.messages += 1;
@@ -88,12 +89,12 @@ impl NodeRun {
             .then(|| format!("sent the {limit}th message of the run: the nodes flood the network"))
     }
 
-    /// Counts a message that the simulated network does not carry.
+    /// Counts a message that bypasses the simulated network.
     pub(super) fn count_transit(&self, kind: &str) {
         *self.shared().transits.entry(kind.to_owned()).or_default() += 1;
     }
 
-    /// Returns the neighbours of every node, as the message `topology` has them.
+    /// Returns every node's neighbours in the format of the `topology` message.
     pub(super) fn topology(&self) -> Json {
         let (names, pace) = (self.names.all(), self.test.pace());
         let neighbours = |place| -> Json {
