@@ -1,10 +1,10 @@
-//! The CPU time of one system under turmoil, on Squall's hosts, and as sans-IO nodes.
+//! Compares the CPU time of the same system under turmoil, on Squall's hosts, and as sans-IO nodes.
 //!
 //! `cargo bench -p squall-engine` runs it. With `squall test --release -p squall-engine --bench own_systems`, tokio is patched, and
 //! idle hosts are skipped.
 //!
-//! Five servers run without faults. The first one sends each operation to the four others, and answers when all have confirmed
-//! it. The variants take turns, with the same clients and operations.
+//! Five servers run without faults. The first server replicates each operation to the other four and responds once all
+//! have acknowledged it. The variants run alternately, with the same clients and operations.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -117,13 +117,13 @@ tcp_system!(on_hosts, squall_host::net);
 struct Node {
     is_first: bool,
     lists: Lists,
-    /// The result of each open request, and the number of backups that have not confirmed it.
+    /// The result of each pending request, and the number of backups that have not acknowledged it.
     open: BTreeMap<RequestId, (KvRet, u32)>,
 }
 
 impl DrivenNode for Node {
     type Spec = KvSpec;
-    /// A request with its operation, or its confirmation.
+    /// A request to replicate an operation, or its acknowledgment if the operation is `None`.
     type Message = (RequestId, Option<KvOp>);
     type Record = ();
 
@@ -170,7 +170,7 @@ fn median(values: impl Iterator<Item = f64>) -> f64 {
 }
 
 fn main() {
-    // The server has no timers, so its driven twin needs no ticks.
+    // The server has no timers, so its sans-IO version needs no ticks.
     let nodes =
         || driven(SERVERS, |boot| Node { is_first: boot.node == 1, ..Node::default() }).tick_ms(10_000);
     let round = |seed| {

@@ -1,9 +1,9 @@
 //! Runs a distributed system in a deterministic simulation, injects faults, and records what happens.
 //!
-//! This is the part of Squall that every run executes, compiled for speed. The crate `squall-pipeline` builds on it:
-//! it chooses runs, shrinks and stores failures, and writes reports. Only the module `built_in` knows a particular system.
+//! This crate contains the code that every run executes, and is optimized for speed. `squall-pipeline` builds on it to
+//! choose runs, shrink and store failures, and write reports. Only the `built_in` module is specific to one system.
 //!
-//! This is an internal crate of Squall. Depend on `squall`, which offers what users need of it.
+//! This is an internal crate. Depend on `squall`, which re-exports the public API.
 
 #[cfg(feature = "built-in")]
 pub mod built_in;

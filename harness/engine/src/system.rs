@@ -1,4 +1,4 @@
-//! The trait that connects a user's own system with the simulation.
+//! The trait that a user's system implements to run in the simulation.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -21,17 +21,17 @@ use crate::sim::NodeLog;
 pub struct NodeName(Rc<str>);
 
 impl NodeName {
-    /// Creates the name of a node from a text, such as `n1`.
+    /// Creates a node name from a string such as `n1`.
     pub fn new(name: &str) -> Self {
         Self(name.into())
     }
 
-    /// Returns `count` names of nodes: `n1`, `n2` and so on.
+    /// Returns `count` node names: `n1`, `n2` and so on.
     pub fn numbered(count: u32) -> Vec<Self> {
         (1..=count).map(|number| Self::new(&format!("n{number}"))).collect()
     }
 
-    /// Returns the name of the node as text.
+    /// Returns the node name as a string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -43,30 +43,30 @@ impl fmt::Display for NodeName {
     }
 }
 
-/// The identity of a node, which its software gets at every start.
+/// A node's identity, passed to the node every time it boots.
 #[derive(Clone, Debug)]
 pub struct NodeContext {
-    /// The name of the node that starts.
+    /// This node's name.
     pub node: NodeName,
-    /// The index of the node in `nodes`, from 0.
+    /// This node's index in `nodes`.
     pub index: usize,
     /// The names of all nodes of the system.
     pub nodes: Vec<NodeName>,
-    /// The number of earlier starts of this node; 0 at the first start.
+    /// How many times this node has booted before; 0 on the first boot.
     pub boot: u64,
-    /// The key of random decisions in the run.
+    /// The hash key for the run's random decisions.
     pub(crate) key: u64,
 }
 
 impl NodeContext {
-    /// Returns a generator of random numbers for this start of the node. They depend only on the plan of the run.
+    /// Returns a random number generator for this boot of the node. Its output depends only on the run's plan.
     pub fn rng(&self) -> StdRng {
         let seed = Decide::new(self.key).at("node.rng", &[self.index as u64, self.boot]).u64();
         StdRng::seed_from_u64(seed)
     }
 
-    /// Records a value of the node's state, such as `context.show("k0", value)`. The report lists it among the events of the
-    /// node, with the lines that it logs with `tracing`.
+    /// Records a state variable, as in `context.show("k0", value)`. The report lists it among the node's events,
+    /// alongside its `tracing` output.
     ///
     /// Nothing is recorded under turmoil.
     pub fn show(&self, name: &str, value: impl fmt::Display) {
@@ -75,13 +75,13 @@ impl NodeContext {
 }
 
 thread_local! {
-    /// True if the last check of a system was one that it has left out.
+    /// True if the last `probe` or `settled` call ran the trait's default implementation.
     static WAS_DEFAULT: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Calls `probe` or `settled` of a system. One that the system has written must not depend on the thread-local variables of nodes.
+/// Calls a system's `probe` or `settled`. A user-defined check must not depend on the nodes' thread-local variables.
 pub(crate) fn check<S: System>(check: impl FnOnce() -> Result<(), Violation>) -> Result<(), Violation> {
-    /// The library that Cargo tests. Squall's own variables are made for several threads.
+    /// The crate under test. Squall itself is excluded, since its thread-locals are designed for multiple threads.
     static PACKAGE: LazyLock<String> = LazyLock::new(|| {
         std::env::var("CARGO_PKG_NAME")
             .ok()
@@ -97,7 +97,7 @@ pub(crate) fn check<S: System>(check: impl FnOnce() -> Result<(), Violation>) ->
     result
 }
 
-/// Returns true if a system has a `probe` or a `settled` of its own. This calls both.
+/// Returns true if the system overrides `probe` or `settled`. Detects this by calling them.
 pub(crate) fn has_checks<S: System>(system: &S) -> bool {
     let is_default = |_: Result<(), Violation>| WAS_DEFAULT.take();
     !(is_default(system.probe()) && is_default(system.settled()))
@@ -105,21 +105,21 @@ pub(crate) fn has_checks<S: System>(system: &S) -> bool {
 
 /// A distributed system that Squall can test. The [crate documentation](crate) has an example.
 ///
-/// Every run creates a new instance, so that runs share no state. A crash of a node drops the future that
-/// [`serve`](Self::serve) returned, with everything in it. The node's files survive, as
-/// far as they were synced. So does everything in `self`.
+/// Every run creates a new instance, so runs share no state. When a node crashes, the future returned by
+/// [`serve`](Self::serve) is dropped along with everything it owns. The node's synced file data survives, as does
+/// everything in `self`.
 ///
 /// On Linux each node has threads of its own, so nodes, clients and [`probe`](Self::probe) share no thread-local variables.
 pub trait System: 'static {
-    /// The connection of a client to a node. It implements [`Client`](squall_workloads::Client).
+    /// A client's connection to a node. Must implement [`Client`](squall_workloads::Client).
     type Client: 'static;
 
-    /// Returns the names of all nodes. The order is the same at every call.
+    /// Returns the names of all nodes, always in the same order.
     fn nodes(&self) -> Vec<NodeName>;
 
-    /// Runs the software of one node. Squall calls it at the start of the node and after every crash.
+    /// Runs one node. Squall calls this when the node first boots and again after every crash.
     ///
-    /// An error or a panic ends the run as invalid, unless a fault of the node's disk explains it: see [`squall_host`].
+    /// An error or panic makes the run invalid, unless a disk fault on the node explains it. See [`squall_host`].
     fn serve(
         self: Rc<Self>,
         context: NodeContext,
@@ -144,8 +144,8 @@ pub trait System: 'static {
         None
     }
 
-    /// Describes the data on a node that all replicas must have in common in the end. Squall compares the descriptions when all
-    /// faults have ended and all operations are complete. It leaves out nodes that have ended because of a damaged disk.
+    /// Describes the data on a node that all replicas must eventually agree on. Squall compares the descriptions once
+    /// all faults have ended and all operations have completed, skipping nodes that exited because of disk corruption.
     fn contents(&self, _node: &NodeName) -> Option<String> {
         None
     }
@@ -154,7 +154,7 @@ pub trait System: 'static {
     ///
     /// # Errors
     ///
-    /// The broken invariant. The run is invalid.
+    /// Returns the violated invariant, which makes the run invalid.
     fn probe(&self) -> Result<(), Violation> {
         WAS_DEFAULT.set(true);
         Ok(())
@@ -165,8 +165,8 @@ pub trait System: 'static {
     ///
     /// # Errors
     ///
-    /// The difference from a valid final state. Squall repeats the call until the system has had time to recover;
-    /// then the run is invalid.
+    /// Returns what is wrong with the final state. Squall retries until the recovery time limit expires, and then marks
+    /// the run invalid.
     fn settled(&self) -> Result<(), Violation> {
         WAS_DEFAULT.set(true);
         Ok(())

@@ -1,4 +1,4 @@
-//! Sans-IO nodes under all faults: each family of faults finds the bug that it is for, and the correct node stays clean.
+//! Tests sans-IO nodes under all faults: each fault family exposes its planted bug, and the correct node passes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,35 +13,35 @@ use squall_engine::trial::{
 };
 use squall_workloads::append;
 
-/// A mistake of the store, which one family of faults reveals.
+/// A planted bug in the store, which one fault family exposes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {
-    /// The owner executes a request again if the answer to it was lost.
+    /// The owner re-executes a request if its reply was lost.
     Loss,
-    /// The owner executes a request again if the network repeats it.
+    /// The owner re-executes a request if the network duplicates it.
     Duplication,
-    /// Copies are valid for a number of ticks, which do not come while a node is paused.
+    /// Cached copies expire after a number of ticks, but a paused node gets no ticks.
     Pause,
-    /// Copies are valid for a time by the clock of each node.
+    /// Cached copies expire according to each node's own clock.
     Clock,
-    /// The owner answers before its records are durable.
+    /// The owner replies before its records are durable.
     Disk,
 }
 
-/// The most seeds in which a mistake must be found.
+/// The maximum number of seeds within which each planted bug must be found.
 const SEEDS_MAX: u64 = 100;
-/// The time for which a copy is valid, in ticks.
+/// The lease duration of a cached copy, in ticks.
 const LEASE_TICKS: u64 = 6;
 
 #[derive(Clone, Debug)]
 enum Message {
     Forward(RequestId, KvOp),
-    /// The result of a request. The answer to a read is also a copy of the value, which is valid for the time of a lease.
+    /// The result of a request. A read result may also be cached for the lease duration.
     Answer(RequestId, KvRet),
 }
 
-/// A store on three nodes. Node 1 owns the data, and the others forward their requests to it. Some of the mistakes come with
-/// copies: a node then answers reads from a copy that is not older than a lease, and the owner delays writes for as long.
+/// A three-node store. Node 1 owns the data, and the others forward requests to it. Some planted bugs enable caching:
+/// nodes then serve reads from a leased copy, and the owner delays writes until the leases expire.
 #[derive(Debug)]
 struct Store {
     node: u64,
@@ -49,21 +49,21 @@ struct Store {
     data: BTreeMap<Arc<str>, Value>,
     /// The results of all requests, so that none is executed twice.
     results: BTreeMap<RequestId, KvRet>,
-    /// The requests that wait for the owner's answer.
+    /// The requests that are waiting for the owner's reply.
     forwarded: BTreeMap<RequestId, Forwarded>,
-    /// The copies of other nodes' data, each with the time until which it is valid.
+    /// Cached copies of the owner's data, each with its expiry time.
     copies: BTreeMap<Arc<str>, (Value, u64)>,
-    /// The writes that wait until no node has a copy.
+    /// The writes that are waiting for all leases to expire.
     delayed: Vec<(u64, RequestId, KvOp)>,
     leased_until: u64,
     ticks: u64,
 }
 
-/// A request that waits for the owner's answer.
+/// A request that is waiting for the owner's reply.
 #[derive(Debug)]
 struct Forwarded {
     operation: KvOp,
-    /// The time by which leases are measured when the request was sent.
+    /// The lease clock's value when the request was sent.
     asked_at: u64,
     /// The tick at which the request is sent again.
     again_at: u64,
@@ -98,13 +98,13 @@ impl Store {
         self.mistake.is_some_and(|mistake| mistakes.contains(&mistake))
     }
 
-    /// Returns the time that decides how long copies are valid, in ticks.
+    /// Returns the current value of the clock that leases are measured by, in ticks.
     fn lease_clock(&self, io: &Io<Self>) -> u64 {
         let ticks = |time: Duration| u64::try_from(time.as_millis()).expect("a time of this century") / 10;
         if self.has(&[Mistake::Clock]) { ticks(io.now()) } else { self.ticks }
     }
 
-    /// Executes a request on the owner, and answers the node from which it comes.
+    /// Executes a request on the owner and replies to the node that sent it.
     fn own(&mut self, from: u64, id: RequestId, operation: &KvOp, io: &mut Io<Self>) {
         let knows = !self.has(&[Mistake::Loss, Mistake::Duplication]);
         let result = match self.results.get(&id).filter(|_| knows) {
@@ -129,7 +129,7 @@ impl Store {
         io.send(from, Message::Answer(id, result));
     }
 
-    /// Executes a request now, or when no other node has a copy.
+    /// Executes a request now, or once all leases have expired.
     fn own_in_time(&mut self, from: u64, id: RequestId, operation: KvOp, io: &mut Io<Self>) {
         let is_read = matches!(operation, KvOp::Get { .. });
         if is_read && self.delayed.is_empty() || !self.has(&[Mistake::Pause, Mistake::Clock]) {
@@ -149,7 +149,7 @@ impl DrivenNode for Store {
     fn tick(&mut self, io: &mut Io<Self>) {
         self.ticks += 1;
         let now = self.lease_clock(io);
-        // After a start, the owner does not know which copies there are.
+        // After a restart, the owner does not know which leases are outstanding.
         self.leased_until = self.leased_until.min(now + 2 * LEASE_TICKS);
         if now >= self.leased_until {
             for (from, id, operation) in std::mem::take(&mut self.delayed) {
@@ -215,7 +215,7 @@ fn run(mistake: Option<Mistake>, seed: u64, simulator: Simulator) -> Outcome {
     driven(3, move |boot| Store::new(boot, mistake)).run(&workload, &plan, options)
 }
 
-/// Returns the number of seeds up to the first one that shows the mistake.
+/// Returns the number of seeds needed to expose the planted bug.
 fn seeds_to_find(mistake: Mistake) -> Option<u64> {
     (1..=SEEDS_MAX).find(|seed| run(Some(mistake), *seed, Simulator::EventLoop).verdict == Verdict::Invalid)
 }

@@ -1,4 +1,4 @@
-//! The built-in cluster in one of its modes. Every run of a plan creates its servers and their simulated world.
+//! The built-in cluster as a system under test. Each run creates fresh servers and a fresh simulated world.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -27,7 +27,7 @@ use super::cluster_clients::{ClientSettings, ClusterClients, bugs_on};
 use super::request_mapping::RequestMapping;
 use crate::trial::RunningCluster;
 
-/// A cluster of Squall's own servers, in one of its modes and with a number of servers.
+/// A cluster of Squall's built-in servers, defined by its mode and server count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BuiltInCluster {
     mode: Mode,
@@ -37,7 +37,7 @@ pub struct BuiltInCluster {
 /// A function that copies a running cluster.
 type CopyCluster = Box<dyn Fn() -> Option<Situation>>;
 
-/// Returns the layout of a sharded cluster: the hosts of each replica of each group.
+/// Returns a sharded cluster's layout, which assigns each group's replicas to hosts.
 fn layout(hosts: &[NodeId], run: &RunSettings) -> Layout {
     if run.unreplicated {
         Layout::with_replicas(hosts, SHARD_GROUPS, 1)
@@ -72,13 +72,13 @@ impl BuiltInCluster {
     ///
     /// # Panics
     ///
-    /// If the mode needs another number of servers.
+    /// Panics if the mode does not support this number of servers.
     pub fn new(mode: Mode, nodes: u32) -> Self {
-        assert!(nodes > 0, "a cluster has servers");
+        assert!(nodes > 0, "a cluster needs at least one server");
         assert!(mode != Mode::Single || nodes == 1, "mode single has one server, not {nodes}");
         assert!(
             mode != Mode::Sharded || nodes >= SHARDED_NODES_MIN,
-            "mode sharded has groups of three on different hosts, not {nodes} nodes"
+            "mode sharded places groups of three on different hosts and cannot run on {nodes} nodes"
         );
         assert!(
             mode != Mode::PrimaryBackup || nodes >= PRIMARY_BACKUP_NODES_MIN,
@@ -160,7 +160,7 @@ impl BuiltInCluster {
         }
     }
 
-    /// Runs a plan. If the run ends with its schedule, also returns the cluster at that moment.
+    /// Runs a plan. If the run stops at the end of its schedule, also returns a copy of the final cluster state.
     pub(super) fn run_and_copy<W: RequestMapping>(
         &self,
         workload: &W,
@@ -182,7 +182,7 @@ impl BuiltInCluster {
         (outcome, history.and_then(|history| Some(Situation { history: history.take(), ..copy()? })))
     }
 
-    /// Returns the settings of the clients in a run of this plan.
+    /// Returns the client settings for a run.
     fn client_settings(&self, config: &RunSettings, clients: usize, has_common_home: bool) -> ClientSettings {
         ClientSettings {
             count: u32::try_from(clients).expect("bounded"),
@@ -193,7 +193,7 @@ impl BuiltInCluster {
         }
     }
 
-    /// Returns the way in which clients of this mode find the server for a request.
+    /// Returns how clients route requests to servers in this mode.
     fn routing(&self, run: &RunSettings) -> Routing {
         match self.mode {
             Mode::Single | Mode::Paxos => Routing::AnyServer,
@@ -202,7 +202,7 @@ impl BuiltInCluster {
         }
     }
 
-    /// Returns the configuration of the administrator of a sharded cluster, and the groups of the cluster.
+    /// Returns the admin client's configuration and the replica groups, or `None` if the cluster is not sharded.
     fn administrator(&self, clients: &ClientSettings, run: &RunSettings) -> Option<(ClientConfig, Groups)> {
         let groups = (self.mode == Mode::Sharded).then(|| layout(&self.ids(), run).groups)?;
         // The administrator never gives up on an operation.
@@ -244,10 +244,10 @@ fn with_address(config: ClientConfig) -> (NodeId, ClientConfig) {
     (config.id, config)
 }
 
-/// A type of server that the built-in cluster can run. Knows how to configure it from the settings of a run.
+/// A server type that the built-in cluster can configure from the run settings.
 trait ServerSetup: Server<Message = Message, Client = ClientNode, Monitors = Monitors> + Clone {
     fn configure(id: NodeId, members: &[NodeId], bugs: Bugs, run: &RunSettings) -> Self::Config;
-    /// Returns the records on the disk before the first start, which identify the server.
+    /// Returns the records that are on disk before the first boot. They identify the server.
     fn initial_records(config: &Self::Config) -> Vec<Self::Record>;
     fn monitors(members: &[NodeId], _run: &RunSettings) -> Monitors {
         Monitors::new(members.iter().copied())
@@ -264,7 +264,7 @@ impl ServerSetup for Single {
     }
 }
 
-/// Copies the limits of a replicated log from the configuration of the run.
+/// Copies the replicated log's limits from the run settings.
 fn set_limits(limits: &mut paxos::Limits, run: &RunSettings) {
     limits.compaction_slots = run.compaction_slots;
     let checked = |count: u64| usize::try_from(count).expect("checked with the plan");

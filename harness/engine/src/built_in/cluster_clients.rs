@@ -1,4 +1,4 @@
-//! The clients of a built-in cluster. They translate the operations of their workload to requests.
+//! Clients of the built-in cluster, which translate workload operations into requests.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -23,16 +23,16 @@ pub(crate) struct ClientSettings {
     pub(crate) count: u32,
     /// The time after which a client gives up on an operation.
     pub(crate) timeout: Micros,
-    /// The planted bugs, as the plan names them.
+    /// The planted bugs that the plan enables.
     pub(crate) bugs: Vec<SwitchedBug>,
-    /// The way in which clients find the server for a request.
+    /// How clients route requests to servers.
     pub(crate) routing: Routing,
-    /// True if all clients ask the first server first; otherwise they spread over all servers.
+    /// True if all clients try the first server first. Otherwise they are spread across all servers.
     pub(crate) has_common_home: bool,
 }
 
 impl ClientSettings {
-    /// Returns the configuration of a client. Each connection has an identity of its own.
+    /// Returns a client's configuration. Each connection gets a unique identity.
     pub(crate) fn config(&self, client: u32, connection: u32, servers: usize) -> ClientConfig {
         let servers: Vec<NodeId> = (1..=u32::try_from(servers).expect("few servers")).map(NodeId).collect();
         let id = NodeId(NodeId::FIRST_CLIENT + client);
@@ -44,7 +44,7 @@ impl ClientSettings {
     }
 }
 
-/// The requests and answers of all clients, in their order.
+/// The requests and responses of all clients, in chronological order.
 type RequestHistory = Rc<RefCell<Vec<(NodeId, ClientEvent)>>>;
 
 /// Connects clients to the cluster and translates the operations of their workload.
@@ -52,7 +52,7 @@ pub(crate) struct ClusterClients<W> {
     pub(crate) workload: Rc<W>,
     pub(crate) cluster: Rc<RunningCluster<ClientNode>>,
     pub(crate) settings: ClientSettings,
-    /// `None` unless the cluster is copied at the end of the run.
+    /// The request history. Recorded only if the cluster is copied at the end of the run.
     pub(crate) history: Option<RequestHistory>,
 }
 
@@ -77,7 +77,7 @@ impl<W: RequestMapping> ConnectClient for ClusterClients<W> {
 /// A client that is connected to the cluster and executes operations of a workload.
 pub(crate) struct ClusterClient<W> {
     clients: Rc<ClusterClients<W>>,
-    /// The index of the client, from 0.
+    /// The zero-based client index.
     client: usize,
 }
 
@@ -114,7 +114,7 @@ impl<W: RequestMapping> Client<W::Spec> for ClusterClient<W> {
     }
 }
 
-/// Returns the bugs that are switched on in one node.
+/// Returns the planted bugs that are enabled on `node`.
 pub(super) fn bugs_on(bugs: &[SwitchedBug], node: NodeId) -> Bugs {
     let own = bugs.iter().filter(|bug| bug.except != Some(node));
     let known = own.map(|bug| Bug::parse(&bug.name).expect("plans are checked before they are run"));

@@ -1,7 +1,7 @@
-//! Translates the operations of each workload to requests of the built-in cluster, and the replies to results.
+//! Translates workload operations into requests to the built-in cluster, and its replies into results.
 //!
-//! An operation may need several requests, one after the other. A reply of a wrong kind, which a client can get
-//! because of a bug in the cluster, leaves the outcome of the operation unknown.
+//! An operation may need several sequential requests. A bug in the cluster can produce a reply of the wrong kind, which
+//! makes the operation indeterminate.
 
 use std::sync::Arc;
 
@@ -34,18 +34,18 @@ use crate::nemesis::SHARD_GROUPS;
 pub enum AfterReply<R> {
     /// The operation is complete, with this result.
     Done(R),
-    /// The cluster refused the operation, for this reason. It had no effect.
+    /// The cluster rejected the operation for the given reason. The operation had no effect.
     Refused(&'static str),
     /// The operation is not complete: the client sends this request next.
     Request(Operation),
-    /// The reply does not fit the request, so that the outcome of the operation is unknown.
+    /// The reply does not match the request, so the operation is indeterminate.
     UnexpectedReply,
 }
 
 /// The client that issues an operation, and the number of servers in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientContext {
-    /// The index of the client, from 0.
+    /// The zero-based client index.
     pub client: u32,
     /// The number of servers in the cluster.
     pub servers: u32,
@@ -65,8 +65,7 @@ pub trait RequestMapping: Workload + Clone + Send + Sync + std::fmt::Debug {
     fn handle_reply(&self, op: &OpOf<Self>, request: &Operation, reply: Reply) -> AfterReply<RetOf<Self>>;
 }
 
-/// Converts a value of a workload to a list of numbers, as the cluster stores it. A register holds a list with one
-/// number.
+/// Converts a workload value to the list of numbers that the cluster stores. A register is a one-element list.
 fn stored(value: &Value) -> key_value::Value {
     let number = |value: &Value| match value {
         Value::Int(number) => *number,
@@ -82,12 +81,12 @@ fn stored(value: &Value) -> key_value::Value {
     }
 }
 
-/// Converts a value that the cluster stores to a list of the workload. An absent value becomes nil.
+/// Converts a stored value to a workload list. An absent value becomes nil.
 fn list(stored: Option<key_value::Value>) -> Value {
     stored.map_or(Value::Nil, |items| Value::list(items.iter().copied()))
 }
 
-/// Converts a value that the cluster stores to the value of a register: a single number, if it has one element.
+/// Converts a stored value to a register value. A one-element list becomes a single number.
 fn scalar(stored: Option<key_value::Value>) -> Value {
     match stored.as_deref() {
         Some([number]) => Value::Int(*number),
@@ -286,7 +285,7 @@ impl RequestMapping for Transactions {
     }
 }
 
-/// The cluster stores a log as the list of its records. A send reads the list in the same transaction, which tells the offset.
+/// The cluster stores a log as a list of records. A send reads the list in the same transaction to get its offset.
 impl RequestMapping for LogWorkload {
     fn request(&self, _context: ClientContext, op: &LogOp) -> Operation {
         let key = Arc::clone(&op.key);
@@ -322,7 +321,7 @@ impl RequestMapping for LogWorkload {
     }
 }
 
-/// Only the controller of a sharded cluster has these operations.
+/// Only the controller of a sharded cluster supports these operations.
 impl RequestMapping for ConfigWorkload {
     fn suits(&self, mode: Mode) -> bool {
         mode == Mode::Sharded
@@ -357,7 +356,7 @@ impl RequestMapping for ConfigWorkload {
     }
 }
 
-/// Converts a configuration of the cluster to that of the workload.
+/// Converts a shard configuration to the workload's representation.
 fn seen(configuration: &Configuration) -> SeenConfiguration {
     SeenConfiguration {
         num: configuration.num,

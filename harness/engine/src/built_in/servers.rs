@@ -1,4 +1,4 @@
-//! The servers, clients, messages and events of the built-in cluster, as the simulated world uses them.
+//! Implements the simulated world's traits for the built-in cluster's servers, clients, messages and events.
 
 use squall_cluster::client::{ClientAnswer, ClientNode, ClientTimer};
 use squall_cluster::configuration::{Administration, Change};
@@ -113,8 +113,8 @@ impl ReportedEvent for Event {
     }
 }
 
-/// Describes an event that every history shows: an election, view, snapshot, configuration, or shard that moves.
-/// Returns `None` for all other events, which only the trace contains.
+/// Describes a notable event for the history: an election, view change, snapshot, reconfiguration or shard migration.
+/// Returns `None` for other events, which appear only in the trace.
 fn describe_notable(event: &Event) -> Option<String> {
     match event {
         Event::Candidate { ballot } | Event::Leader { ballot, .. } => Some(format!("ballot {ballot}")),

@@ -1,4 +1,5 @@
-//! Messages and events of the built-in cluster in the trace of a run: the clients' requests in them, and their common meaning.
+//! Converts the built-in cluster's messages and events to protocol-independent trace entries, tagged with the client
+//! requests that they belong to.
 
 use crate::facts::{Content, TraceEvent};
 use squall_cluster::event::{Event, ShardEvent, ViewEvent};
@@ -9,7 +10,7 @@ use squall_cluster::message::{
 };
 use squall_cluster::session::Request;
 
-/// Returns the requests of clients that a message carries.
+/// Returns the client requests that a message carries.
 pub(super) fn requests_of(message: &Message) -> Vec<TransactionId> {
     match message {
         Message::Request(request)
@@ -89,8 +90,8 @@ pub(super) fn traced_event(event: &Event) -> TraceEvent {
     }
 }
 
-/// Returns the part of a server's state that an event changes, and its new value. Of the groups of a sharded cluster, only the
-/// roles are shown.
+/// Returns the name and new value of the state variable that an event changes. For the groups of a sharded cluster,
+/// only role changes are reported.
 fn shown_by(event: &Event) -> Option<(String, String)> {
     let (name, value) = match event {
         Event::Candidate { ballot } => ("role", format!("candidate in {ballot}")),
@@ -134,8 +135,8 @@ fn request_of_event(event: &Event) -> Option<TransactionId> {
     }
 }
 
-/// Returns the number of mutations in a server's data after an event that changed it. The shards of a sharded cluster count
-/// separately, so that a server has no such number there.
+/// Returns the server's data version (its mutation count) after an event that changed the data. Sharded servers have no
+/// such version, because each shard counts separately.
 fn version_after(event: &Event) -> Option<u64> {
     match event {
         Event::Executed { version, .. }
@@ -146,7 +147,7 @@ fn version_after(event: &Event) -> Option<u64> {
     }
 }
 
-/// Returns the place that a server has reached in the order of states, and the digest of its state there.
+/// Returns the server's log position after an event, and its state digest at that position.
 fn state_after(event: &Event) -> Option<(String, u64)> {
     match event {
         Event::Applied { slot, state, .. }
@@ -161,7 +162,7 @@ fn state_after(event: &Event) -> Option<(String, u64)> {
     }
 }
 
-/// Returns the parts of a message on which the rules of explanations depend.
+/// Extracts the message fields that failure explanations need.
 pub(super) fn content_of_message(message: &Message) -> Option<Content> {
     let Message::Group {
         message: GroupMessage::Peer { message: PeerMessage::Decision { commit, .. }, .. },

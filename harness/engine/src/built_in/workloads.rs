@@ -1,7 +1,7 @@
-//! The workloads of the built-in cluster, by name.
+//! The registry of the built-in cluster's workloads.
 //!
-//! A plan has its steps as JSON values, so that plans of all workloads have one type and can be stored,
-//! shrunk and compared by the same code. They are converted to the workload's own steps only to be checked and run.
+//! Plans hold their steps as JSON values, so that the same code can store, shrink and compare the plans of every
+//! workload. Steps are converted to the workload's step type only for validation and execution.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -20,11 +20,11 @@ use crate::trial::{
 use super::built_in_cluster::BuiltInCluster;
 use super::request_mapping::{ClientContext, RequestMapping};
 
-/// A function that creates a workload with this number of keys in use at a time.
+/// Creates a workload, given the number of keys that are in use at a time.
 type Constructor = fn(u32) -> Arc<dyn BuiltInWorkload>;
 
 /// Returns all workloads of the built-in cluster, with their names and descriptions.
-#[inline(never)] // or the crate of the caller would compile all workloads again
+#[inline(never)] // inlining would recompile all workloads in the caller's crate
 #[doc(hidden)]
 pub fn built_in_workloads() -> &'static [(Constructor, &'static str, &'static str)] {
     WORKLOADS
@@ -99,23 +99,24 @@ pub trait BuiltInWorkload: Debug + Send + Sync {
     /// Returns true if a cluster in this mode supports the operations of the workload.
     fn suits(&self, mode: Mode) -> bool;
 
-    /// Generates the plan that a seed stands for under these settings.
+    /// Generates the plan for a seed under the given settings.
     fn plan(&self, settings: &SeedSettings, seed: u64) -> RunSpec;
 
     /// Checks that all steps of a plan belong to this workload.
     ///
     /// # Errors
     ///
-    /// The first step that does not belong to this workload.
+    /// Returns an error for the first step that does not belong to this workload.
     fn check(&self, plan: &RunSpec) -> Result<(), InvalidStep>;
 
     /// Runs a plan on the cluster. The plan must have passed [`check`](Self::check).
     fn run(&self, cluster: &BuiltInCluster, plan: &RunSpec, context: &RunContext) -> RunResult;
 
-    /// Runs a checked plan to the end of its schedule. Also returns the cluster at that moment, unless a server has work left.
+    /// Runs a validated plan to the end of its schedule. Also returns a copy of the final cluster state, unless a
+    /// server still has pending work.
     fn situation(&self, cluster: &BuiltInCluster, plan: &RunSpec) -> (RunResult, Option<Situation>);
 
-    /// Returns the first request of each step of each client, as it is sent during the schedule of a checked plan.
+    /// Returns, for each client, the first request of each step, as sent during a validated plan's schedule.
     fn requests(&self, plan: &RunSpec) -> Vec<Vec<Operation>>;
 }
 

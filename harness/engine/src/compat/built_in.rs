@@ -1,4 +1,4 @@
-//! The released interface of the built-in cluster's workloads, which takes a [`ClusterPlan`].
+//! The stable workload API of the built-in cluster, based on [`ClusterPlan`].
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::built_in::workloads::WORKLOADS;
 use crate::built_in::{BuiltInCluster, BuiltInWorkload, Mode, RequestMapping};
 use crate::trial::{InvalidStep, RunOptions};
 
-/// A function that creates a workload with this number of keys in use at a time.
+/// Creates a workload, given the number of keys that are in use at a time.
 pub type WorkloadConstructor = fn(u32) -> Arc<dyn ClusterWorkload>;
 
 /// A workload that the built-in cluster can run, with steps in JSON.
@@ -20,27 +20,28 @@ pub trait ClusterWorkload: Debug + Send + Sync {
     /// Returns true if a cluster in this mode supports the operations of the workload.
     fn suits(&self, mode: Mode) -> bool;
 
-    /// Generates the plan that a seed stands for under these settings.
+    /// Generates the plan for a seed under the given settings.
     fn plan(&self, settings: &PlanSettings, seed: u64) -> ClusterPlan;
 
     /// Checks that all steps of a plan belong to this workload.
     ///
     /// # Errors
     ///
-    /// The first step that does not belong to this workload.
+    /// Returns an error for the first step that does not belong to this workload.
     fn check(&self, plan: &ClusterPlan) -> Result<(), InvalidStep>;
 
     /// Runs a plan on the cluster. The plan must have passed [`check`](Self::check).
     fn run(&self, cluster: &BuiltInCluster, plan: &ClusterPlan, options: RunOptions) -> Outcome;
 
-    /// Runs a checked plan to the end of its schedule. Also returns the cluster at that moment, unless a server has work left.
+    /// Runs a validated plan to the end of its schedule. Also returns a copy of the final cluster state, unless a
+    /// server still has pending work.
     fn situation(&self, cluster: &BuiltInCluster, plan: &ClusterPlan) -> (Outcome, Option<Situation>);
 
-    /// Returns the first request of each step of each client, as it is sent during the schedule of a checked plan.
+    /// Returns, for each client, the first request of each step, as sent during a validated plan's schedule.
     fn requests(&self, plan: &ClusterPlan) -> Vec<Vec<Operation>>;
 }
 
-/// Implements the released interface by that of today, for the value that `$workload` gives.
+/// Implements the stable trait by delegating to the internal trait on `$workload`.
 macro_rules! delegate {
     ($this:ident => $workload:expr) => {
         fn suits(&$this, mode: Mode) -> bool {
@@ -74,7 +75,7 @@ impl<W: RequestMapping> ClusterWorkload for W {
     delegate!(self => self);
 }
 
-/// One of the workloads that the built-in cluster knows by name.
+/// A workload from the built-in cluster's registry.
 #[derive(Debug)]
 struct NamedWorkload(Arc<dyn BuiltInWorkload>);
 
@@ -86,8 +87,8 @@ const fn entry<const INDEX: usize>() -> (WorkloadConstructor, &'static str, &'st
     (|keys| Arc::new(NamedWorkload(WORKLOADS[INDEX].0(keys))), WORKLOADS[INDEX].1, WORKLOADS[INDEX].2)
 }
 
-/// Returns the released workloads of the built-in cluster, with their names and descriptions.
-#[inline(never)] // or the crate of the caller would compile all workloads again
+/// Returns the built-in workloads that the stable API exposes, with their names and descriptions.
+#[inline(never)] // inlining would recompile all workloads in the caller's crate
 pub fn cluster_workloads() -> &'static [(WorkloadConstructor, &'static str, &'static str)] {
     const RELEASED: &[(WorkloadConstructor, &str, &str)] = &[
         entry::<0>(),

@@ -1,4 +1,4 @@
-//! A released function that changes the commands in all later summaries of a process. Squall itself never calls it.
+//! A deprecated process-wide override for the commands that run summaries suggest. Squall itself never sets it.
 
 use std::sync::OnceLock;
 
@@ -6,7 +6,7 @@ use crate::trial::run_summary::OwnSystem;
 
 static OFFERED: OnceLock<OwnSystem> = OnceLock::new();
 
-/// Offers all further commands of squall together with a user's own system. A second call changes nothing.
+/// Makes all `squall` commands suggested from now on refer to the user's system. Only the first call has an effect.
 #[doc(hidden)]
 #[deprecated(note = "format a command with `OwnSystem::command`")]
 pub fn offer_commands_by(system: OwnSystem) {

@@ -1,9 +1,9 @@
-//! The released types of faults and triggers, and their conversions.
+//! The stable fault and trigger types, and their conversions to and from the internal types.
 //!
-//! They have no variant for an operator's action, so it is a delay of the messages of the kind `operator-NAME`, which no server
-//! sends. A task of maintenance follows as a second kind.
+//! The stable types have no variant for operator actions. An action is encoded as a delay of the message kind
+//! `operator-NAME`, which no server sends. A maintenance task is encoded as a second message kind.
 //!
-//! They have no field for a line of a log, so the name of that event is `log /PATTERN/`.
+//! They have no field for a log pattern either, so a log trigger is encoded as the event name `log /PATTERN/`.
 
 use std::fmt::{self, Display, Formatter, Write};
 
@@ -20,56 +20,55 @@ const ACTION_PREFIX: &str = "operator-";
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "PlannedDisturbance", into = "PlannedDisturbance")]
 pub struct PlannedFault {
-    /// The number of the fault: unique in the plan, and unchanged when other faults are removed.
+    /// The fault's id, which is unique in the plan and does not change when other faults are removed.
     pub id: FaultId,
-    /// The beginning of the fault, in milliseconds from the start of the chaos phase. For a fault with a trigger, the time
-    /// from which events count.
+    /// The start time, in milliseconds since the chaos phase began. For a fault with a trigger, this is when the
+    /// trigger starts counting events.
     pub at_ms: u64,
-    /// The length of the fault, in milliseconds; at least 1.
+    /// The duration of the fault, in milliseconds; at least 1.
     pub for_ms: u64,
-    /// The event at which the fault begins. `None`: it begins at `at_ms`.
+    /// The event that triggers the fault. If `None`, the fault starts at `at_ms`.
     pub on: Option<Trigger>,
-    /// The fault that happens at this time.
+    /// The fault to inject.
     pub fault: Fault,
 }
 
-/// An event of the protocol at which a fault begins: `leader-elected nth 2`.
+/// A protocol event that triggers a fault, such as `leader-elected nth 2`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Cue", into = "Cue")]
 pub struct Trigger {
     /// The name of the event, such as `leader-elected`.
     pub event: String,
-    /// The moment at which the fault begins, relative to the event.
+    /// When the fault starts, relative to the event.
     pub moment: Moment,
-    /// The server whose events count. A role is resolved anew in every millisecond. `None`: the events of all servers
-    /// count.
+    /// The server to watch, or `None` for all servers. A role is re-resolved every millisecond.
     pub of: Option<Target>,
-    /// The number of the event that fires the fault, from 1. Events before the fault's time are not counted.
+    /// Which occurrence of the event fires the fault, starting at 1. Events before the fault's start time are ignored.
     pub nth: u32,
 }
 
 impl PlannedFault {
-    /// The end of the fault, in milliseconds from the start of the chaos phase. For a fault with a trigger, the earliest
-    /// possible end.
+    /// Returns the fault's end time, in milliseconds since the chaos phase began. For a fault with a trigger, this is
+    /// the earliest possible end.
     pub fn end_ms(&self) -> u64 {
         self.at_ms.saturating_add(self.for_ms)
     }
 }
 
 impl Trigger {
-    /// Creates a trigger for the first event with this name, of any server.
+    /// Creates a trigger for the first occurrence of `event` on any server.
     pub fn first(event: &str) -> Self {
         Cue::first(event).into()
     }
 }
 
 impl Action {
-    /// Returns the fault that takes this action on a server.
+    /// Returns a fault that performs this action on `target`.
     pub fn on(self, target: Target) -> Fault {
         encoded_fault(Disturbance::Server(self.aimed_at(target)))
     }
 
-    /// Returns the action that a fault is, with its server.
+    /// Returns the operator action that `fault` encodes, if any, and its target server.
     pub fn of(fault: &Fault) -> Option<(Self, Target)> {
         let Fault::Link(LinkFault::Delay { links: Links::From(target), kinds, .. }) = fault else {
             return None;
@@ -80,7 +79,7 @@ impl Action {
     }
 }
 
-/// Returns the fault that a released one stands for.
+/// Decodes a fault from its stable encoding.
 pub(super) fn decoded_fault(fault: Disturbance) -> Disturbance {
     let Disturbance::Common(common) = &fault else { return fault };
     if let Fault::Link(LinkFault::Delay { links: Links::From(target), kinds, .. }) = common
@@ -92,7 +91,7 @@ pub(super) fn decoded_fault(fault: Disturbance) -> Disturbance {
     Action::of(common).map_or(fault, |(action, target)| Disturbance::Server(action.aimed_at(target)))
 }
 
-/// Returns the cue that a released one stands for.
+/// Decodes a trigger from its stable encoding.
 fn decoded_cue(cue: Cue) -> Cue {
     let parts = cue.event.name().and_then(|name| name.strip_suffix('/')?.split_once(" /"));
     match parts.and_then(|(word, pattern)| CueEvent::with_pattern(word, pattern)) {
@@ -101,17 +100,17 @@ fn decoded_cue(cue: Cue) -> Cue {
     }
 }
 
-/// Returns the line of a plan that a released one stands for.
+/// Decodes a planned fault and its trigger from their stable encoding.
 pub(super) fn decoded(planned: PlannedDisturbance) -> PlannedDisturbance {
     PlannedDisturbance { on: planned.on.map(decoded_cue), fault: decoded_fault(planned.fault), ..planned }
 }
 
-/// Returns the faults that released ones stand for.
+/// Converts stable faults to the internal type.
 pub(super) fn all_decoded(faults: &[PlannedFault]) -> Vec<PlannedDisturbance> {
     faults.iter().map(|planned| decoded(planned.clone().into())).collect()
 }
 
-/// Returns the released form of a fault.
+/// Encodes a fault as the stable type.
 pub(super) fn encoded_fault(fault: Disturbance) -> Fault {
     match fault {
         Disturbance::Common(fault) => fault,
@@ -131,7 +130,7 @@ impl From<Cue> for Trigger {
     }
 }
 
-/// Keeps the name of the event as it is.
+/// Copies the event name without decoding it.
 impl From<Trigger> for Cue {
     fn from(Trigger { event, moment, of, nth }: Trigger) -> Self {
         Self { event: CueEvent::Named(event), moment, of, nth }
@@ -144,7 +143,7 @@ impl From<PlannedDisturbance> for PlannedFault {
     }
 }
 
-/// Keeps the fault and the event as they are, which is how schema 1 writes them.
+/// Leaves the fault and the event in their schema 1 encoding.
 impl From<PlannedFault> for PlannedDisturbance {
     fn from(PlannedFault { id, at_ms, for_ms, on, fault }: PlannedFault) -> Self {
         Self { id, at_ms, for_ms, on: on.map(Cue::from), fault: Disturbance::Common(fault) }
@@ -158,7 +157,7 @@ impl<'de> Deserialize<'de> for Fault {
 }
 
 impl Display for Fault {
-    /// Writes the fault as in a plan: `isolate leader, clients reach all`.
+    /// Formats the fault in plan syntax: `isolate leader, clients reach all`.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         decoded_fault(self.clone().into()).fmt(f)
     }
@@ -176,7 +175,7 @@ impl Display for PlannedFault {
     }
 }
 
-/// Writes a plan in words, one line per fault. The id of a fault is written if it differs from the fault's position.
+/// Formats a plan as text, one line per fault. A fault's id is included only if it differs from its position.
 pub fn in_words(faults: &[PlannedFault]) -> String {
     let mut text = String::new();
     for (position, planned) in (1..).zip(faults) {

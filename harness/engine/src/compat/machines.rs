@@ -1,4 +1,4 @@
-//! The released interface of machines, whose events are sentences.
+//! The stable machine interface, which reports events as strings.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -10,37 +10,37 @@ use crate::facts::Happening;
 use crate::nemesis::{Action, DiskEffect, DiskLoss, Disturbance, Fault, FaultId, ServerFault};
 use crate::sim::{MachineNews, ServerMachines};
 
-/// The machines of all nodes, each by its index from 0.
+/// The machines that the nodes run on, addressed by zero-based index.
 pub trait Machines: Debug + Send + Sync {
-    /// Returns true if the fault can happen to these machines.
+    /// Returns true if these machines support the fault.
     fn supports(&self, fault: &Fault) -> bool;
 
-    /// Returns true if a slow node has threads that stall. Otherwise it takes longer for each input.
+    /// Returns true if a slow node is simulated by stalling its threads, rather than by delaying each input.
     fn can_stall(&self) -> bool;
 
-    /// Sets the lasting effects on a disk.
+    /// Sets the ongoing fault effects on a server's disk.
     fn set_disk_effects(&self, server: usize, effects: &[DiskEffect]);
 
-    /// Sets the fault that stalls the threads of a node, with the longest stall in microseconds.
+    /// Sets the fault that stalls a node's threads, and the maximum stall duration in microseconds.
     fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>);
 
-    /// Lets a disk suffer the crash of its node, which has been started so many times and whose programs have ended. Returns a phrase
-    /// for each lost change, with the text in its bytes: "bytes 3 to 6 of log: k1 7".
+    /// Applies a crash to a node's disk after its programs have exited. `starts` is the node's boot count. Returns a
+    /// description of each lost change, including any text in the lost bytes: "bytes 3 to 6 of log: k1 7".
     fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<String>;
 
-    /// Damages the disk of a node that is down. Returns the damage in words; `None` if there was nothing to damage.
+    /// Corrupts the disk of a node that is down. Returns a description, or `None` if there was nothing to corrupt.
     fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String>;
 
-    /// Lets the operator of a server take an action. Returns false if that of this fault has begun already.
+    /// Starts an operator action on a server. Returns false if this fault's action has already started.
     fn begin_action(&self, server: usize, fault: FaultId, action: Action) -> bool;
 
-    /// Ends the time for which the action of a fault keeps a server stopped, if the fault is one.
+    /// Releases a server that an operator action keeps stopped. Does nothing for other faults.
     fn end_action(&self, server: usize, fault: FaultId);
 
-    /// Returns the server that seems to lead, for servers that do not say so.
+    /// Returns the most likely leader, for servers that do not report leadership.
     fn likely_leader(&self) -> Option<usize>;
 
-    /// Returns the events on a machine since the last call.
+    /// Drains and returns a machine's events since the last call.
     fn take_report(&self, server: usize) -> MachineReport;
 }
 
@@ -48,21 +48,21 @@ pub trait Machines: Debug + Send + Sync {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct MachineReport {
-    /// True if a lasting effect on the disk has changed a call.
+    /// True if an ongoing disk fault affected a system call.
     pub is_disk_disturbed: bool,
-    /// The first error that such an effect has caused, in words.
+    /// A description of the first error that a disk fault caused.
     pub disk_error: Option<String>,
-    /// The waits of threads that have begun, each as `stall` or `sync`, and in words.
+    /// The thread waits that started, as pairs of a kind (`stall` or `sync`) and a description.
     pub spans: Vec<(&'static str, String)>,
     /// True if a fault has caused one of the stalls.
     pub has_stalled: bool,
-    /// The new lines of output, if a trigger may wait for one.
+    /// The new output lines. Collected only if a trigger may be waiting for one.
     pub lines: Vec<String>,
-    /// True if a sync has begun.
+    /// True if an fsync started.
     pub has_begun_sync: bool,
-    /// True if it is the first that follows a stall which a fault has caused.
+    /// True if the first fsync after an injected stall started.
     pub has_synced_after_stall: bool,
-    /// True if a sync is in flight at the end of the step.
+    /// True if an fsync is in flight at the end of the step.
     pub is_syncing: bool,
     /// True if a file was renamed.
     pub has_renamed: bool,

@@ -1,7 +1,7 @@
-//! The released types and functions, as conversions around those that the engine runs.
+//! The compatibility layer: the stable types and functions of past releases, implemented on the internal ones.
 //!
-//! Released structs and enums are closed, so they hold newer facts in names and sentences. Only this module writes and reads those.
-//! The other modules export its items under their released paths.
+//! The stable structs and enums cannot gain fields or variants, so newer data is encoded in their names and strings.
+//! Only this module encodes and decodes that data. Other modules re-export its items under their public paths.
 
 #[cfg(feature = "built-in")]
 pub(crate) mod built_in;

@@ -1,4 +1,4 @@
-//! The released functions of the nemesis, which take and return [`PlannedFault`]s.
+//! The stable nemesis API, based on [`PlannedFault`].
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::nemesis::{
     WrittenPlan, check_plan, draw_plan, read_plan,
 };
 
-/// Generates the plan of one run. The same arguments give the same plan, and it passes [`validate`].
+/// Generates the fault plan for one run. The result is deterministic and passes [`validate`].
 pub fn generate(selection: &Selection, decide: &Decide, topology: &Topology) -> Vec<PlannedFault> {
     draw_plan(selection, decide, topology).into_iter().map(Into::into).collect()
 }
@@ -22,38 +22,38 @@ pub fn generate(selection: &Selection, decide: &Decide, topology: &Topology) -> 
 ///
 /// # Errors
 ///
-/// The first fault that cannot run.
+/// Returns an error for the first fault that cannot run.
 pub fn validate(faults: &[PlannedFault], topology: &Topology) -> Result<(), PlanError> {
     check_plan(&all_decoded(faults), topology)
 }
 
-/// Checks that no fault of a plan keeps another one from ever firing.
+/// Checks that no fault in a plan prevents another from ever firing.
 ///
 /// # Errors
 ///
-/// The first fault that can never fire.
+/// Returns an error for the first fault that can never fire.
 pub fn contradictions(faults: &[PlannedFault]) -> Result<(), PlanError> {
     check_contradictions(&all_decoded(faults))
 }
 
-/// Returns the milliseconds of the chaos phase in which faults may stop the service.
+/// Returns how long faults may make the service unavailable during the chaos phase, in milliseconds.
 pub fn stopped_ms(faults: &[PlannedFault], topology: &Topology) -> u64 {
     time_without_service_ms(&all_decoded(faults), topology)
 }
 
-/// A plan that was read from text, with the line of each fault.
+/// A plan parsed from text, with the line number of each fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParsedPlan {
-    /// The faults of the plan, in the order of their lines.
+    /// The plan's faults, in source order.
     pub faults: Vec<PlannedFault>,
     lines: BTreeMap<FaultId, usize>,
 }
 
-/// Reads a plan in words. [`ParsedPlan::check`] then says if the plan suits a cluster.
+/// Parses a plan from text. Use [`ParsedPlan::check`] to validate it against a cluster.
 ///
 /// # Errors
 ///
-/// The first error in the text, with its line and column.
+/// Returns the first parse error, with its line and column.
 pub fn read(text: &str) -> Result<ParsedPlan, ReadError> {
     let WrittenPlan { faults, lines } = read_plan(text)?;
     Ok(ParsedPlan { faults: faults.into_iter().map(Into::into).collect(), lines })
@@ -64,7 +64,7 @@ impl ParsedPlan {
     ///
     /// # Errors
     ///
-    /// The first fault that cannot run, with its line.
+    /// Returns an error, with a line number, for the first fault that cannot run.
     pub fn check(&self, topology: &Topology) -> Result<(), ReadError> {
         WrittenPlan { faults: all_decoded(&self.faults), lines: self.lines.clone() }.check(topology)
     }
@@ -78,12 +78,12 @@ pub enum NemesisEvent {
     Begin {
         /// The id of the fault in the plan.
         id: FaultId,
-        /// A description of the fault, with servers in place of roles.
+        /// A description of the fault, with roles resolved to servers.
         description: String,
-        /// The servers and clients at which the fault is aimed. Empty: the whole network.
+        /// The servers and clients that the fault targets. Empty if it affects the whole network.
         targets: Vec<Endpoint>,
     },
-    /// A fault ended, and its effects with it.
+    /// A fault ended and its effects were removed.
     End {
         /// The id of the fault in the plan.
         id: FaultId,
@@ -92,12 +92,12 @@ pub enum NemesisEvent {
     Withheld {
         /// The id of the fault in the plan.
         id: FaultId,
-        /// The reason why the fault could not fire, as a phrase for people.
+        /// A human-readable reason why the fault could not fire.
         reason: String,
     },
 }
 
-/// Carries out the faults of a plan on the system under test.
+/// Injects a plan's faults into the system under test.
 #[derive(Clone, Debug)]
 pub struct Nemesis {
     interpreter: Interpreter,
@@ -105,13 +105,13 @@ pub struct Nemesis {
 }
 
 impl Nemesis {
-    /// Creates a nemesis that carries out these faults. Plans from files must have passed [`validate`].
+    /// Creates a nemesis that injects `faults`. Plans read from files must have passed [`validate`].
     pub fn new(faults: Vec<PlannedFault>, limits: Limits) -> Self {
         Self { interpreter: Interpreter::new(all_decoded(&faults), limits), active: Vec::new() }
     }
 
-    /// Ends the faults whose time is over, and begins those that are due. `now_ms` is the time since the start of the chaos
-    /// phase. Call it once per step of the run, or at the times that [`next_ms`](Self::next_ms) returns.
+    /// Ends expired faults and starts those that are due. `now_ms` is the time since the chaos phase began. Call this
+    /// once per simulation step, or at the times that [`next_ms`](Self::next_ms) returns.
     pub fn tick(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<NemesisEvent> {
         let changes = self.interpreter.tick(now_ms, surface);
         self.events(changes)
@@ -123,28 +123,29 @@ impl Nemesis {
         self.events(changes)
     }
 
-    /// Does the same for the faults that are planned before `now_ms`. Later ones still begin at their times.
+    /// Like `heal_all`, but only for faults planned before `now_ms`. Later faults still start on schedule.
     pub fn heal_before(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<NemesisEvent> {
         let changes = self.interpreter.heal_before(now_ms, surface);
         self.events(changes)
     }
 
-    /// Returns the time at which [`tick`](Self::tick) has something to do. `None`: never again, unless a trigger fires.
+    /// Returns when [`tick`](Self::tick) next has work to do, or `None` if only a trigger can create more work.
     pub fn next_ms(&self) -> Option<u64> {
         self.interpreter.next_ms()
     }
 
-    /// Returns true if a fault waits for its trigger. Then [`tick`](Self::tick) may have something to do at any time.
+    /// Returns true if a fault is waiting for its trigger, in which case [`tick`](Self::tick) may have work at any
+    /// time.
     pub fn is_watching(&self) -> bool {
         self.interpreter.is_watching()
     }
 
-    /// Returns true if a fault has fired that the mode does not promise to survive.
+    /// Returns true if a fault outside the system's fault model has fired.
     pub fn outside_model(&self) -> bool {
         self.interpreter.outside_model()
     }
 
-    /// Returns the faults that have begun and not ended, with servers in place of roles.
+    /// Returns the active faults, with roles resolved to servers.
     pub fn active(&self) -> impl Iterator<Item = &PlannedFault> {
         self.active.iter()
     }

@@ -1,4 +1,4 @@
-//! The released types of a run's result, and their conversions. They hold sentences where the engine has fields.
+//! The stable run result types and their conversions. They use strings where the internal types have structured data.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -25,11 +25,11 @@ pub struct Outcome {
     pub verdict: Verdict,
     /// The violations: first those that clients saw, then broken invariants inside the system.
     pub violations: Vec<Violation>,
-    /// The reasons for an unknown or vacuous verdict, and the bounds that the run reached.
+    /// The reasons for an unknown or vacuous verdict, and any limits that the run reached.
     pub remarks: Vec<String>,
     /// The result of each check of the history.
     pub checks: Vec<CheckOutcome>,
-    /// The digest of all events, in hexadecimal. Equal runs have equal digests.
+    /// The digest of all events, in hexadecimal. Identical runs have the same digest.
     pub digest: String,
     /// The number of operations that succeeded, failed, and ended with an unknown outcome.
     pub operations: OperationCounts,
@@ -50,20 +50,21 @@ pub struct Outcome {
     pub node_events: Vec<NodeEvent>,
     /// The names of the servers.
     pub nodes: Vec<String>,
-    /// The counts of messages, by kind of message.
+    /// Message counts by message kind.
     pub messages: Vec<(String, MessageCounts)>,
-    /// A line about the state of each server at the end of the run.
+    /// A one-line description of each server's final state.
     pub node_states: Vec<String>,
-    /// The events and states that occurred; empty for a user's own system.
+    /// The events and states that the run covered. Empty for a user's system.
     pub coverage: Coverage,
     /// Every message and event of the run, if it recorded a trace.
     pub trace: Vec<TraceEntry>,
-    /// The CPU time of the run on threads and in programs of its own.
+    /// The CPU time used by the threads and programs that the run spawned.
     pub processor_time: Duration,
-    /// False if the run may differ when it is repeated: its programs had real time, or one was interrupted while it computed.
+    /// False if the run may not be reproducible, because its programs ran in real time or one was preempted while
+    /// computing.
     pub is_repeatable: bool,
-    /// The digest of the system calls of all programs; 0 if the run had none. It is no part of `digest`, because a runtime may
-    /// read other files on another machine, or once its caches are filled.
+    /// The digest of all programs' system calls, or 0 if the run had no programs. It is separate from `digest` because
+    /// a language runtime may read different files on another machine or once its caches are warm.
     pub calls_digest: u64,
 }
 
@@ -76,30 +77,30 @@ pub struct FaultRecord {
     pub family: Family,
     /// A description with the actual targets, such as the server that was leader when the fault began.
     pub description: String,
-    /// The names of the servers and clients at which the fault was aimed. Empty: the whole network.
+    /// The names of the servers and clients that the fault targeted. Empty if it affected the whole network.
     pub targets: Vec<String>,
     /// The time at which the fault began, in simulated microseconds.
     pub start_us: u64,
     /// The time at which the fault ended, in simulated microseconds; `None` if it lasted until the end of the run.
     pub end_us: Option<u64>,
-    /// The number of messages, inputs and operations that the fault changed.
+    /// The number of messages, inputs and operations that the fault affected.
     pub effective: u64,
-    /// The reason for which the fault was not carried out, if it was not.
+    /// Why the fault was withheld, or `None` if it was injected.
     pub withheld: Option<String>,
 }
 
-/// An event of a node that the history and the report show.
+/// A node event that appears in the history and the report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeEvent {
     /// The simulated time of the event.
     pub time: Micros,
-    /// The index of the server that had the event, from 0.
+    /// The zero-based index of the server on which the event occurred.
     pub server: usize,
     /// `boot`, `crash`, `pause`, `resume`, `disk-failed`, or the kind of a protocol event.
     pub kind: &'static str,
     /// A description of the event, for example with the ballot or the incarnation.
     pub detail: String,
-    /// The number of entries that the trace had before the event. It orders events of the same millisecond.
+    /// The length of the trace when the event occurred. Orders events within the same millisecond.
     pub trace_position: usize,
 }
 
@@ -108,36 +109,36 @@ pub struct NodeEvent {
 pub struct TraceEntry {
     /// The simulated time of the message or event, in microseconds.
     pub time: u64,
-    /// The kind of the entry: `send`, `receive`, `drop`, `event`; `answer` if a client has the answer to its operation, by the
-    /// message that it received last; `breach` if the event before it breaks an invariant.
+    /// The entry type: `send`, `receive`, `drop`, `event`, `answer` (the last message that a client received completed
+    /// its operation) or `breach` (the preceding event violates an invariant).
     pub what: &'static str,
-    /// The name of the node that sent or received the message, or had the event.
+    /// The name of the node that sent or received the message, or reported the event.
     pub node: String,
     /// The node at the other end of a message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
     /// The kind of the message or event, such as `reply` or `executed`.
     pub kind: &'static str,
-    /// The requests of clients that the message carries or the event is about.
+    /// The client requests that the message or event belongs to.
     #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "as_texts")]
     pub requests: Vec<TransactionId>,
     /// The times at which a sent message arrives, in microseconds; empty if it is lost.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub arrivals: Vec<u64>,
-    /// The faults that lost, delayed, doubled or damaged the message.
+    /// The faults that dropped, delayed, duplicated or corrupted the message.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultId>,
-    /// The event in plain English, without its node: `becomes leader in ballot 2.n1`.
+    /// A description of the event, without the node name: `becomes leader in ballot 2.n1`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub words: String,
-    /// The number of mutations in the server's data after the event, if it changed the data.
+    /// The server's data version (its mutation count) after the event, if the event changed the data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// A place in the order of the servers' states, and the digest of the server's state there. All servers must have the same
-    /// state at a place.
+    /// A log position and the server's state digest at that position. All servers must have the same state at the same
+    /// position.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<(String, u64)>,
-    /// A part of the server's state that the event changes, and its new value: `role` and `leader in 2.n1`.
+    /// The name and new value of the state variable that the event changes, such as `role` and `leader in 2.n1`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shows: Option<(String, String)>,
     /// The full content of the message or event.
@@ -148,7 +149,7 @@ fn as_texts<S: Serializer>(requests: &[TransactionId], serializer: S) -> Result<
     serializer.collect_seq(requests.iter().map(ToString::to_string))
 }
 
-/// Returns a trace as JSON Lines, compressed by Zstandard, and the number of entries that were left out after 64 MiB.
+/// Returns a trace as Zstandard-compressed JSON Lines, and the number of entries omitted beyond the 64 MiB limit.
 pub fn packed_trace(trace: &[TraceEntry]) -> (Vec<u8>, u64) {
     packed_events(&trace.iter().cloned().map(TraceEvent::from).collect::<Vec<_>>())
 }
@@ -166,7 +167,7 @@ impl Outcome {
         self.lines.iter().map(json).collect()
     }
 
-    /// Returns the number of faults that changed at least one message, input or operation.
+    /// Returns the number of faults that affected at least one message, input or operation.
     pub fn faults_effective(&self) -> usize {
         self.faults.iter().filter(|fault| fault.effective > 0).count()
     }
@@ -177,7 +178,8 @@ impl Outcome {
     }
 }
 
-/// Returns a name as the released types hold it. The names of a run are constants; only one that was read from a file is copied.
+/// Converts a name to the `&'static str` that the stable types need. Names produced by a run are already static. Only
+/// names read from a file are leaked.
 fn constant(name: Cow<'static, str>) -> &'static str {
     match name {
         Cow::Borrowed(name) => name,

@@ -1,7 +1,7 @@
-//! The released types of plans, their conversions, and the migration of schema 1.
+//! The stable plan types, their conversions, and the migration from schema 1.
 //!
-//! These types have no fields for the settings of a workload, so the settings follow its name. They show write-once keys only by
-//! their number, and a node without a planted bug by words after the bug's name.
+//! These types have no fields for newer settings. Workload settings are appended to the workload name, write-once keys
+//! are implied by the key count, and a node that is exempt from a planted bug is appended to the bug name.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use squall_model::node::NodeId;
@@ -17,30 +17,30 @@ use crate::trial::{
     SwitchedBug, SystemMode, SystemRules,
 };
 
-/// The number of the format of a [`Plan`].
+/// The schema version of a [`Plan`].
 pub const SCHEMA: u32 = 1;
-/// The number of a [`Plan`] that has the fields of [`SCHEMA`], and the meaning of schema 3.
+/// The schema version of a [`Plan`] with the fields of [`SCHEMA`] but the semantics of schema 3.
 const NEW_MEANING: u32 = 3;
 
-/// The number of keys that servers have unless each key is written once.
+/// The key count in mode `servers`, unless the keys are write-once.
 const SERVER_KEYS: u32 = 3;
 
-/// The name of the mode in which a user's own system runs under turmoil.
+/// The name of the mode that runs a user's system under turmoil.
 pub const OWN_MODE: &str = "own";
-/// The name of the mode in which a user's own system runs on Squall's own hosts. The two modes give different runs.
+/// The name of the mode that runs a user's system on Squall's hosts. Its runs differ from those under turmoil.
 pub const HOSTED_MODE: &str = "own-hosts";
 /// The name of the mode in which a user's [sans-IO nodes](crate::driven) run.
 pub const DRIVEN_MODE: &str = "driven";
-/// The name of the mode in which [programs](crate::nemesis::SystemKind::Program) run that speak Maelstrom's protocol.
+/// The name of the mode for [programs](crate::nemesis::SystemKind::Program) that speak the Maelstrom protocol.
 pub const MAELSTROM_MODE: &str = "maelstrom";
-/// The name of the mode in which [servers](crate::nemesis::SystemKind::Server) run that speak TCP.
+/// The name of the mode for [servers](crate::nemesis::SystemKind::Server) that speak TCP.
 pub const SERVERS_MODE: &str = "servers";
 
 /// The configuration of a run. All times are in simulated milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "RunSettings", into = "RunSettings")]
 pub struct RunConfig {
-    /// The mode of the built-in cluster, or the way in which a user's system runs, such as [`HOSTED_MODE`].
+    /// The mode of the built-in cluster, or how a user's system is run, such as [`HOSTED_MODE`].
     pub mode: String,
     /// The name of the workload. In mode `maelstrom`, its settings may follow a colon.
     pub workload: String,
@@ -56,20 +56,20 @@ pub struct RunConfig {
     pub duration_ms: u64,
     /// The time after which a client gives up on an operation, in simulated milliseconds.
     pub timeout_ms: u64,
-    /// The time in which operations must succeed again after faults have ended, in simulated milliseconds.
+    /// How soon operations must succeed again after the faults end, in simulated milliseconds.
     pub recovery_ms: u64,
     /// The longest allowed time without a successful operation during chaos; 0 for no limit. It is meant for faults
     /// that leave a majority working.
     pub gap_max_ms: u64,
-    /// The shortest latency of a message, in simulated milliseconds.
+    /// The minimum message latency, in simulated milliseconds.
     pub latency_min_ms: u64,
-    /// The longest latency of a message without faults, in simulated milliseconds.
+    /// The maximum message latency in the absence of faults, in simulated milliseconds.
     pub latency_max_ms: u64,
-    /// The shortest duration of a disk sync, in simulated milliseconds.
+    /// The minimum fsync latency, in simulated milliseconds.
     pub sync_min_ms: u64,
-    /// The longest duration of a disk sync without faults, in simulated milliseconds.
+    /// The maximum fsync latency in the absence of faults, in simulated milliseconds.
     pub sync_max_ms: u64,
-    /// The way in which the cluster serves reads. Only mode paxos has a choice.
+    /// How the cluster serves reads. Configurable only in mode `paxos`.
     pub reads: ReadPath,
     /// The number of slots after which a replica takes a snapshot.
     pub compaction_slots: u64,
@@ -77,55 +77,55 @@ pub struct RunConfig {
     pub batch_entries: u64,
     /// The maximum number of proposals that a leader has in flight. It drops further requests.
     pub in_flight: u64,
-    /// True if each group of mode sharded has one replica instead of three. Shrinking tries this.
+    /// True if each group in mode `sharded` has one replica instead of three. The shrinker tries this simplification.
     pub unreplicated: bool,
-    /// The damage to disks that a user's system promises to survive.
+    /// The kinds of disk corruption that the user's system guarantees to survive.
     pub survives: SurvivedDamage,
-    /// The names of the planted bugs that are switched on in the servers.
+    /// The names of the planted bugs that are enabled in the servers.
     pub bugs: Vec<String>,
 }
 
-/// Everything that decides a run: its configuration, faults and operations.
+/// Everything that determines a run: its configuration, faults and operations.
 ///
-/// `T` is the type of one step in the scripts of the clients.
+/// `T` is the step type of the client scripts.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan<T> {
-    /// The number of the plan's format: [`SCHEMA`], or 3 for a plan of sans-IO nodes or programs whose clocks agree.
+    /// The schema version: [`SCHEMA`], or 3 for a plan of sans-IO nodes or programs with synchronized clocks.
     pub schema: u32,
     /// The seed that generated the plan. It has no effect on the run.
     pub seed: u64,
-    /// The key of all random decisions in the run, such as the latency of a message.
+    /// The hash key from which all random decisions in the run, such as message latencies, are derived.
     pub key: u64,
-    /// The sizes, times and switches of the run.
+    /// The run configuration: sizes, durations and flags.
     pub config: RunConfig,
-    /// The least activity with which the run counts; `None` for a plan that was shrunk or written by hand.
+    /// The minimum activity below which the run is vacuous. `None` for a shrunk or handwritten plan.
     pub minima: Option<Minima>,
-    /// The fault model, and whether faults may leave it.
+    /// The fault model, and whether faults outside it are allowed.
     pub limits: Limits,
     /// The faults of the run, with their times.
     pub faults: Vec<PlannedFault>,
-    /// The order of messages and timers in a part of the chaos phase, if the plan prescribes one.
+    /// An explicit message and timer schedule for part of the chaos phase, if any.
     pub schedule: Option<PlannedSchedule>,
-    /// Single messages that are lost, in addition to those that faults lose.
+    /// Individual messages to drop, in addition to those that faults drop.
     pub lost_messages: Vec<LostMessage>,
     /// The operations that each client issues, with pauses between them.
     pub script: Vec<ClientScript<T>>,
 }
 
-/// The settings from which a seed generates a plan.
+/// The settings for generating a plan from a seed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PlanSettings {
-    /// The sizes, times and switches of the run.
+    /// The run configuration: sizes, durations and flags.
     pub config: RunConfig,
     /// The faults that the plan may contain.
     pub nemesis: Selection,
     /// The number of operations per client; `None` for as many as fit the duration.
     pub steps_per_client: Option<u32>,
-    /// True if the seed also varies latencies, pauses and the sizes inside the cluster.
+    /// True if the seed also varies latencies, pauses and the cluster's internal size limits (swarm testing).
     pub swarm: bool,
 }
 
-/// Reads the name of a node: `n2` for server 2, `c5` for client 5.
+/// Parses a node name: `n2` for server 2, `c5` for client 5.
 fn parse_node(text: &str) -> Option<NodeId> {
     let number = |digits: &str| digits.parse::<u32>().ok().filter(|number| *number < NodeId::FIRST_CLIENT);
     if let Some(client) = text.strip_prefix('c') {
@@ -134,7 +134,7 @@ fn parse_node(text: &str) -> Option<NodeId> {
     number(text.strip_prefix('n')?).filter(|server| *server > 0).map(NodeId)
 }
 
-/// Returns the bug that a name of schema 1 stands for.
+/// Parses a planted bug from its schema 1 name.
 pub(super) fn decoded_bug(text: &str) -> SwitchedBug {
     let sparing =
         |(name, node): (&str, &str)| Some(SwitchedBug { name: name.into(), except: Some(parse_node(node)?) });
@@ -142,7 +142,7 @@ pub(super) fn decoded_bug(text: &str) -> SwitchedBug {
 }
 
 impl RunSettings {
-    /// Returns the settings that those of schema 1 stand for.
+    /// Migrates settings from schema 1.
     pub(crate) fn migrated(mut self) -> Self {
         if self.workload_settings.is_empty() {
             let choice = WorkloadChoice::parse(&self.workload);
@@ -159,7 +159,7 @@ impl RunSettings {
 }
 
 impl<T> RunSpec<T> {
-    /// Returns the plan that one of schema 1 stands for.
+    /// Migrates a plan from schema 1.
     pub(crate) fn migrated(self) -> Self {
         Self {
             config: self.config.migrated(),
@@ -170,7 +170,7 @@ impl<T> RunSpec<T> {
 }
 
 impl RunConfig {
-    /// Returns the settings that this configuration stands for.
+    /// Converts this configuration to the internal settings type.
     #[doc(hidden)]
     pub fn settings(&self) -> RunSettings {
         RunSettings::from(self.clone()).migrated()
@@ -185,34 +185,34 @@ impl RunConfig {
         with_settings.map_or(&self.workload, |(name, _)| name)
     }
 
-    /// Checks that every size and time is within its bounds, and that the values fit the mode.
+    /// Checks that every size and duration is in range and compatible with the mode.
     ///
     /// # Errors
     ///
-    /// The first value that is out of its bounds or contradicts the mode.
+    /// Returns an error for the first value that is out of range or incompatible with the mode.
     pub fn check(&self) -> Result<(), InvalidPlan> {
         self.settings().check()
     }
 
-    /// Returns the data of the run on which a plan of faults depends: mode, sizes and duration.
+    /// Returns the run parameters that fault plans depend on: mode, sizes and duration.
     pub fn topology(&self) -> Topology {
         self.settings().topology()
     }
 
-    /// Returns the mode whose fault model applies. A user's own system is treated like a replicated one.
+    /// Returns the mode whose fault model applies. A user's system is treated as replicated.
     pub fn fault_model(&self) -> Mode {
         self.settings().fault_model()
     }
 }
 
 impl Default for RunConfig {
-    /// Returns a run of five replicas, ten clients and faults of every kind for ten simulated seconds.
+    /// Returns a configuration with five replicas, ten clients and all faults, for ten simulated seconds.
     fn default() -> Self {
         RunSettings::default().into()
     }
 }
 
-/// Keeps the names of the workload and the bugs as they are, which is how schema 1 writes them.
+/// Leaves the workload and bug names in their schema 1 encoding.
 impl From<RunConfig> for RunSettings {
     fn from(config: RunConfig) -> Self {
         let RunConfig {
@@ -269,7 +269,7 @@ impl From<RunConfig> for RunSettings {
     }
 }
 
-/// Leaves out the rules of the system. A trial has them.
+/// Drops the system's rules, which a trial stores separately.
 impl From<RunSettings> for RunConfig {
     fn from(settings: RunSettings) -> Self {
         let workload = settings.workload_choice().to_string();
@@ -369,7 +369,7 @@ impl<T: Serialize> Serialize for Plan<T> {
     }
 }
 
-/// Reads a plan of any schema.
+/// Deserializes a plan of any schema version.
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Plan<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let file = SpecFile::deserialize(deserializer)?;
@@ -380,7 +380,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Plan<T> {
 }
 
 impl<T> Plan<T> {
-    /// Returns the fields of this plan as schema 1 writes them.
+    /// Returns the plan's fields in their schema 1 encoding.
     #[doc(hidden)]
     pub fn into_fields(self) -> RunSpec<T> {
         let Self { schema, config, faults, seed, key, minima, limits, schedule, lost_messages, script } =
@@ -390,13 +390,13 @@ impl<T> Plan<T> {
             .of_schema(schema)
     }
 
-    /// Returns the fields of this plan as its own schema writes them.
+    /// Returns the plan's fields, encoded for its own schema version.
     #[doc(hidden)]
     pub fn file_fields(&self) -> RunSpec<&T> {
         if self.schema == NEW_MEANING { self.borrowed().into() } else { self.borrowed().into_fields() }
     }
 
-    /// Returns a copy of this plan with references to its steps.
+    /// Returns a copy of this plan that borrows its steps.
     #[doc(hidden)]
     pub fn borrowed(&self) -> Plan<&T> {
         fn steps<T>(script: &ClientScript<T>) -> ClientScript<&T> {
@@ -425,7 +425,7 @@ impl<T> Plan<T> {
     ///
     /// # Errors
     ///
-    /// The first part of the plan that is invalid.
+    /// Returns an error for the first invalid part of the plan.
     pub fn check(&self) -> Result<(), InvalidPlan> {
         if ![SCHEMA, NEW_MEANING].contains(&self.schema) {
             return Err(InvalidPlan::Schema { found: self.schema });
@@ -444,11 +444,11 @@ impl<T> Plan<T> {
         Ok(())
     }
 
-    /// Converts every step of the scripts. `convert` gets the index of the client, the index of the step, and the step.
+    /// Converts every script step. `convert` receives the client index, the step index and the step.
     ///
     /// # Errors
     ///
-    /// The first error of `convert`.
+    /// Returns the first error from `convert`.
     pub fn try_map<U, E>(
         &self,
         mut convert: impl FnMut(usize, usize, &T) -> Result<U, E>,
@@ -468,7 +468,7 @@ impl<T> Plan<T> {
         self.schedule.as_ref().is_some_and(|schedule| schedule.from_ms == 0)
     }
 
-    /// Generates the plan of a run from a seed. The same arguments give the same plan.
+    /// Deterministically generates a plan from a seed.
     pub fn generate<W: Workload<Step = T>>(settings: &PlanSettings, workload: &W, seed: u64) -> Self {
         RunSpec::generate(&settings.into(), workload, seed).into()
     }
@@ -481,7 +481,7 @@ pub type ClusterPlan = Plan<serde_json::Value>;
 ///
 /// # Errors
 ///
-/// The first step that does not belong to the workload.
+/// Returns an error for the first step that does not belong to the workload.
 pub fn with_steps_of<W: Workload>(workload: &W, plan: &ClusterPlan) -> Result<Plan<W::Step>, InvalidStep> {
     Ok(Plan { schema: plan.schema, ..plan.clone().into_fields().with_steps_of(workload)?.into() })
 }

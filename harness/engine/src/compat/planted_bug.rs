@@ -1,4 +1,4 @@
-//! A planted bug of the built-in cluster as schema 1 names it: `local-reads`, or `local-reads except n2`.
+//! The schema 1 syntax for planted bugs in the built-in cluster: `local-reads` or `local-reads except n2`.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use super::plan::decoded_bug;
 /// A planted bug, such as `local-reads`, or `local-reads except n2`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlantedBug {
-    /// The bug that is switched on.
+    /// The bug to enable.
     pub bug: Bug,
     /// The only node without the bug; `None` if all nodes have it.
     pub except: Option<NodeId>,

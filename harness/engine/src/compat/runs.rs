@@ -1,4 +1,4 @@
-//! The released functions that run a [`Plan`], and those that take its [`Outcome`].
+//! The stable functions that run a [`Plan`] or process its [`Outcome`].
 
 use std::cell::RefCell;
 use std::fmt::{self, Display, Formatter};
@@ -18,12 +18,12 @@ use crate::trial::{
 };
 
 thread_local! {
-    /// The observers of the runs that released functions start on this thread.
+    /// The observers for runs that are started through the stable API on this thread.
     static CALLS: RefCell<Option<CallRecord>> = const { RefCell::new(None) };
     static DEBUGGER: RefCell<Option<DebuggerStop>> = const { RefCell::new(None) };
 }
 
-/// Executes a function that starts a run, and returns the first million system calls of its programs.
+/// Calls `run`, which starts a run, and returns the first million system calls that its programs make.
 pub fn record_calls(run: impl FnOnce()) -> Vec<RecordedCall> {
     let record = CallRecord::default();
     CALLS.set(Some(record.clone()));
@@ -32,8 +32,8 @@ pub fn record_calls(run: impl FnOnce()) -> Vec<RecordedCall> {
     record.take()
 }
 
-/// Executes a function that starts a run. At the first turn of a node, by its number from 1, that is not before a time, `debugger`
-/// gets its program, and the run ends.
+/// Calls `run`, which starts a run. In the first time slice of `node` (numbered from 1) at or after `at`, the node's
+/// program is handed to `debugger` and the run ends.
 pub fn with_debugger<R>(node: u64, at: Duration, debugger: Debugger, run: impl FnOnce() -> R) -> R {
     DEBUGGER.set(Some(DebuggerStop::new(node, at, debugger)));
     let result = run();
@@ -41,7 +41,7 @@ pub fn with_debugger<R>(node: u64, at: Duration, debugger: Debugger, run: impl F
     result
 }
 
-/// Returns the context of a run that a released function starts.
+/// Returns the context for a run started through the stable API.
 pub fn context(options: RunOptions) -> RunContext {
     RunContext {
         snapshots: crate::trial::SnapshotUse::None,
@@ -51,7 +51,7 @@ pub fn context(options: RunOptions) -> RunContext {
     }
 }
 
-/// Calls a released function that starts a run, so that the observers of a context get that run.
+/// Calls `run`, which starts a run through the stable API, with the observers of `context` attached.
 pub fn observed_by<R>(context: &RunContext, run: impl FnOnce() -> R) -> R {
     let before = (CALLS.replace(context.calls.clone()), DEBUGGER.replace(context.debugger.clone()));
     let result = run();
@@ -78,7 +78,7 @@ pub fn run_plan<W: Workload>(
     system.run_spec(workload, &spec, &RunContext { rules: rules.clone(), ..context(options) }).into()
 }
 
-/// Implements `run_spec` for a user's system that has only the released functions.
+/// Implements `run_spec` for a user's system that implements only the stable methods.
 pub(crate) fn run_spec<W: Workload>(
     system: &(impl SystemUnderTest<W> + ?Sized),
     workload: &W,
@@ -95,7 +95,7 @@ pub(crate) fn run_spec<W: Workload>(
     observed_by(context, || system.run_by(workload, &spec.clone().into(), context.options, &rules)).into()
 }
 
-/// Writes the released functions of a system whose `run_spec` runs plans of a workload.
+/// Generates the stable `run` and `run_by` methods for a system that implements `run_spec`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! released_run_functions {
@@ -121,13 +121,13 @@ macro_rules! released_run_functions {
     };
 }
 
-/// Measures how long the system needed to recover from each group of overlapping faults, in order of time.
+/// Returns the recovery time after each group of overlapping faults, in chronological order.
 pub fn recoveries(outcome: &Outcome) -> Vec<Recovery> {
     RunResult::from(outcome.clone()).recoveries()
 }
 
 impl RunLine {
-    /// Creates the summary of a run, which has not been stored.
+    /// Creates the summary of a run that has not been stored.
     pub fn new(config: &RunConfig, seed: u64, outcome: &Outcome, elapsed_ms: u64, replay: String) -> Self {
         Self::from_result(&config.settings(), seed, &outcome.clone().into(), elapsed_ms, replay)
     }
@@ -140,13 +140,13 @@ impl RunRecord {
     }
 }
 
-/// Says that a check has failed, as the words that follow the name of the workload.
+/// Describes a failed check, as the phrase that follows the workload name in a summary.
 #[doc(hidden)]
 pub fn complaint(workload: &str, violation: &Violation) -> String {
     failed_check(&WorkloadChoice::parse(workload), violation)
 }
 
-/// A run, to be formatted as a summary of a few lines.
+/// Formats a run as a short summary.
 #[derive(Clone, Copy, Debug)]
 pub struct RunSummary<'a> {
     /// The configuration of the run.
@@ -157,9 +157,9 @@ pub struct RunSummary<'a> {
     pub outcome: &'a Outcome,
     /// The directory with the report and the plan, if the run was stored.
     pub results: Option<&'a str>,
-    /// The size of the shrunk plan in words, if the plan was shrunk.
+    /// A description of the shrunk plan's size, if the plan was shrunk.
     pub shrunk: Option<&'a str>,
-    /// The explanation of the failure. It takes the place of the violations.
+    /// The failure explanation. If present, it is shown instead of the violations.
     pub story: Option<&'a Story>,
 }
 
@@ -169,7 +169,7 @@ impl RunSummary<'_> {
         self.convert(|summary| summary.headline())
     }
 
-    /// Returns one sentence for each violation, or for each reason of an unknown or vacuous verdict.
+    /// Returns one sentence per violation, or per reason for an unknown or vacuous verdict.
     pub fn sentences(&self) -> Vec<String> {
         self.convert(|summary| summary.sentences())
     }

@@ -1,6 +1,6 @@
-//! Recovers facts from the sentences in which released types and files of schema 1 hold them. No other code reads a sentence.
+//! Parses structured data out of the descriptions in stable types and schema 1 files. No other code parses them.
 //!
-//! A sentence that has another form stays whole, as an event or a note without fields.
+//! An unrecognized description is kept verbatim, as an unstructured event or note.
 
 use squall_checker::{CheckOutcome, Verdict, Violation};
 
@@ -11,10 +11,10 @@ use crate::facts::{
 use crate::nemesis::{DiskLoss, Disturbance, read_plan};
 use crate::sim::NEEDS_TURMOIL;
 
-/// The beginning of the name of a check that stands for an assertion. It is vacuous if the assertion was not met.
+/// The name prefix of a check that represents an assertion. The check is vacuous if the assertion was not met.
 pub const ASSERTION_CHECK: &str = "the assertion ";
 
-/// Returns the findings that give this verdict, and takes the assertions out of the checks.
+/// Reconstructs findings that produce `verdict`, moving the assertions out of `checks`.
 pub fn findings(
     verdict: Verdict,
     violations: Vec<Violation>,
@@ -26,7 +26,7 @@ pub fn findings(
     checks.retain(|check| assertion(check).is_none());
     remarks.retain(|remark| assertions.iter().all(|assertion| !remark.starts_with(&assertion.name())));
     if remarks.is_empty() && matches!(verdict, Verdict::Vacuous | Verdict::Unknown) {
-        remarks.push(format!("the run is {verdict}, and gives no reason"));
+        remarks.push(format!("the run is {verdict}, but reports no reason"));
     }
     let has_violations = !violations.is_empty();
     let of_remark = |words: String| match verdict {
@@ -44,7 +44,7 @@ pub fn findings(
         Finding::Violation { violation: Box::new(violation), server }
     };
     let unnamed = (verdict == Verdict::Invalid && !has_violations)
-        .then(|| Violation::new("system", "invalid", "the run is invalid, and names no violation"));
+        .then(|| Violation::new("system", "invalid", "the run is invalid, but reports no violation"));
     let violations = violations.into_iter().chain(unnamed).map(of_violation);
     Findings(
         violations
@@ -63,10 +63,10 @@ fn assertion(check: &CheckOutcome) -> Option<Assertion> {
     Some(Assertion { message, unmet: check.reason.as_ref().map(unmet) })
 }
 
-/// Returns the fault that has begun with this description: `crash n2 losing unsynced (n2 leads)`.
+/// Parses the description of an injected fault, such as `crash n2 losing unsynced (n2 leads)`.
 pub fn fault(description: &str, servers: usize) -> Option<Disturbance> {
     let words = description.split(" (").next()?;
-    // The last server of Maelstrom nodes may be named n0.
+    // In a Maelstrom cluster, the last server may be named n0.
     let last = format!("n{servers}");
     let words: Vec<String> = words
         .split(' ')
@@ -76,7 +76,7 @@ pub fn fault(description: &str, servers: usize) -> Option<Disturbance> {
     Some(plan.faults.into_iter().next()?.fault)
 }
 
-/// Returns the event of a server that has this kind and this description.
+/// Reconstructs a server event from its kind and description.
 pub fn happening(kind: &'static str, detail: String) -> Happening {
     let decoded = match kind {
         "boot" => Some(Happening::Boot {
@@ -131,7 +131,7 @@ fn loss(detail: &str) -> Option<Loss> {
     Some(Loss::Replacement { name: name.into(), text })
 }
 
-/// Reads `thread 7 syncs FILE for 2.0 ms, in A < B` or `thread 7 stalls for 2.0 ms before PLACE, in A < B`.
+/// Parses `thread 7 syncs FILE for 2.0 ms, in A < B` or `thread 7 stalls for 2.0 ms before PLACE, in A < B`.
 fn wait(detail: &str) -> Option<Wait> {
     let (words, stack) = detail.rsplit_once(", in ").unwrap_or((detail, ""));
     let (thread, rest) = words.strip_prefix("thread ")?.split_once(' ')?;
@@ -171,7 +171,7 @@ fn output(detail: &str) -> Option<Happening> {
     })
 }
 
-/// Returns the content of an entry of a trace that has only sentences.
+/// Reconstructs the structured content of a trace entry from its descriptions.
 pub fn content(event: &TraceEvent) -> Option<Content> {
     let TraceEvent { kind, words, detail, .. } = event;
     let excerpt = |bytes: &str, text: &str| {
@@ -212,7 +212,7 @@ pub fn content(event: &TraceEvent) -> Option<Content> {
     }
 }
 
-/// Reads `connection 1.0.7`.
+/// Parses a connection id such as `connection 1.0.7`.
 fn connection(words: &str) -> Option<[u64; 3]> {
     let numbers: Option<Vec<u64>> =
         words.strip_prefix("connection ")?.split('.').map(|number| number.parse().ok()).collect();

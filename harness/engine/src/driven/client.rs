@@ -1,7 +1,7 @@
-//! The client of a driven system: sends each operation once, to the node to which it is connected, and waits for the reply.
+//! The client for sans-IO nodes. It sends each operation once to its node and waits for the reply.
 //!
-//! It never repeats an operation, so nodes need no protection against repetitions. The task of the client in a run moves to
-//! another node after an error.
+//! The client never retries, so nodes need not deduplicate requests. After an error, the client task switches to
+//! another node.
 
 use std::fmt::Debug;
 use std::marker::PhantomData;
@@ -21,7 +21,7 @@ use super::host::DrivenEvent;
 use super::message::DrivenMessage;
 use super::{DrivenNode, OperationOf, RequestId, ResultOf};
 
-/// The client as a node of the simulated world.
+/// A client, implemented as a node in the simulated world.
 #[derive(Debug)]
 pub(super) struct Requester<N> {
     /// The number of requests on this connection.
@@ -30,7 +30,7 @@ pub(super) struct Requester<N> {
 }
 
 impl<N: DrivenNode> Node for Requester<N> {
-    /// The number of the client's process, which no other connection has.
+    /// The client's process id, which is unique to this connection.
     type Config = ProcessId;
     type Message = DrivenMessage<N>;
     type Timer = Never;
@@ -51,7 +51,7 @@ impl<N: DrivenNode> Node for Requester<N> {
                 effects.send(server, DrivenMessage::Request(id(self.requests), operation));
             }
             Input::Message { message: DrivenMessage::Reply(request, result), .. } => {
-                // The reply to an earlier operation comes too late.
+                // Ignore late replies to earlier operations.
                 if request == id(self.requests) {
                     effects.answer(result);
                 }
@@ -68,15 +68,15 @@ impl<N: DrivenNode> HostableNode for Requester<N> {
 
 impl<N: DrivenNode> ClientOfServers for Requester<N> {
     fn administer(_: Change) -> (NodeId, OperationOf<N>) {
-        unreachable!("a driven system has no administrator")
+        unreachable!("a sans-IO system has no administrator")
     }
 
     fn has_changed(_: &Result<ResultOf<N>, OpError>) -> bool {
-        unreachable!("a driven system has no administrator")
+        unreachable!("a sans-IO system has no administrator")
     }
 }
 
-/// The conversions between the operations and results of a workload and those of the nodes.
+/// Converts operations and results between the workload's types and the nodes' types.
 pub(super) struct Translation<N: DrivenNode, W: Workload> {
     pub(super) request: fn(OpOf<W>) -> OperationOf<N>,
     pub(super) result: fn(ResultOf<N>) -> RetOf<W>,
@@ -130,7 +130,7 @@ pub(super) struct Connection<N: DrivenNode, W: Workload> {
 }
 
 impl<N: DrivenNode, W: Workload> Connection<N, W> {
-    /// Fails if the client can see that its server is down. It then goes to another one, instead of waiting for its timeout.
+    /// Fails if the client can detect that its server is down, so that it fails over without waiting for a timeout.
     fn check_server(&self) -> Result<(), OpError> {
         let is_down = self.sees_crashes && !self.cluster.is_up(self.server);
         if is_down { Err(OpError::Definite("the server is down".into())) } else { Ok(()) }

@@ -1,7 +1,7 @@
-//! A sans-IO node as a state machine of the simulated world.
+//! Wraps a sans-IO node as a state machine in the simulated world.
 //!
-//! The host keeps what every server has besides its protocol: the open requests of clients, the clock that ticks, and the
-//! numbers of messages on ordered links.
+//! The host manages the protocol-independent state: pending client requests, the tick timer, and the sequence numbers
+//! for ordered links.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
@@ -23,7 +23,7 @@ use super::client::Requester;
 use super::message::{DrivenMessage, KeptRecords, MessageNumber};
 use super::{Boot, DrivenNode, Io, RequestId};
 
-/// The number of characters of a node's contents that reports show.
+/// The maximum number of characters of a node's contents to show in reports.
 const SHOWN_CONTENTS_MAX: usize = 400;
 
 /// The function that starts a node from its disk.
@@ -33,9 +33,9 @@ pub(super) type StartNode<N> = Arc<dyn Fn(Boot<<N as DrivenNode>::Record>) -> N 
 pub(super) struct HostConfig<N: DrivenNode> {
     pub(super) id: NodeId,
     pub(super) nodes: u32,
-    /// The time between two ticks, by the node's own clock.
+    /// The tick interval, measured by the node's clock.
     pub(super) tick: Micros,
-    /// True if the links between nodes are ordered, so that messages have numbers.
+    /// True if the links between nodes are ordered, in which case messages carry sequence numbers.
     pub(super) has_ordered_links: bool,
     pub(super) decide: Decide,
     pub(super) start: StartNode<N>,
@@ -58,11 +58,11 @@ impl<N: DrivenNode> Debug for HostConfig<N> {
 pub(super) enum DrivenTimer {
     /// The next tick.
     Tick,
-    /// The end of the flush with this number.
+    /// The completion of the flush with this number.
     Flushed(u64),
 }
 
-/// An event that a sans-IO node reports, or that its host sees.
+/// An event reported by a sans-IO node or observed by its host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DrivenEvent {
     kind: &'static str,
@@ -73,29 +73,29 @@ pub(super) struct DrivenEvent {
 /// The origin of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
-    /// The host of the node has seen it.
+    /// The node's host observed the event.
     Seen,
-    /// The node has reported it.
+    /// The node reported the event.
     Reported,
     /// The node has failed.
     Failure(Blame),
 }
 
-/// The meaning of a node's failure for the verdict.
+/// What is responsible for a node failure, which determines its effect on the verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blame {
-    /// The node has done something wrong.
+    /// The node itself misbehaved.
     Node,
-    /// Something else has, so the run shows nothing about the node.
+    /// The cause lies outside the node, so the run is inconclusive.
     Gap(GapCause),
-    /// The run has reached a bound that the user can change.
+    /// The run reached a configurable limit.
     Bound,
-    /// The failure only ends the run. Other code makes its finding.
+    /// The failure only stops the run. The finding is reported elsewhere.
     Elsewhere,
 }
 
 impl DrivenEvent {
-    /// Creates an event that the host of a node sees.
+    /// Creates an event observed by the node's host.
     pub(super) fn seen(kind: &'static str, detail: String) -> Self {
         Self { kind, detail, source: Source::Seen }
     }
@@ -105,12 +105,12 @@ impl DrivenEvent {
         Self { kind, detail, source: Source::Reported }
     }
 
-    /// Describes the failure of a node, if the event is one.
+    /// Returns a description of the node failure, or `None` if the event is not a failure.
     pub(super) fn as_failure(&self) -> Option<String> {
         matches!(self.source, Source::Failure(_)).then(|| format!("{}: {}", self.kind, self.detail))
     }
 
-    /// Creates the event that a node has failed.
+    /// Creates a node failure event.
     pub(super) fn failure(blame: Blame, kind: &'static str, detail: String) -> Self {
         Self { kind, detail, source: Source::Failure(blame) }
     }
@@ -152,24 +152,24 @@ impl ReportedEvent for DrivenEvent {
     }
 }
 
-/// The state of the host of one node.
+/// The protocol-independent state that a host keeps for its node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct HostState {
     pub(super) incarnation: u64,
-    /// The requests without a reply, and the address of each client.
+    /// The pending requests, each with its client's address.
     pub(super) requests: BTreeMap<RequestId, NodeId>,
-    /// The number of random numbers that the node has drawn.
+    /// How many random numbers the node has generated.
     pub(super) draws: u64,
     /// The number of flushes that the node has begun.
     pub(super) flushes: u64,
-    /// The number of messages to each node, if messages have numbers.
+    /// The number of messages sent to each node. `None` unless links are ordered.
     sent: Option<VecMap<NodeId, u64>>,
-    /// The last message from each node, if messages have numbers.
+    /// The last sequence number received from each node, if links are ordered.
     received: VecMap<NodeId, MessageNumber>,
 }
 
 impl HostState {
-    /// Returns the number of the next message to a node.
+    /// Allocates the sequence number for the next message to `to`.
     pub(super) fn next_number(&mut self, to: NodeId) -> MessageNumber {
         let Some(sent) = &mut self.sent else { return MessageNumber::default() };
         let number = sent.entry(to).or_default();
@@ -177,7 +177,7 @@ impl HostState {
         MessageNumber { incarnation: self.incarnation, number: *number }
     }
 
-    /// Notes a message from a node. Returns true if messages before it were lost.
+    /// Records a message from a node. Returns true if earlier messages were lost.
     fn is_after_a_loss(&mut self, from: NodeId, number: MessageNumber) -> bool {
         if self.sent.is_none() {
             return false;
@@ -206,7 +206,7 @@ impl<N: DrivenNode> Host<N> {
         self.state.received.get(&from).is_some_and(|last| number <= *last)
     }
 
-    /// Lets the node act, and adds its effects to those of the step.
+    /// Calls `act` on the node and appends the resulting effects to the current step.
     fn act(
         &mut self,
         config: &HostConfig<N>,
@@ -217,7 +217,7 @@ impl<N: DrivenNode> Host<N> {
         let state = std::mem::take(&mut self.state);
         let mut io = Io::new(now, config.id, config.decide, state, std::mem::take(effects));
         NodeLog::select(Some(config.id.0 as usize - 1));
-        // A library may read `SystemTime` by itself.
+        // A library may read `SystemTime` directly.
         let elapsed = squall_libc_shim::elapsed();
         let true_time = Micros(u64::try_from(elapsed.as_micros()).expect("simulated time fits"));
         squall_libc_shim::set_time(elapsed, Clock::error_of(now, true_time));
@@ -249,7 +249,7 @@ impl<N: DrivenNode> Node for Host<N> {
         disk: &[Stored<N::Record>],
         effects: &mut Effects<Self>,
     ) -> Self {
-        // The clocks of the nodes do not tick together.
+        // Stagger the first tick, so that nodes do not tick in lockstep.
         effects.arm(DrivenTimer::Tick, Micros(1)..=config.tick);
         NodeLog::select(Some(config.id.0 as usize - 1));
         let node = (config.start)(Boot {
@@ -314,7 +314,7 @@ impl<N: DrivenNode> ServerView for Host<N> {
         Ballot { round: self.node.term(), node: NodeId(0) }
     }
 
-    /// The simulated world compares the [contents](Server::contents) of the nodes.
+    /// Only checks that all nodes are up. The simulated world compares their [contents](Server::contents).
     fn are_settled(servers: &[Option<&Self>]) -> bool {
         servers.iter().all(Option::is_some)
     }
@@ -356,7 +356,7 @@ impl<N: DrivenNode> Server for Host<N> {
     }
 }
 
-/// The monitor of sans-IO nodes, which check their invariants themselves: it passes on the failures that they report.
+/// Forwards the failures that sans-IO nodes report. These nodes check their own invariants.
 #[derive(Clone, Debug)]
 pub(super) struct FailureMonitor(pub(super) crate::nemesis::ServerNames);
 

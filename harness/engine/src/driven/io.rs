@@ -1,7 +1,6 @@
-//! The means by which a sans-IO node acts: messages, replies, records, random numbers and events.
+//! The I/O interface of a sans-IO node: messages, replies, disk records, random numbers and events.
 //!
-//! Everything is an effect of the current call, in the order in which the node requested it. The simulated world carries it
-//! out when the call is over.
+//! Each request is queued as an effect. The simulated world applies the effects in order after the handler returns.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use super::host::{Blame, DrivenEvent, DrivenTimer, Host, HostState};
 use super::message::DrivenMessage;
 use super::{DrivenNode, RequestId, ResultOf};
 
-/// The means by which a [`DrivenNode`] acts in one call.
+/// The handle through which a [`DrivenNode`] performs I/O during one handler call.
 #[derive(Debug)]
 pub struct Io<N: DrivenNode> {
     pub(super) now: Micros,
@@ -24,9 +23,9 @@ pub struct Io<N: DrivenNode> {
     pub(super) decide: Decide,
     pub(super) state: HostState,
     pub(super) effects: Effects<Host<N>>,
-    /// The number of writes that a sync covers, if this call has requested one.
+    /// The number of writes to fsync, if the handler requested an fsync.
     synced_writes: Option<usize>,
-    /// The number of outputs before the first sync that the node waits for.
+    /// The number of outputs queued before the first blocking fsync.
     early_outputs: Option<usize>,
     flush: Option<u64>,
 }
@@ -42,22 +41,21 @@ impl<N: DrivenNode> Io<N> {
         Self { now, node, decide, state, effects, synced_writes: None, early_outputs: None, flush: None }
     }
 
-    /// Returns the time by the node's own clock. Faults can make it jump, or run too fast or too slowly.
+    /// Returns the node's wall-clock time. Faults can make this clock jump or drift.
     pub fn now(&self) -> Duration {
         Duration::from_micros(self.now.0)
     }
 
-    /// Returns the time by a clock of the node that never jumps, as `Instant` shows it. It differs from [`now`](Self::now) by the
-    /// jumps of the wall clock.
+    /// Returns the node's monotonic time, like `Instant`. Unlike [`now`](Self::now), it is not affected by clock jumps.
     pub fn steady(&self) -> Duration {
         Duration::from_micros(self.now.0.saturating_add_signed(-self.effects.clock_jumps_us))
     }
 
-    /// Sends a message to a node, by its number from 1.
+    /// Sends a message to node `to`. Nodes are numbered from 1.
     ///
     /// # Panics
     ///
-    /// If the number is 0 or too large for any node.
+    /// Panics if `to` is 0 or too large to be a node number.
     pub fn send(&mut self, to: u64, message: N::Message) {
         assert!(to > 0, "nodes are numbered from 1");
         let to = NodeId(u32::try_from(to).expect("a node has a small number"));
@@ -65,11 +63,11 @@ impl<N: DrivenNode> Io<N> {
         self.effects.send(to, DrivenMessage::Peer { number, message });
     }
 
-    /// Returns the result of a client's request. The client gets it if this node has received the request since its last
-    /// start, and has not replied yet. So every replica may reply to each request that it executes.
+    /// Replies to a client request. The reply is sent only if this node received the request since its last boot and
+    /// has not replied yet, so every replica can safely reply to each request that it executes.
     ///
-    /// Return an error only if the operation certainly has no effect, now or later. With
-    /// [`OpError::NotLeader`], the client continues on another node.
+    /// Reply with an error only if the operation definitely has not taken effect and never will. [`OpError::NotLeader`]
+    /// makes the client switch to another node.
     pub fn reply(&mut self, request: RequestId, result: Result<ResultOf<N>, OpError>) {
         if let Some(client) = self.state.requests.remove(&request) {
             self.effects.event(DrivenEvent::seen("reply-sent", String::new()));
@@ -77,7 +75,7 @@ impl<N: DrivenNode> Io<N> {
         }
     }
 
-    /// Returns the result of a request that another node has received. `clients` is the number of clients in the run.
+    /// Replies to a request that another node received. `clients` is the number of clients in the run.
     #[doc(hidden)]
     pub fn reply_for_other(
         &mut self,
@@ -90,8 +88,8 @@ impl<N: DrivenNode> Io<N> {
         self.reply(request, result);
     }
 
-    /// Rejects a request, because another node leads. The client continues on the leader, or on the next node if the leader is
-    /// unknown.
+    /// Rejects a request because this node is not the leader. The client switches to `leader`, or to the next node if
+    /// the leader is unknown.
     pub fn redirect(&mut self, request: RequestId, leader: Option<u64>) {
         let leader = leader.filter(|leader| *leader > 0).map(|leader| format!("n{leader}"));
         self.reply(request, Err(OpError::NotLeader(leader)));
@@ -104,26 +102,26 @@ impl<N: DrivenNode> Io<N> {
         self.decide.at("driven.random", &key).u64()
     }
 
-    /// Appends a record to the disk. A crash may lose it until a [`sync`](Self::sync) or [`flush`](Self::flush) has ended.
+    /// Appends a record to the disk. A crash may lose it until a [`sync`](Self::sync) or [`flush`](Self::flush)
+    /// completes.
     pub fn write(&mut self, record: N::Record) {
         self.effects.persist(record);
     }
 
-    /// Replaces all records on the disk by others, atomically and durably: as software does by writing, syncing and renaming a
-    /// new file.
+    /// Atomically and durably replaces all records on disk, like writing, fsyncing and renaming a new file.
     pub fn rewrite(&mut self, records: Vec<N::Record>) {
         self.effects.replace(records);
     }
 
-    /// Waits until all records are durable that the node has written so far. Whatever it sends afterwards, in this call or in a
-    /// later one, leaves only then.
+    /// Makes all records written so far durable, like a blocking fsync. Anything that the node sends afterwards, in
+    /// this call or a later one, is held until the fsync completes.
     pub fn sync(&mut self) {
         self.synced_writes = Some(self.effects.writes.len());
         self.early_outputs.get_or_insert(self.effects.outputs.len());
     }
 
-    /// Begins to make all records durable that the node has written so far, without waiting. Returns the number of the flush,
-    /// with which [`DrivenNode::flushed`] is called at its end.
+    /// Starts a background fsync of all records written so far. Returns a flush number, which is passed to
+    /// [`DrivenNode::flushed`] on completion.
     pub fn flush(&mut self) -> u64 {
         self.synced_writes = Some(self.effects.writes.len());
         self.state.flushes += 1;
@@ -131,14 +129,13 @@ impl<N: DrivenNode> Io<N> {
         self.state.flushes
     }
 
-    /// Lets the next tick come after this time by the node's clock, in place of the regular interval. A later call replaces an
-    /// earlier one.
+    /// Schedules the next tick after `time` on the node's clock instead of the regular interval. The last call wins.
     pub fn tick_after(&mut self, time: Duration) {
         let time = u64::try_from(time.as_micros()).expect("a time of this century");
         self.effects.arm_after(DrivenTimer::Tick, Micros(time));
     }
 
-    /// Reports that the node has done something that no correct node does. The run is invalid.
+    /// Reports a correctness violation in the node, which makes the run invalid.
     pub fn fail(&mut self, kind: &'static str, message: impl Into<String>) {
         self.fail_for(Blame::Node, kind, message.into());
     }
@@ -149,18 +146,18 @@ impl<N: DrivenNode> Io<N> {
         self.effects.event(DrivenEvent::failure(blame, kind, message));
     }
 
-    /// Reports an event, which the report of a failing run shows. Some faults begin exactly at such events, so report the steps
-    /// at which a crash is most dangerous.
+    /// Reports an event, which appears in the report of a failing run. Events can also trigger faults, so report the
+    /// steps at which a crash is most dangerous.
     pub fn event(&mut self, kind: &'static str, detail: impl Into<String>) {
         self.effects.event(DrivenEvent::reported(kind, detail.into()));
     }
 
-    /// Says what the node does, for the picture of a failing run: `reads 7 from its cache`. No fault begins at a note.
+    /// Adds a note, such as `reads 7 from its cache`, to the diagram of a failing run. Notes never trigger faults.
     pub fn note(&mut self, words: impl Into<String>) {
         self.effects.event(DrivenEvent::seen("note", words.into()));
     }
 
-    /// Records a value of the node's state, such as `io.show("k0", value)`. The report shows it for every moment of the run.
+    /// Records a state variable, as in `io.show("k0", value)`. The report shows its value at any point in the run.
     pub fn show(&mut self, name: &str, value: impl Display) {
         NodeLog::add(Happening::Show { name: name.into(), value: value.to_string() });
     }

@@ -1,4 +1,4 @@
-//! The messages of sans-IO nodes and their clients, and the codec of their disks. Both carry values as they are.
+//! The message type and disk codec for sans-IO nodes and their clients. Neither serializes its values.
 
 use std::fmt::{self, Debug};
 
@@ -10,18 +10,18 @@ use crate::sim::{Payload, RecordCodec};
 
 use super::{DrivenNode, OperationOf, RequestId, ResultOf};
 
-/// The position of a message among all that its sender has sent to the same receiver.
+/// A message's sequence number on the link from its sender to its receiver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct MessageNumber {
-    /// The number of times that the sender had been started.
+    /// The sender's boot count.
     pub(super) incarnation: u64,
-    /// The number of the message since that start, from 1.
+    /// The sequence number within the incarnation, starting at 1.
     pub(super) number: u64,
 }
 
 /// A message between two nodes, or between a client and a node.
 pub(super) enum DrivenMessage<N: DrivenNode> {
-    /// A message between two nodes. On ordered links it has a number.
+    /// A message between two nodes. On ordered links it carries a sequence number.
     Peer { number: MessageNumber, message: N::Message },
     /// A client requests an operation.
     Request(RequestId, OperationOf<N>),
@@ -69,7 +69,7 @@ impl<N: DrivenNode> Payload for DrivenMessage<N> {
         if let Self::Peer { message, .. } = self { N::content(message) } else { None }
     }
 
-    /// Appends what the node wants to have in the digest of the run, because messages have no encoding.
+    /// Appends the bytes that the node chooses to include in the run digest, since messages are not serialized.
     fn encode_onto(&self, bytes: &mut Vec<u8>) {
         match self {
             Self::Peer { message, .. } => N::digest(message, bytes),
@@ -78,7 +78,7 @@ impl<N: DrivenNode> Payload for DrivenMessage<N> {
     }
 }
 
-/// The codec of a disk whose records have no encoding: it keeps the records, and the disk holds their numbers.
+/// A codec for records that cannot be serialized. It keeps them in memory and writes only their indices to disk.
 #[derive(Debug)]
 pub(super) struct KeptRecords<R>(Vec<R>);
 

@@ -1,8 +1,7 @@
-//! Nodes of users that are driven, not run: libraries without tasks, sockets and clocks of their own.
+//! Support for sans-IO nodes: libraries that have no tasks, sockets or clocks of their own.
 //!
-//! Most consensus libraries are of this kind. They get ticks, messages and requests, and return messages. Such a node
-//! implements [`DrivenNode`], and runs in the same simulated world as the servers of the built-in cluster, under the same
-//! faults.
+//! Most consensus libraries work this way: they take ticks, messages and requests as input and return messages. Such a
+//! node implements [`DrivenNode`] and runs in the same simulated world as the built-in cluster, under the same faults.
 
 mod client;
 mod exploration;
@@ -24,49 +23,49 @@ pub use host::Blame;
 pub use io::Io;
 pub use system::{Driven, driven};
 
-/// An operation on a system of nodes of the type `N`.
+/// The operation type of node type `N`.
 pub type OperationOf<N> = <<N as DrivenNode>::Spec as Spec>::Op;
-/// The result of an operation on a system of nodes of the type `N`.
+/// The operation result type of node type `N`.
 pub type ResultOf<N> = <<N as DrivenNode>::Spec as Spec>::Ret;
 
-/// A node without tasks, sockets and clocks of its own, such as one of a consensus library.
+/// A node that has no tasks, sockets or clocks of its own, such as a wrapper around a consensus library.
 ///
-/// Squall calls the functions of a node one after the other. A node answers by its [`Io`]: it sends messages, replies to
-/// clients, writes records to its disk. Nodes have numbers from 1, as in the names `n1` and `n2`.
+/// Squall calls a node's methods one at a time. The node uses its [`Io`] to send messages, reply to clients and write
+/// records to disk. Nodes are numbered from 1, matching the names `n1`, `n2` and so on.
 ///
-/// A node must not share state with other nodes or runs. It may use `rand`, `HashMap`, `Instant` and `SystemTime`: on Linux, they
-/// get the random numbers and the time of the run. Faults of clocks change `SystemTime`, the ticks and [`Io::now`], but not `Instant`.
+/// A node must not share state with other nodes or runs. It may use `rand`, `HashMap`, `Instant` and `SystemTime`,
+/// which use simulated randomness and time on Linux. Clock faults affect `SystemTime`, ticks and [`Io::now`], but not
+/// `Instant`.
 pub trait DrivenNode: Sized + 'static {
     /// The specification of the operations that clients request, such as [`KvSpec`](squall_checker::kv::KvSpec).
     type Spec: Spec<State: 'static> + 'static;
-    /// A message between two nodes. It needs no encoding.
+    /// A message between two nodes. It need not be serializable.
     type Message: Clone + Debug + 'static;
-    /// A record on the disk of a node. It needs no encoding. Use `()` if the node has no disk.
+    /// A record on the node's disk. It need not be serializable. Use `()` if the node has no disk.
     type Record: Clone + Debug + 'static;
 
-    /// Handles a tick of the node's clock. A node gets its first one within the first interval.
+    /// Handles a clock tick. The first tick arrives within one tick interval of booting.
     fn tick(&mut self, io: &mut Io<Self>);
 
     /// Handles a message from another node.
     fn receive(&mut self, from: u64, message: Self::Message, io: &mut Io<Self>);
 
-    /// Handles the request of a client. [`Io::reply`] returns the result, in this call or in a later one.
+    /// Handles a client request. Respond with [`Io::reply`], in this call or a later one.
     fn request(&mut self, id: RequestId, operation: OperationOf<Self>, io: &mut Io<Self>);
 
-    /// Returns true if the node believes that it leads. Faults aim at the leader.
+    /// Returns true if the node considers itself the leader. Used to target faults at the leader.
     fn is_leader(&self) -> bool;
 
-    /// Returns the node's term, ballot or view. If several nodes believe that they lead, the one with the highest term counts
-    /// as the leader.
+    /// Returns the node's term, ballot or view. If several nodes claim leadership, the highest term wins.
     fn term(&self) -> u64 {
         0
     }
 
-    /// Handles the end of a [flush](Io::flush): the records before the flush with this number are durable.
+    /// Handles the completion of a [flush](Io::flush). All records written before that flush are now durable.
     fn flushed(&mut self, _flush: u64, _io: &mut Io<Self>) {}
 
-    /// Handles a new connection from another node, after messages of the old one were lost. Its first message follows. Only
-    /// [ordered links](Driven::ordered_links) have connections.
+    /// Handles a peer's reconnection after messages on the old connection were lost. Called before the first message on
+    /// the new connection, and only with [ordered links](Driven::ordered_links).
     fn reconnected(&mut self, _peer: u64, _io: &mut Io<Self>) {}
 
     /// Returns the name of a message's kind, for traces and statistics.
@@ -74,59 +73,59 @@ pub trait DrivenNode: Sized + 'static {
         "message"
     }
 
-    /// Ends the processes of a node that stands for a machine. Returns the messages that its kernel still sends, each with its
-    /// receiver.
+    /// Kills the processes of a node that represents a machine. Returns the messages that its kernel still sends, each
+    /// with its receiver.
     #[doc(hidden)]
     fn kill(&mut self) -> Vec<(u64, Self::Message)> {
         Vec::new()
     }
 
-    /// Returns the answers that the kernel of such a node gives to a message until the node starts again.
+    /// Returns the responses that a killed node's kernel sends to a message until the node restarts.
     #[doc(hidden)]
     fn refusals(_message: &Self::Message) -> Vec<Self::Message> {
         Vec::new()
     }
 
-    /// Returns the parts of a message on which the rules of explanations depend.
+    /// Extracts the message fields that failure explanations need.
     #[doc(hidden)]
     fn content(_message: &Self::Message) -> Option<Content> {
         None
     }
 
-    /// Appends the parts of a message that count for the digest of the run: its kind by default. Two runs are equal if all their
-    /// messages have equal parts.
+    /// Appends the parts of a message to include in the run digest; by default, its kind. Runs are considered identical
+    /// if these parts match for all messages.
     fn digest(message: &Self::Message, bytes: &mut Vec<u8>) {
         bytes.extend_from_slice(Self::kind(message).as_bytes());
     }
 
-    /// Describes the data that all replicas must have in common in the end. Squall compares the descriptions when all faults
-    /// have ended and all operations are complete.
+    /// Describes the data on which all replicas must eventually agree. Squall compares the descriptions once all faults
+    /// have ended and all operations have completed.
     fn contents(&self) -> Option<String> {
         None
     }
 }
 
-/// The identity of a client's request. No other request of the run has the same.
+/// The id of a client request, unique within a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
 impl RequestId {
-    /// Returns the request as the trace names it: the client's process, and the number of the request there.
+    /// Returns the id used in the trace: the client's process and the request's sequence number.
     fn in_trace(self) -> TransactionId {
         TransactionId { client: ClientId(self.0 >> 32 << 32), seq: self.0 & u64::from(u32::MAX) }
     }
 }
 
-/// The data with which a node starts, for the first time or after a crash.
+/// The data passed to a node when it boots, initially or after a crash.
 #[derive(Clone, Debug)]
 pub struct Boot<R> {
-    /// The number of the node that starts, from 1.
+    /// This node's number, starting at 1.
     pub node: u64,
     /// The numbers of all nodes.
     pub nodes: Vec<u64>,
-    /// The number of earlier starts of this node.
+    /// How many times this node has booted before.
     pub restarts: u64,
-    /// The records on the node's disk, in the order of writing. Damaged records are marked.
+    /// The records on the node's disk, in write order. Corrupt records are marked.
     pub disk: Vec<Stored<R>>,
 }
 
@@ -135,7 +134,7 @@ impl<R> Boot<R> {
     ///
     /// # Panics
     ///
-    /// If a record is damaged. Use [`disk`](Self::disk) for a node that handles this.
+    /// Panics if a record is corrupt. Use [`disk`](Self::disk) if the node handles corruption.
     pub fn records(self) -> impl Iterator<Item = R> {
         self.disk.into_iter().map(|stored| {
             assert!(stored.intact, "a record on the disk is corrupted");

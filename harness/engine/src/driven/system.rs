@@ -42,16 +42,16 @@ impl<N: DrivenNode> fmt::Debug for Driven<N> {
 
 /// Returns a system of sans-IO nodes for a [trial](SystemUnderTest). Squall calls `start` whenever a node starts.
 ///
-/// `start` must not share state between nodes or runs: a node finds what it knew before a crash in its [`Boot`].
+/// `start` must not share state between nodes or runs. After a crash, a node recovers its state from [`Boot`].
 ///
 /// # Panics
 ///
-/// If `nodes` is 0.
+/// Panics if `nodes` is 0.
 pub fn driven<N: DrivenNode>(
     nodes: u32,
     start: impl Fn(Boot<N::Record>) -> N + Send + Sync + 'static,
 ) -> Driven<N> {
-    assert!(nodes > 0, "a system has nodes");
+    assert!(nodes > 0, "a system needs at least one node");
     Driven {
         nodes,
         tick: TICK,
@@ -65,32 +65,32 @@ pub fn driven<N: DrivenNode>(
 }
 
 impl<N: DrivenNode> Driven<N> {
-    /// Sets the time between two ticks of a node, by its own clock; 10 milliseconds by default.
+    /// Sets the tick interval, measured by each node's own clock. The default is 10 milliseconds.
     #[must_use]
     pub fn tick_ms(mut self, tick_ms: u64) -> Self {
-        assert!(tick_ms > 0, "time passes between two ticks");
+        assert!(tick_ms > 0, "the tick interval must be positive");
         self.tick = Micros::from_millis(tick_ms);
         self
     }
 
-    /// Connects the nodes by ordered links, as TCP does. Messages of one node to another arrive in the order of sending and at
-    /// most once. A lost message is sent again, and those behind it wait. Cuts and crashes break the connection: the messages
-    /// under way are lost, and [`DrivenNode::reconnected`] is called before the next one.
+    /// Connects the nodes with ordered, TCP-like links. Messages between two nodes arrive in order and at most once. A
+    /// lost message is retransmitted and delays those behind it. Partitions and crashes break the connection: in-flight
+    /// messages are lost, and [`DrivenNode::reconnected`] is called before the next message.
     #[must_use]
     pub fn ordered_links(mut self) -> Self {
         self.has_ordered_links = true;
         self
     }
 
-    /// Sets the latency between two nodes. `None` leaves that of the plan, which clients keep in any case.
+    /// Overrides the latency between nodes. `None` keeps the plan's latency, which always applies to clients.
     #[doc(hidden)]
     #[must_use]
     pub fn server_latency(self, server_latency: Option<network_shape::Latency>) -> Self {
         Self { server_latency, ..self }
     }
 
-    /// Lets clients ask only so many of the first nodes, and wait for this time for the first answer. `None` leaves the usual time.
-    /// A node that is down refuses their requests.
+    /// Restricts clients to the first `servers` nodes and makes nodes that are down reject requests. `start_max` is how
+    /// long to wait for the first response; `None` keeps the default.
     #[doc(hidden)]
     #[must_use]
     pub fn serving(self, servers: u32, start_max: Option<std::time::Duration>) -> Self {
@@ -100,7 +100,7 @@ impl<N: DrivenNode> Driven<N> {
         }
     }
 
-    /// Keeps all faults away from so many of the last nodes.
+    /// Exempts the last `spared` nodes from all faults.
     #[doc(hidden)]
     #[must_use]
     pub fn sparing(self, spared: u32) -> Self {
@@ -114,18 +114,18 @@ impl<N: DrivenNode> Driven<N> {
         Self { machines: Some(machines), ..self }
     }
 
-    /// Calls a function on the thread of each run before it begins, and drops the result there after its nodes.
+    /// Calls `guard` on each run's thread before the run starts. The result is dropped on that thread after the nodes.
     #[doc(hidden)]
     #[must_use]
     pub fn guarded<G: 'static>(self, guard: impl Fn() -> G + Send + Sync + 'static) -> Self {
         Self { guard: Some(Arc::new(move || Box::new(guard()))), ..self }
     }
 
-    /// Begins to set up model checking of these nodes: every interleaving of a few operations, whose history must be
-    /// linearizable by `spec`.
+    /// Returns a builder for model checking these nodes. It explores every interleaving of a few operations and checks
+    /// that each history is linearizable with respect to `spec`.
     ///
-    /// Messages arrive in any order, twice or never. A tick counts as a fault, and so does a crash, which loses all records that
-    /// are not synced. Time stands still, and [`Io::random`](super::Io::random) gives one sequence of numbers.
+    /// Messages may be reordered, duplicated or lost. A tick counts as a fault, and so does a crash, which loses all
+    /// unsynced records. Time does not advance, and [`Io::random`](super::Io::random) returns a fixed sequence.
     pub fn explore(&self, spec: N::Spec) -> DrivenExploration<N>
     where
         N: Explorable,
@@ -134,8 +134,8 @@ impl<N: DrivenNode> Driven<N> {
         DrivenExploration::new(spec, hosts.collect())
     }
 
-    /// Runs a plan of a workload whose operations and results have other types than those of the nodes. One type of node then serves
-    /// many workloads, and its simulation is compiled once.
+    /// Runs a plan for a workload whose operation and result types differ from the nodes' types. This lets one node
+    /// type serve many workloads, so that its simulation is compiled only once.
     #[doc(hidden)]
     pub fn run_translated<W: Workload + Clone>(
         &self,

@@ -1,4 +1,4 @@
-//! The codes by which a program colours its output on a terminal.
+//! Strips ANSI colour codes from program output.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -7,7 +7,7 @@ use regex_lite::Regex;
 
 static COLOUR: LazyLock<Regex> = LazyLock::new(|| Regex::new("\x1b\\[[0-9;:]*m").expect("a valid pattern"));
 
-/// Returns a program's text without its colours. Other control characters stay, and must still be escaped.
+/// Returns `text` without ANSI colour codes. Other control characters remain and must still be escaped.
 #[doc(hidden)]
 pub fn without_colours(text: &str) -> Cow<'_, str> {
     COLOUR.replace_all(text, "")

@@ -1,4 +1,4 @@
-//! The events of servers that are no messages: starts, crashes, losses, waits of threads, and lines of logs.
+//! Server events other than messages: boots, crashes, data loss, thread waits and log lines.
 
 use std::borrow::Cow;
 
@@ -7,25 +7,25 @@ use squall_model::machine::{DiskError, Loss, RareCall, Wait, WaitReason};
 
 use crate::nemesis::DiskLoss;
 
-/// The most events of servers that a run keeps, and the most lines of logs.
+/// The maximum number of server events that a run keeps. The same limit applies to log lines.
 pub(crate) const SERVER_EVENTS_MAX: usize = 100_000;
 
-/// An event of a server, with its place in the run.
+/// A server event with its timestamp and trace position.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerEvent {
     pub time_us: u64,
-    /// The index of the server, from 0.
+    /// The zero-based server index.
     pub server: usize,
-    /// The number of entries that the trace had before the event. It orders events of the same millisecond.
+    /// The length of the trace when the event occurred. Orders events within the same millisecond.
     pub trace_position: usize,
     pub what: Happening,
 }
 
-/// The thing that happens in an event.
+/// The kind of a server event, with its details.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Happening {
-    /// The server starts. `incarnation` counts its starts, where the simulation knows that number.
+    /// The server boots. `incarnation` is its boot count, if the simulation tracks it.
     Boot {
         incarnation: Option<u64>,
     },
@@ -36,28 +36,29 @@ pub enum Happening {
     },
     Pause,
     Resume,
-    /// The server has ended because of its disk.
+    /// The server stopped because of a disk failure.
     StoppedByDisk {
         reason: String,
     },
-    /// The server has ended after a failed sync, and starts again without a reboot. So it reads pages that were never written.
+    /// The server exited after a failed fsync and restarts without a reboot, so it reads cached pages that never
+    /// reached the disk.
     RestartAfterFailedSync,
-    /// A power loss has taken a change of a program's files.
+    /// A power loss discarded a change to a program's files.
     Lost(Loss),
-    /// A power loss has taken a change that a Rust system has made.
+    /// A power loss discarded a change to a Rust system's files.
     LostChange {
         description: String,
     },
-    /// A thread of a program syncs a file, or stalls.
+    /// A program's thread fsyncs a file or stalls.
     Wait(Wait),
-    /// A program changes its disk in a way that is rare on its machine.
+    /// A program reaches a crash point: a file operation that is infrequent on its machine.
     RareCall(RareCall),
-    /// So many threads of a Rust system wait for locks at a place in its code, until the end of the run.
+    /// Threads of a Rust system are blocked on locks at the source location `place` until the run ends.
     LockWait {
         threads: usize,
         place: String,
     },
-    /// A fault has let a call of a program fail.
+    /// A disk fault made a program's system call fail.
     DiskError(DiskError),
     /// A fault has corrupted the disk of a program.
     DiskDamage {
@@ -70,16 +71,16 @@ pub enum Happening {
         stream: Stream,
         line: String,
     },
-    /// A Rust system has logged a line, or a program has made a system call that the log takes.
+    /// A log line from a Rust system, or a logged system call from a program.
     Log {
         line: String,
     },
-    /// A Rust system shows a value of its state.
+    /// A Rust system records the value of a state variable.
     Show {
         name: String,
         value: String,
     },
-    /// The node reports an event of its protocol, in its own words.
+    /// A protocol event, with a kind and description that the node provides.
     Reported {
         kind: Cow<'static, str>,
         detail: String,
@@ -95,12 +96,12 @@ pub enum Stream {
 }
 
 impl Happening {
-    /// Returns the name by which reports and exports show the kind of the event.
+    /// Returns the name of the event kind, as shown in reports and exports.
     pub fn kind(&self) -> &str {
         if let Self::Reported { kind, .. } = self { kind } else { self.own_kind() }
     }
 
-    /// Returns the kind, with one name for all events that nodes report.
+    /// Like `kind`, but all node-reported events share one name.
     pub(crate) fn own_kind(&self) -> &'static str {
         match self {
             Self::Boot { .. } => "boot",
@@ -120,7 +121,7 @@ impl Happening {
         }
     }
 
-    /// Describes the event for people, without its server and its kind.
+    /// Returns a human-readable description, without the server name or event kind.
     pub fn detail(&self) -> String {
         match self {
             Self::Boot { incarnation: Some(incarnation) } => format!("incarnation {incarnation}"),
@@ -160,7 +161,7 @@ impl Happening {
         matches!(self, Self::DiskError(_) | Self::DiskDamage { .. } | Self::Output { .. } | Self::Log { .. })
     }
 
-    /// Returns true if a power loss has taken something.
+    /// Returns true if the event reports data discarded by a power loss.
     pub fn is_loss(&self) -> bool {
         matches!(self, Self::Lost(_) | Self::LostChange { .. })
     }

@@ -1,62 +1,63 @@
-//! The findings of a run, and the one function that derives its verdict from them.
+//! A run's findings, and the verdict derived from them.
 //!
-//! Findings are only added. A violation that Squall cannot vouch for stays in the list, and a gap beside it takes its effect away.
+//! Findings are append-only. A violation that may be a false positive stays in the list, but does not count if the list
+//! also contains a simulation gap.
 
 use std::fmt::{self, Display, Formatter};
 
 use serde::{Deserialize, Serialize};
 use squall_checker::{Verdict, Violation};
 
-/// Something that a run has shown about its system or about itself.
+/// An observation about the system under test or about the run itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Finding {
-    /// The system has done something wrong. `server` is the index of the server that has panicked, if that is the violation.
+    /// A correctness violation. If the violation is a panic, `server` is the index of the server that panicked.
     Violation { violation: Box<Violation>, server: Option<usize> },
-    /// The run shows nothing about the system: its violations may be consequences of this gap.
+    /// A gap in the simulation or test setup makes the run inconclusive, because it may have caused any violations.
     Gap { cause: GapCause, words: String },
-    /// A check or the run has reached a bound. A violation that was found nonetheless counts.
+    /// A check or the run reached a limit. Any violations found still count.
     Undecided { words: String },
-    /// Too little has happened for a valid run to count.
+    /// The run had too little activity for a pass to be meaningful.
     TooLittle { words: String },
-    /// A program has an assertion that must be met in some run of a soak.
+    /// An assertion in a program that must be met in at least one run of a soak.
     Assertion(Assertion),
-    /// A fact for people that does not change the verdict.
+    /// An informational note that does not affect the verdict.
     Remark { words: String },
 }
 
-/// The reason why a run shows nothing about its system.
+/// Why a run is inconclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum GapCause {
-    /// A node has left the simulation.
+    /// A node escaped the simulation.
     Escape,
-    /// A node has a thread-local variable, and a check of the system may read another copy of it.
+    /// A node uses a thread-local variable, and the system's checks may read a different copy of it.
     ThreadLocal,
-    /// The test is set up wrongly.
+    /// The test is misconfigured.
     Setup,
-    /// The software uses the sockets of turmoil in another simulator.
+    /// The software uses turmoil's sockets under a different simulator.
     NeedsTurmoil,
-    /// The software has kept simulated time from passing.
+    /// The software prevented simulated time from advancing.
     Stall,
     /// A program needs something that is not simulated.
     NotSimulated,
-    /// A client has written something else than an answer.
+    /// A client wrote output that is not a valid response.
     Client,
-    /// A server never became ready, or never served.
+    /// A server never became ready or never served a request.
     NotReady,
 }
 
 /// An assertion inside a program that must hold, or be reached, at least once.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Assertion {
-    /// The message by which the program names the assertion.
+    /// The message that identifies the assertion.
     pub message: String,
-    /// The way in which the run has not met it; `None` if it has.
+    /// Why the assertion was not met in this run, or `None` if it was met.
     pub unmet: Option<Unmet>,
 }
 
-/// The way in which a run has not met an assertion.
+/// Why an assertion was not met in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Unmet {
@@ -65,7 +66,7 @@ pub enum Unmet {
 }
 
 impl Assertion {
-    /// Returns the words that name the assertion: `the assertion "a leader is elected"`.
+    /// Returns the assertion's display name: `the assertion "a leader is elected"`.
     pub fn name(&self) -> String {
         format!("the assertion {:?}", self.message)
     }
@@ -100,13 +101,13 @@ impl Finding {
     }
 }
 
-/// All findings of a run. The violations that clients saw come before those inside the system.
+/// All findings of a run. Client-visible violations come before internal ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Findings(pub Vec<Finding>);
 
 impl Findings {
-    /// Derives the verdict of the run. No other code does.
+    /// Derives the run's verdict. This is the only place where it is computed.
     pub fn verdict(&self) -> Verdict {
         if self.has_gap() {
             return Verdict::Unknown;
@@ -124,7 +125,7 @@ impl Findings {
         self.0.iter().any(Finding::is_gap)
     }
 
-    /// Returns true if the run has a gap with this cause.
+    /// Returns true if the run is inconclusive for the given cause.
     pub fn has_gap_of(&self, wanted: GapCause) -> bool {
         self.0.iter().any(|finding| matches!(finding, Finding::Gap { cause, .. } if *cause == wanted))
     }
@@ -133,7 +134,7 @@ impl Findings {
         self.0.push(finding.into());
     }
 
-    /// Adds gaps that people read before all earlier ones.
+    /// Inserts simulation gaps at the front of the list, so that they are reported first.
     pub fn add_gaps(&mut self, cause: GapCause, sentences: impl IntoIterator<Item = String>) {
         self.0.splice(0..0, sentences.into_iter().map(|words| Finding::Gap { cause, words }));
     }
@@ -142,7 +143,7 @@ impl Findings {
         self.0.extend(sentences.into_iter().map(Finding::remark));
     }
 
-    /// Returns the violations that count: none in a run with a gap.
+    /// Returns the violations, or nothing if a simulation gap makes the run inconclusive.
     pub fn violations(&self) -> impl Iterator<Item = &Violation> + Clone {
         let counted = if self.has_gap() { &[] } else { &self.0[..] };
         counted.iter().filter_map(Finding::violation)
@@ -162,8 +163,8 @@ impl Findings {
         })
     }
 
-    /// Returns the sentences about everything but violations and assertions, the gaps first. A reason for a verdict that the run does
-    /// not have is left out.
+    /// Returns the messages of all findings except violations and assertions, simulation gaps first. Reasons for a
+    /// verdict other than the final one are omitted.
     pub fn notes(&self) -> Vec<String> {
         let (verdict, has_gap) = (self.verdict(), self.has_gap());
         let (gaps, others): (Vec<_>, Vec<_>) = self.0.iter().partition(|finding| finding.is_gap());

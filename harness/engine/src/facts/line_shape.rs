@@ -1,9 +1,9 @@
-//! The shape of a line that a program has written, by which lines of the same kind are recognized.
+//! Reduces log lines to templates ("shapes"), so that lines of the same kind can be grouped.
 
-/// The most words of a shape.
+/// The maximum number of words in a log line template.
 const WORDS_MAX: usize = 16;
 
-/// Returns the words of a line that stay the same when its numbers, times and identifiers change.
+/// Returns a log line's template: its words without numbers, timestamps and identifiers.
 pub fn line_shape(line: &str) -> String {
     let is_fixed = |word: &&str| {
         word.len() > 1

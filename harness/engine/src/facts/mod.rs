@@ -1,7 +1,7 @@
-//! The facts of a run as data: what happened on its servers, what passed between them, and what was found.
+//! Structured data about a run: server events, the message trace, and findings.
 //!
-//! Every fact that a rule needs is a field. Sentences are made from the fields, last, and no code reads them. All types can be
-//! stored and read again, so a failure is explained without a second run.
+//! Everything that analysis needs is a field. Descriptions are generated from the fields for display and are never
+//! parsed. All types are serializable, so a failure can be explained without rerunning it.
 
 mod colours;
 mod event;

@@ -1,7 +1,7 @@
-//! The trace of a run: every message and event as data, with the requests of clients that it is about.
+//! The trace of a run: every message and event, tagged with the client requests that it belongs to.
 //!
-//! Only runs that failed are recorded, when they are repeated. The explanation of a failure is found in the trace, and needs no
-//! knowledge of the protocol for it.
+//! A trace is recorded only when a failed run is replayed. Failure explanations are derived from the trace and need no
+//! knowledge of the protocol.
 
 use std::borrow::Cow;
 
@@ -14,7 +14,7 @@ use crate::nemesis::FaultId;
 
 /// The maximum number of messages and events in the trace.
 pub(crate) const TRACE_EVENTS_MAX: usize = 400_000;
-/// The largest size of a stored trace before compression, in bytes.
+/// The maximum size of a stored trace before compression, in bytes.
 const TRACE_BYTES_MAX: usize = 64 << 20;
 
 /// One message or event in the full trace of a run.
@@ -24,14 +24,14 @@ pub struct TraceEvent {
     /// The simulated time of the message or event, in microseconds.
     pub time: u64,
     pub what: TraceStep,
-    /// The name of the node that sent or received the message, or had the event.
+    /// The name of the node that sent or received the message, or reported the event.
     pub node: String,
     /// The node at the other end of a message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
     /// The kind of the message or event, such as `reply` or `executed`.
     pub kind: Cow<'static, str>,
-    /// The requests of clients that the message carries or the event is about.
+    /// The client requests that the message or event belongs to.
     #[serde(
         skip_serializing_if = "Vec::is_empty",
         serialize_with = "as_texts",
@@ -41,48 +41,48 @@ pub struct TraceEvent {
     /// The times at which a sent message arrives, in microseconds; empty if it is lost.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub arrivals: Vec<u64>,
-    /// The faults that lost, delayed, doubled or damaged the message.
+    /// The faults that dropped, delayed, duplicated or corrupted the message.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultId>,
-    /// The event in plain English, without its node: `becomes leader in ballot 2.n1`.
+    /// A description of the event, without the node name: `becomes leader in ballot 2.n1`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub words: String,
-    /// The number of mutations in the server's data after the event, if it changed the data.
+    /// The server's data version (its mutation count) after the event, if the event changed the data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// A place in the order of the servers' states, and the digest of the server's state there. All servers must have the same
-    /// state at a place.
+    /// A log position and the server's state digest at that position. All servers must have the same state at the same
+    /// position.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<(String, u64)>,
-    /// A part of the server's state that the event changes, and its new value: `role` and `leader in 2.n1`.
+    /// The name and new value of the state variable that the event changes, such as `role` and `leader in 2.n1`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shows: Option<(String, String)>,
-    /// The full content of the message or event, for people.
+    /// The full content of the message or event, in human-readable form.
     pub detail: String,
-    /// The parts of that content on which the rules of explanations depend.
+    /// The structured fields that failure explanations need.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content: Option<Content>,
 }
 
-/// The kind of an entry of the trace.
+/// The kind of a trace entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum TraceStep {
     Send,
     Receive,
-    /// A fault loses a message that was in flight.
+    /// A fault drops an in-flight message.
     Drop,
     /// A server reports an event.
     #[default]
     Event,
-    /// A client has the answer to its operation, by the message that it received last.
+    /// The last message that a client received completes its operation.
     Answer,
     /// The event before this entry breaks an invariant.
     Breach,
 }
 
-/// The content of a message or an event, as far as a rule of explanations depends on it.
+/// The structured fields of a message or event that failure explanations need.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Content {
@@ -92,7 +92,7 @@ pub enum Content {
     Bytes { connection: [u64; 3], excerpt: Excerpt },
     /// A datagram between two machines.
     Datagram { excerpt: Excerpt },
-    /// The decision about a transaction of several groups.
+    /// The commit or abort decision for a cross-group transaction.
     Decision { commits: bool },
     /// A view, with the names of its primary and its backup.
     View { members: Vec<String> },
@@ -100,13 +100,13 @@ pub enum Content {
     Shard { number: u32 },
 }
 
-/// The text in the bytes of a message.
+/// An excerpt of the readable text in a message payload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Excerpt {
-    /// The number of all bytes.
+    /// The total payload size in bytes.
     pub bytes: usize,
     pub text: String,
-    /// True if the message has more text.
+    /// True if the excerpt is truncated.
     pub is_cut: bool,
 }
 
@@ -133,7 +133,7 @@ fn as_texts<S: Serializer>(requests: &[TransactionId], serializer: S) -> Result<
     serializer.collect_seq(requests.iter().map(ToString::to_string))
 }
 
-/// Reads the ids of requests, which are written as `CLIENT.CONNECTION:NUMBER`.
+/// Deserializes request ids of the form `CLIENT.CONNECTION:NUMBER`.
 fn from_texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<TransactionId>, D::Error> {
     let parse = |text: &str| {
         let (client, seq) = text.split_once(':')?;
@@ -148,7 +148,7 @@ fn from_texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Transact
     Vec::<String>::deserialize(deserializer)?.iter().map(request).collect()
 }
 
-/// Returns a trace as JSON Lines, compressed by Zstandard, and the number of entries that were left out after 64 MiB.
+/// Returns a trace as Zstandard-compressed JSON Lines, and the number of entries omitted beyond the 64 MiB limit.
 pub fn packed_events(trace: &[TraceEvent]) -> (Vec<u8>, u64) {
     let mut text = Vec::new();
     let mut omitted = 0;

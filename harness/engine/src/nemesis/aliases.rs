@@ -1,6 +1,6 @@
-//! The names by which other tools and their users know faults, such as `kill` for `crash`.
+//! Aliases for the fault names that other tools use, such as `kill` for `crash`.
 //!
-//! An alias is replaced when it is read, so that plans and reports contain one name for each fault.
+//! Aliases are resolved during parsing, so that plans and reports contain only canonical names.
 
 /// The name of a fault or a family, and its aliases.
 const ALIASES: &[(&str, &[&str])] = &[
@@ -33,12 +33,12 @@ pub fn aliases(name: &str) -> &'static [&'static str] {
     ALIASES.iter().find(|(own, _)| *own == name).map_or(&[], |(_, aliases)| aliases)
 }
 
-/// Returns the name for which an alias stands, or the word itself if it is no alias.
+/// Resolves an alias to its canonical name. Any other word is returned unchanged.
 pub(super) fn without_alias(word: &str) -> &str {
     ALIASES.iter().find(|(_, aliases)| aliases.contains(&word)).map_or(word, |(name, _)| name)
 }
 
-/// Returns a text as names are spelled: in lower case, with `-` for `_`. Every byte keeps its offset.
+/// Normalizes a name to lower case, with `-` instead of `_`. Byte offsets are preserved.
 pub(super) fn fold(text: &str) -> String {
     text.to_ascii_lowercase().replace('_', "-")
 }

@@ -1,15 +1,15 @@
-//! Estimates how much a plan disturbs the service: the time without service, and the work that is lost.
+//! Estimates a plan's impact on the service: downtime and lost throughput.
 //!
-//! The first is a hard bound: at least 40 % of the chaos phase is free of faults that stop the service. The second is a
-//! rough guide that leaves most runs enough operations; no verdict depends on it.
+//! Downtime has a hard limit: at least 40 % of the chaos phase is free of faults that stop the service. Lost throughput
+//! is a heuristic that leaves most runs enough operations; no verdict depends on it.
 
 use super::disturbance::PlannedDisturbance;
 use super::model::{Tolerance, Topology};
 use super::target::Target;
 
-/// The time in which a cluster detects the loss of its leader and elects another, roughly, in milliseconds.
+/// The approximate time to detect a leader failure and elect a new leader, in milliseconds.
 pub(super) const ELECTION_MS: u64 = 400;
-/// The pause of a client between two operations, roughly, in milliseconds.
+/// A client's approximate think time between operations, in milliseconds.
 const THINK_MS: u64 = 100;
 
 /// The part of the service that a fault stops while it lasts.
@@ -17,24 +17,24 @@ const THINK_MS: u64 = 100;
 pub(super) enum Outage {
     /// The whole service.
     Total,
-    /// A number of servers. The service goes on while a majority is left.
+    /// This many servers. The service stays available while a majority remains.
     Servers(u32),
 }
 
-/// How much a fault disturbs the service.
+/// A fault's estimated impact on the service.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ServiceImpact {
     /// The part of the service that the fault stops.
     pub(super) outage: Outage,
-    /// The operations that the fault prevents, as the time that they would take, in milliseconds.
+    /// The lost throughput, expressed as milliseconds of normal service.
     pub(super) cost_ms: u64,
 }
 
 impl ServiceImpact {
-    /// The impact of a fault that disturbs nothing.
+    /// The impact of a fault that does not affect the service.
     pub(super) const NONE: Self = Self::slows(0);
 
-    /// The impact of a fault that costs operations and stops no server.
+    /// The impact of a fault that reduces throughput but stops no server.
     pub(super) const fn slows(cost_ms: u64) -> Self {
         Self { outage: Outage::Servers(0), cost_ms }
     }
@@ -45,7 +45,8 @@ impl ServiceImpact {
     }
 }
 
-/// The cost of losing one server for `for_ms` milliseconds: everything if it is the only one, an election if it leads.
+/// Estimates the service time lost while one server is down for `for_ms`. Losing the only server costs the full
+/// duration, and losing the leader adds an election.
 pub(super) fn cost_of_one_ms(target: Option<Target>, for_ms: u64, topology: &Topology) -> u64 {
     match (topology.servers, target) {
         (1, _) => for_ms,
@@ -54,12 +55,12 @@ pub(super) fn cost_of_one_ms(target: Option<Target>, for_ms: u64, topology: &Top
     }
 }
 
-/// The cost of a fault that makes each operation `slower_ms` milliseconds slower.
+/// Estimates the service time lost to a fault that slows each operation by `slower_ms`.
 pub(super) fn cost_of_slowness_ms(slower_ms: u64, for_ms: u64) -> u64 {
     for_ms * slower_ms / (THINK_MS + slower_ms)
 }
 
-/// Estimates the operations that a fault prevents, as the time that they would take, in milliseconds.
+/// Estimates the throughput lost to a fault, expressed as milliseconds of normal service.
 pub(super) fn cost_ms(planned: &PlannedDisturbance, topology: &Topology) -> u64 {
     let impact = planned.fault.definition().impact(planned.for_ms, topology);
     impact.cost_ms.min(planned.for_ms + ELECTION_MS)
@@ -69,11 +70,11 @@ fn outage(planned: &PlannedDisturbance, topology: &Topology) -> Outage {
     planned.fault.definition().impact(planned.for_ms, topology).outage
 }
 
-/// The milliseconds of the chaos phase in which faults may stop the service: a server is down or paused, its disk is
-/// full, clients reach no server, no message arrives, or no majority of servers is left.
+/// Returns how long faults may make the service unavailable during the chaos phase, in milliseconds. Causes include a
+/// server that is down, paused or out of disk space, isolated clients, total message loss, and loss of quorum.
 #[doc(hidden)]
 pub fn time_without_service_ms(faults: &[PlannedDisturbance], topology: &Topology) -> u64 {
-    // A trigger may fire at any time, so the whole length of its fault counts.
+    // A trigger may fire at any time, so count its fault's full duration.
     let (triggered, faults): (Vec<&PlannedDisturbance>, Vec<&PlannedDisturbance>) =
         faults.iter().partition(|planned| planned.on.is_some());
     let loses_voter = |planned: &&&PlannedDisturbance| is_damaging(planned, topology);
@@ -109,11 +110,11 @@ fn is_stopped(faults: &[&PlannedDisturbance], losing_voters: u32, topology: &Top
             Outage::Servers(count) => gone += count,
         }
     }
-    // At most a minority is ever damaged: the interpreter withholds further faults.
+    // At most a minority is ever corrupted, because the interpreter withholds further faults.
     gone + damaged.min(topology.minority()) > topology.minority()
 }
 
-/// Returns true if the fault costs a server its vote for the rest of the run.
+/// Returns true if the fault leaves a server unable to vote for the rest of the run.
 fn is_damaging(planned: &PlannedDisturbance, topology: &Topology) -> bool {
     planned.fault.definition().tolerance(topology.promises()) == Tolerance::Minority
 }

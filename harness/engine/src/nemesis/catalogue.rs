@@ -1,7 +1,7 @@
-//! The names by which faults are selected, as in `--nemesis partition,crash`, and selections of them.
+//! The catalogue of selectable faults, and the parser for selections such as `--nemesis partition,crash`.
 //!
-//! A kind of fault is a name and a way to draw a fault, so several kinds may draw the same fault in different ways:
-//! `halves` and `random-halves` both draw a split. Names never change their meaning.
+//! A fault kind pairs a name with a random generator. Several kinds may generate the same fault in different ways:
+//! `halves` and `random-halves` both generate a split. The meaning of a name never changes.
 
 use std::fmt;
 use std::sync::LazyLock;
@@ -17,27 +17,27 @@ use super::line::nearest;
 use super::model::{Mode, Tolerance, Topology};
 use super::system_kind::Reach;
 
-/// A name by which a fault is selected, and the way to draw it.
+/// A selectable fault name and its random generator.
 #[derive(Clone, Debug)]
 pub struct FaultKind {
     /// The name that selects the fault, as in `--nemesis random-halves`.
     pub name: &'static str,
     /// A description of the fault in one line, which `squall list faults` prints.
     pub summary: &'static str,
-    /// An example of the fault that is drawn, with default values.
+    /// An example of the generated fault, with default parameters.
     pub fault: Fault,
-    /// The smallest number of servers on which the fault is drawn.
+    /// The minimum cluster size for which the fault is generated.
     pub(super) servers_min: u32,
-    /// Draws the values of the fault at random, and how long it lasts.
+    /// Generates random parameters and a random duration for the fault.
     pub(super) draw: fn(&mut FaultDraw<'_>) -> DrawnFault,
 }
 
-/// All kinds of faults, by family, in the order in which they are listed.
+/// All fault kinds, grouped by family, in listing order.
 pub static KINDS: LazyLock<Vec<FaultKind>> =
     LazyLock::new(|| Fault::one_of_each().iter().flat_map(|fault| fault.definition().kinds()).collect());
 
 impl FaultKind {
-    /// Creates a selectable name, and the way to draw its fault.
+    /// Creates a fault kind from its name and generator.
     pub(super) fn new<F: Clone + Into<Fault>>(
         fault: &F,
         name: &'static str,
@@ -48,7 +48,7 @@ impl FaultKind {
         Self { name, summary, fault: fault.clone().into(), servers_min, draw }
     }
 
-    /// Returns true if the fault can happen on this cluster, inside the fault model or outside.
+    /// Returns true if the fault can be injected into this cluster, regardless of the fault model.
     pub fn fits(&self, topology: &Topology) -> bool {
         assert!(topology.servers > 0, "a topology has servers");
         let has_groups = topology.mode == Mode::Sharded || self.fault.family() != Family::Cluster;
@@ -59,7 +59,7 @@ impl FaultKind {
             Reach::AnySoftware => self.fault.suits_any_software(),
             Reach::AnySoftwareWithoutDisk => self.fault.suits_any_software() && !is_of_disk,
             Reach::AnySoftwareWithDisk => self.fault.suits_any_software() || is_of_disk,
-            // Clients share a host on which no fault acts, so a single server has no links to disturb.
+            // Clients share a host that faults never affect, so with a single server there are no links to disrupt.
             Reach::Basic => {
                 self.fault.is_basic() && (topology.servers > 1 || self.fault.family() == Family::Process)
             }
@@ -72,13 +72,13 @@ impl FaultKind {
         self.fault.can_act(topology)
     }
 
-    /// Returns how far a cluster of this topology promises to survive the fault.
+    /// Returns whether, and to what extent, this cluster is guaranteed to tolerate the fault.
     pub(super) fn tolerance(&self, topology: &Topology) -> Tolerance {
         self.fault.definition().tolerance(topology.promises())
     }
 }
 
-/// Lists families and kinds, each with a line about it, for the command line.
+/// Lists the fault families and kinds with one-line summaries, for the CLI.
 pub fn list() -> Vec<(&'static str, &'static str)> {
     let with_kinds = |family: Family| {
         let kinds = KINDS.iter().filter(move |kind| kind.fault.family() == family);
@@ -87,7 +87,7 @@ pub fn list() -> Vec<(&'static str, &'static str)> {
     Family::ALL.into_iter().flat_map(with_kinds).collect()
 }
 
-/// Returns the message for a name in a plan that is no fault: the nearest known name, and the command that lists all.
+/// Returns the error message for an unknown fault in a plan. It suggests the closest name and the listing command.
 pub(super) fn unknown_fault(name: &str) -> String {
     let faults = Fault::one_of_each();
     let own = without_alias(name);
@@ -103,14 +103,14 @@ pub(super) fn unknown_fault(name: &str) -> String {
 }
 
 fn unknown(name: &str, known: impl Iterator<Item = &'static str>) -> String {
-    // A text may be of any length.
+    // The input can be arbitrarily long.
     let shown: String = name.chars().take(40).collect();
     let advice = similar(&fold(&shown), known).map(|known| format!("did you mean {known}? "));
     format!("unknown fault {shown:?}; {}`squall list faults` shows all faults", advice.unwrap_or_default())
 }
 
-/// Returns the known name that a word most likely means: a near spelling of the name or of an alias, as in `kil`, or one of
-/// them as a part of the word, as in `kill-node`.
+/// Returns the known name that `word` most likely means. Matches misspelled names and aliases, such as `kil`, and words
+/// that contain one, such as `kill-node`.
 fn similar(word: &str, known: impl Iterator<Item = &'static str>) -> Option<&'static str> {
     let spellings: Vec<(&str, &'static str)> = known
         .flat_map(|name| {
@@ -123,51 +123,51 @@ fn similar(word: &str, known: impl Iterator<Item = &'static str>) -> Option<&'st
     near.and_then(meaning).or_else(|| word.split(['-', ' ']).find_map(meaning))
 }
 
-/// The faults that a run may draw.
+/// The set of faults that a generated plan may contain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Selection {
     /// The run has no faults.
     None,
-    /// All faults that the mode promises to survive; each seed draws from a random subset of them.
+    /// All faults within the mode's fault model. Each seed uses a random subset.
     #[default]
     All,
-    /// The faults that the user named, by family or one by one.
+    /// The faults that the user listed, by family or individually.
     Named(Vec<SelectedName>),
 }
 
 /// A name that selects a fault or a family of faults, as in `--nemesis partition,crash`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SelectedName {
-    /// All faults of a family that the mode promises to survive.
+    /// All faults of a family that are within the mode's fault model.
     Family(Family),
-    /// The kind of fault with this name, even if the mode does not promise to survive it.
+    /// The fault kind with this name, even if it is outside the mode's fault model.
     Kind(&'static str),
 }
 
-/// The reason why a selection of faults, as in `--nemesis partition,crash`, is invalid.
+/// An error in a fault selection such as `--nemesis partition,crash`.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum SelectionError {
-    /// The selection names no fault.
-    #[error("no fault is named: use none, all, or a list such as partition,crash")]
+    /// The selection is empty.
+    #[error("no fault specified: use none, all, or a list such as partition,crash")]
     Empty,
-    /// `none` or `all` stands beside other names.
+    /// `none` or `all` is combined with other names.
     #[error("in --nemesis, {word} cannot be combined with other faults")]
     NotAlone {
-        /// The word that must stand alone: `none` or `all`.
+        /// The keyword that must be used alone: `none` or `all`.
         word: &'static str,
     },
-    /// No family and no kind of fault has this name.
+    /// The name matches no fault family or kind.
     #[error("{}", unknown(name, names()))]
     Unknown {
         /// The unknown name.
         name: String,
     },
-    /// No fault of the selection can happen on this cluster.
+    /// None of the selected faults applies to this cluster.
     #[error("none of {selection} can happen in mode {mode} with {servers} servers")]
     NothingFits {
         /// The selection as the user wrote it.
         selection: String,
-        /// The name of the cluster's mode, such as `paxos`; `own` or `driven` for a user's own system.
+        /// The cluster's mode, such as `paxos`, or `own` or `driven` for a user's system.
         mode: &'static str,
         /// The number of servers in the cluster.
         servers: u32,
@@ -182,7 +182,7 @@ fn names() -> impl Iterator<Item = &'static str> {
 impl std::str::FromStr for Selection {
     type Err = SelectionError;
 
-    /// Parses `none`, `all`, or names of families and kinds or their aliases, separated by commas, in any letter case.
+    /// Parses `none`, `all`, or a comma-separated list of families, kinds and aliases. Case-insensitive.
     fn from_str(text: &str) -> Result<Self, SelectionError> {
         let words: Vec<&str> = text.split(',').map(str::trim).filter(|word| !word.is_empty()).collect();
         match words.as_slice() {
@@ -214,7 +214,7 @@ impl std::str::FromStr for SelectedName {
 }
 
 impl fmt::Display for Selection {
-    /// Writes the selection as a user writes it: `none`, `all`, or names with commas between them.
+    /// Formats the selection as `none`, `all`, or a comma-separated list of names.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::None => write!(f, "none"),
@@ -238,8 +238,8 @@ impl SelectedName {
 }
 
 impl Selection {
-    /// The kinds of faults that may be drawn on this cluster. Faults that the mode does not promise to survive are drawn
-    /// only if they are selected by their own names.
+    /// Returns the fault kinds that may be generated for this cluster. Faults outside the fault model are included only
+    /// if they are selected individually by name.
     pub fn kinds(&self, topology: &Topology) -> Vec<&'static FaultKind> {
         let is_expected = |kind: &FaultKind| match kind.tolerance(topology) {
             Tolerance::Always => topology.system.traits().survives_restarts || !kind.fault.restarts_servers(),
@@ -261,20 +261,20 @@ impl Selection {
         KINDS.iter().filter(is_selected).filter(|kind| kind.fits(topology)).collect()
     }
 
-    /// Returns the faults of servers that the selection names, with default values.
+    /// Returns the selected operator faults, with default parameters.
     #[doc(hidden)]
     pub fn named_server_faults(&self) -> Vec<ServerFault> {
         let Self::Named(names) = self else { return Vec::new() };
         ServerFault::one_of_each().filter(|fault| names.contains(&SelectedName::Kind(fault.name()))).collect()
     }
 
-    /// Returns true if the selection names faults that the mode does not promise to survive. Then the interpreter must be
-    /// allowed to leave the fault model, and the verdict says so.
+    /// Returns true if the selection includes faults outside the fault model. The interpreter must then be allowed to
+    /// inject such faults, and the verdict reports it.
     pub fn leaves_model(&self, topology: &Topology) -> bool {
         self.kinds(topology).iter().any(|kind| matches!(kind.tolerance(topology), Tolerance::Never(_)))
     }
 
-    /// Checks that some fault of the selection can happen on this cluster. An empty selection passes.
+    /// Checks that at least one selected fault applies to this cluster. An empty selection passes.
     pub fn check(&self, topology: &Topology) -> Result<(), SelectionError> {
         let has_fault_of_servers =
             topology.system.traits().has_machines && !self.named_server_faults().is_empty();

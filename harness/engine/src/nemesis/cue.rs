@@ -1,4 +1,4 @@
-//! The cue of a fault: the event or the line of a log at which it begins, in place of a time.
+//! Fault triggers, which start a fault on an event or log line instead of at a fixed time.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -9,52 +9,52 @@ use super::model::{AFTER_NEW_CALL, AFTER_RARE_CALL, BEFORE_RARE_CALL};
 use super::target::Target;
 use super::trigger::Moment;
 
-/// The event at which a fault begins: `leader-elected nth 2`.
+/// The trigger that starts a fault, such as `leader-elected nth 2`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cue {
-    /// The event that counts.
+    /// The event to wait for.
     pub event: CueEvent,
-    /// The moment at which the fault begins, relative to the event.
+    /// When the fault starts, relative to the event.
     #[serde(default, skip_serializing_if = "is_default")]
     pub moment: Moment,
-    /// The server whose events count. A role is resolved anew in every millisecond. `None`: the events of all servers count.
+    /// The server to watch, or `None` for all servers. A role is re-resolved every millisecond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<Target>,
-    /// The number of the event that fires the fault, from 1. Events before the fault's time are not counted.
+    /// Which occurrence of the event fires the fault, starting at 1. Events before the fault's start time are ignored.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub nth: u32,
 }
 
-/// The kind of event for which a fault waits.
+/// The kind of event that a trigger waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(untagged, expecting = r#"the name of an event, or a line of a log as in {"log": "became leader"}"#)]
+#[serde(untagged, expecting = r#"an event name, or a log line pattern such as {"log": "became leader"}"#)]
 pub enum CueEvent {
-    /// An event that a server reports or that its disk shows, such as `leader-elected`.
+    /// A protocol event or disk event, such as `leader-elected`.
     Named(String),
     /// A line of a server's output.
     Line {
         /// The regular expression that the line must match.
         log: String,
     },
-    /// A rare call of a certain kind.
+    /// A crash point (an infrequent file operation) that matches a pattern.
     Call {
-        /// The regular expression that its verb and the name of its file must match.
+        /// The regular expression that the operation's verb and file name must match.
         call: String,
-        /// True if the fault begins when the call has returned.
+        /// True if the fault starts after the system call returns, rather than before it.
         after: bool,
     },
 }
 
 impl Cue {
-    /// Creates a cue for the first event with this name, of any server.
+    /// Creates a trigger for the first occurrence of `event` on any server.
     pub fn first(event: &str) -> Self {
         Self { event: CueEvent::Named(event.to_owned()), moment: Moment::After, of: None, nth: 1 }
     }
 }
 
 impl CueEvent {
-    /// Returns the event of a word such as `log` with its pattern; `None` if the word takes none.
+    /// Creates an event from a keyword, such as `log`, and a pattern. Returns `None` if the keyword takes no pattern.
     pub(crate) fn with_pattern(word: &str, pattern: &str) -> Option<Self> {
         match word {
             "log" => Some(Self::Line { log: pattern.into() }),
@@ -73,17 +73,17 @@ impl CueEvent {
         }
     }
 
-    /// Returns true if the event is the beginning or the end of a rare call.
+    /// Returns true if the event fires just before or after a crash point.
     pub fn is_rare_call(&self) -> bool {
         matches!(self.name(), Some(BEFORE_RARE_CALL | AFTER_RARE_CALL | AFTER_NEW_CALL))
             || matches!(self, Self::Call { .. })
     }
 
-    /// Returns the regular expression that a line or a call must match; `None` for other events.
+    /// Compiles the pattern of a log line or crash point event. Returns `None` for other events.
     ///
     /// # Errors
     ///
-    /// The mistake in the expression.
+    /// Returns a message if the regular expression is invalid.
     pub(crate) fn pattern(&self) -> Result<Option<Regex>, String> {
         let (Self::Line { log } | Self::Call { call: log, .. }) = self else { return Ok(None) };
         let written = format!("/{log}/");
@@ -92,15 +92,16 @@ impl CueEvent {
         }
         Regex::new(log).map(Some).map_err(|error| {
             format!(
-                "{written:?} is no regular expression: {error}; write \\ before a sign that stands for itself"
+                "{written:?} is not a valid regular expression: {error}; escape special characters \
+                 with a backslash"
             )
         })
     }
 }
 
-/// Returns the error for a text that should be a pattern between slashes.
+/// Returns the error message for a string that is not a slash-delimited pattern.
 pub(super) fn no_pattern(text: &str) -> String {
-    format!("{text:?} is no pattern: write it between slashes, as in log /became leader/")
+    format!("{text:?} is not a pattern: write it between slashes, as in log /became leader/")
 }
 
 impl Display for CueEvent {

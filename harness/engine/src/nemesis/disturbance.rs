@@ -1,6 +1,7 @@
-//! Everything that a plan can do to a system, and when: as JSON, and as one line of text each.
+//! The faults that a plan can contain, with their timing and their JSON and one-line text formats.
 //!
-//! `at 1.2s: isolate leader for 300ms`. The text is as stable as the JSON; [`read`](mod@super::read) reads it back.
+//! The text format, as in `at 1.2s: isolate leader for 300ms`, is as stable as the JSON. [`read`](mod@super::read)
+//! parses it.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -19,9 +20,9 @@ use super::words::{FaultField, Time};
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(untagged)]
 pub enum Disturbance {
-    /// A fault that the simulation carries out, for many kinds of systems.
+    /// A fault that the simulator injects. These apply to many kinds of system.
     Common(Fault),
-    /// A fault that the machine of a user's server carries out.
+    /// An operator action, performed on the machine of a user's server.
     Server(ServerFault),
 }
 
@@ -29,17 +30,17 @@ pub enum Disturbance {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlannedDisturbance {
-    /// The number of the fault: unique in the plan, and unchanged when other faults are removed.
+    /// The fault's id, which is unique in the plan and does not change when other faults are removed.
     pub id: FaultId,
-    /// The beginning of the fault, in milliseconds from the start of the chaos phase. For a fault with a cue, the time from
-    /// which events count.
+    /// The start time, in milliseconds since the chaos phase began. For a fault with a trigger, this is when the
+    /// trigger starts counting events.
     pub at_ms: u64,
-    /// The length of the fault, in milliseconds; at least 1.
+    /// The duration of the fault, in milliseconds; at least 1.
     pub for_ms: u64,
-    /// The event at which the fault begins. `None`: it begins at `at_ms`.
+    /// The event that triggers the fault. If `None`, the fault starts at `at_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on: Option<Cue>,
-    /// The fault that happens at this time.
+    /// The fault to inject.
     pub fault: Disturbance,
 }
 
@@ -50,7 +51,7 @@ impl<F: Into<Fault>> From<F> for Disturbance {
 }
 
 impl Disturbance {
-    /// Returns the fault that has this name in plans, with default values; `None` if the name is unknown.
+    /// Looks up a fault by its plan name and returns it with default parameters, or `None` if the name is unknown.
     pub(super) fn from_name(name: &str) -> Option<Self> {
         let of_servers = || ServerFault::one_of_each().find(|fault| fault.name() == name).map(Self::Server);
         Fault::from_name(name).map(Self::Common).or_else(of_servers)
@@ -64,7 +65,7 @@ impl Disturbance {
         }
     }
 
-    /// Returns the family under which results count the fault.
+    /// Returns the family that the fault is counted under in results.
     pub fn family(&self) -> Family {
         match self {
             Self::Common(fault) => fault.family(),
@@ -79,7 +80,7 @@ impl Disturbance {
         }
     }
 
-    /// Returns the words and values that follow the fault's name in a plan, in order.
+    /// Returns the keywords and parameters that follow the fault's name in plan syntax, in order.
     pub(super) fn fields(&mut self) -> Vec<FaultField<'_>> {
         match self {
             Self::Common(fault) => fault.fields(),
@@ -87,12 +88,12 @@ impl Disturbance {
         }
     }
 
-    /// Returns all servers that the fault names by role or by index, in the order of its words.
+    /// Returns the fault's target servers, by role or index, in plan syntax order.
     pub fn targets(&self) -> Vec<Target> {
         self.clone().targets_mut().into_iter().map(|target| *target).collect()
     }
 
-    /// Returns all servers that the fault names by role or by index, to be replaced.
+    /// Returns mutable references to the fault's target servers.
     pub(super) fn targets_mut(&mut self) -> Vec<&mut Target> {
         self.fields().into_iter().flat_map(FaultField::into_targets).collect()
     }
@@ -102,14 +103,14 @@ impl Disturbance {
         matches!(self, Self::Common(fault) if fault.needs_replication())
     }
 
-    /// Returns the milder faults that shrinking tries in place of this one, the mildest first.
+    /// Returns milder faults for the shrinker to try instead of this one, mildest first.
     pub fn milder(&self) -> Vec<Self> {
         self.definition().milder().into_iter().map(Self::Common).collect()
     }
 }
 
 impl Display for Disturbance {
-    /// Writes the fault as in a plan: `isolate leader, clients reach all`.
+    /// Formats the fault in plan syntax: `isolate leader, clients reach all`.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())?;
         self.clone().fields().into_iter().try_for_each(|field| write!(f, "{field}"))
@@ -122,7 +123,7 @@ impl<'de> Deserialize<'de> for Disturbance {
     }
 }
 
-/// Reads the name of a fault, and leaves its fields to its family.
+/// Deserializes a fault's name, then delegates its fields to the fault's family.
 struct DisturbanceVisitor;
 
 impl<'de> Visitor<'de> for DisturbanceVisitor {
@@ -146,8 +147,8 @@ impl<'de> Visitor<'de> for DisturbanceVisitor {
 }
 
 impl PlannedDisturbance {
-    /// Returns the end of the fault, in milliseconds from the start of the chaos phase. For a fault with a cue, the earliest
-    /// possible end.
+    /// Returns the fault's end time, in milliseconds since the chaos phase began. For a fault with a trigger, this is
+    /// the earliest possible end.
     pub fn end_ms(&self) -> u64 {
         self.at_ms.saturating_add(self.for_ms)
     }

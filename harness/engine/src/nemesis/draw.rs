@@ -1,7 +1,8 @@
-//! Draws faults: where they strike, how strong they are, and how long they last.
+//! Random generation of a single fault: its target, intensity and duration.
 //!
-//! Lengths are spread over octaves, because faults that are much shorter and much longer than an election, which takes
-//! 150 to 300 ms, find other bugs. All randomness comes from one [`Draw`], so a fault depends on no other one.
+//! Durations are roughly log-uniform, because faults much shorter than an election (150 to 300 ms) find different bugs
+//! than much longer ones. Each fault takes all its randomness from one [`Draw`], so faults are independent of each
+//! other.
 
 use std::ops::RangeInclusive;
 
@@ -15,31 +16,31 @@ use super::model::{Mode, SHARD_GROUPS, Topology};
 use super::target::{ClientSide, Target};
 use super::trigger::Moment;
 
-/// The length of the shortest fault that is drawn, in milliseconds.
+/// The minimum duration of a generated fault, in milliseconds.
 pub(super) const SHORTEST_MS: u64 = 50;
 
-/// The tendencies that all faults of one seed share.
+/// Biases shared by all faults generated for one seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FaultStyle {
-    /// The probability that a fault strikes the leader, in parts per million.
+    /// The probability that a fault targets the leader, in parts per million.
     pub(super) leader_ppm: u32,
-    /// The probability that clients are cut off with their server, in parts per million.
+    /// The probability that clients are partitioned along with their server, in parts per million.
     pub(super) follow_ppm: u32,
-    /// How many times the strength of a fault is doubled: 0, 1 or 2.
+    /// How many times a fault's intensity is doubled: 0, 1 or 2.
     pub(super) doublings: u64,
 }
 
-/// A fault and its length, in milliseconds.
+/// A fault and its duration in milliseconds.
 pub(super) type DrawnFault = (Fault, u64);
 
-/// The source of randomness from which one fault is drawn, and the run for which it is drawn.
+/// The inputs for generating one fault: a random source, the seed's biases and the cluster topology.
 pub(super) struct FaultDraw<'a> {
     pub(super) random: &'a mut Draw,
     pub(super) style: &'a FaultStyle,
     pub(super) topology: &'a Topology,
 }
 
-/// Draws the values of a fault at random, and how long it lasts.
+/// Generates a fault of the given kind, with random parameters and duration.
 pub(super) fn draw_fault(
     kind: &FaultKind,
     random: &mut Draw,
@@ -48,32 +49,32 @@ pub(super) fn draw_fault(
 ) -> DrawnFault {
     assert!(kind.fits(topology), "{} does not fit {topology:?}", kind.name);
     let (fault, for_ms) = (kind.draw)(&mut FaultDraw { random, style, topology });
-    assert_eq!(fault.name(), kind.fault.name(), "{} draws the fault that it announces", kind.name);
+    assert_eq!(fault.name(), kind.fault.name(), "{} generates the fault that it declares", kind.name);
     (fault, for_ms)
 }
 
 impl FaultDraw<'_> {
-    /// Draws a length from a range, in milliseconds. See [`length_ms`].
+    /// Samples a duration from a range, in milliseconds. See [`length_ms`].
     pub(super) fn length_ms(&mut self, range_ms: RangeInclusive<u64>) -> u64 {
         length_ms(self.random, range_ms)
     }
 
-    /// Draws the length of the fault from a range, in milliseconds. No fault lasts longer than half of the chaos phase.
+    /// Samples the fault's duration from a range, in milliseconds, capped at half of the chaos phase.
     pub(super) fn fault_ms(&mut self, range_ms: RangeInclusive<u64>) -> u64 {
         self.length_ms(range_ms).min((self.topology.horizon_ms / 2).max(1))
     }
 
-    /// Completes a drawn fault with a length, which it draws from a range in milliseconds.
+    /// Pairs `fault` with a duration sampled from `range_ms`.
     pub(super) fn lasting(&mut self, fault: impl Into<Fault>, range_ms: RangeInclusive<u64>) -> DrawnFault {
         (fault.into(), self.fault_ms(range_ms))
     }
 
-    /// Draws the side of a partition on which clients are.
+    /// Randomly chooses whether clients are partitioned along with their server.
     pub(super) fn client_side(&mut self) -> ClientSide {
         if self.random.chance(self.style.follow_ppm) { ClientSide::Follow } else { ClientSide::ReachAll }
     }
 
-    /// Draws a server, by role or by index.
+    /// Chooses a random target server, by role or index.
     pub(super) fn target(&mut self) -> Target {
         let (is_leader, is_by_index) =
             (self.random.chance(self.style.leader_ppm), self.random.chance(500_000));
@@ -86,7 +87,7 @@ impl FaultDraw<'_> {
         }
     }
 
-    /// Draws one of the servers on which the service depends most.
+    /// Randomly chooses one of the servers that are most critical to the service.
     fn leading_target(&mut self) -> Target {
         match self.topology.mode {
             Mode::Single | Mode::Paxos => Target::Leader,
@@ -104,7 +105,8 @@ impl FaultDraw<'_> {
     }
 }
 
-/// Draws a length from a range: first an octave, then a length within it, both uniformly.
+/// Samples a roughly log-uniform duration: first a power-of-two bucket of the range, then a value within it, both
+/// uniformly.
 pub(super) fn length_ms(random: &mut Draw, range_ms: RangeInclusive<u64>) -> u64 {
     let (first, last) = (*range_ms.start(), *range_ms.end());
     assert!(0 < first && first <= last, "lengths run from at least 1 ms: {range_ms:?}");
@@ -113,15 +115,15 @@ pub(super) fn length_ms(random: &mut Draw, range_ms: RangeInclusive<u64>) -> u64
     random.range(low..=(low * 2 - 1).min(last))
 }
 
-/// Converts a drawn number to 32 bits. Panics if it does not fit.
+/// Converts a sampled number to `u32`. Panics if it does not fit.
 pub(super) fn small(value: u64) -> u32 {
     u32::try_from(value).expect("a number below a small bound is small")
 }
 
-/// The roles of the servers that take part in a transaction or in the transfer of a shard.
+/// The roles involved in a transaction or shard transfer.
 pub const PARTIES: [Role; 4] = [Role::Coordinator, Role::Participant, Role::Source, Role::Destination];
 
-/// Draws the event that fires a fault. The fault then often strikes the server whose event it is.
+/// Generates a random trigger for `fault`, often retargeting the fault at the server that emits the event.
 pub(super) fn draw_trigger(random: &mut Draw, fault: &mut Fault, topology: &Topology) -> Cue {
     let (event, is_rare) = *random.pick(topology.events());
     let moment = *random.pick(&[Moment::After, Moment::BeforeSync, Moment::BeforeSend, Moment::BeforeSend]);

@@ -1,9 +1,9 @@
-//! Generates the plan of a run from a selection of faults and a seed.
+//! Generates a run's fault plan from a fault selection and a seed.
 //!
-//! Some faults hide the bugs that others would reveal. So each seed draws from its own few kinds of faults, with its own
-//! strength and its own preferred targets (Groce et al., "Swarm testing", 2012). Some seeds have a mild fault for the whole
-//! run, and some have quiet times, so that later faults meet a system that has done much. At least 40 % of the chaos phase
-//! is free of faults that stop the service.
+//! Some faults mask bugs that others would reveal, so each seed uses its own small set of fault kinds, with its own
+//! intensity and preferred targets (Groce et al., "Swarm testing", 2012). Some seeds have a mild fault for the whole
+//! run. Others have quiet periods, so that later faults hit a system that has built up state. At least 40 % of the
+//! chaos phase is free of faults that stop the service.
 
 use squall_workloads::decide::{Decide, Draw};
 
@@ -23,23 +23,23 @@ use super::patterns::{FaultPattern, PatternPart, patterns};
 use super::target::{ClientSide, Target};
 use super::validate::{FAULTS_MAX, check_plan};
 
-/// The greatest part of the chaos phase in which faults may stop the service, in per cent.
+/// The maximum percentage of the chaos phase during which faults may stop the service.
 pub const STOPPED_PERCENT_MAX: u64 = 60;
-/// The most faults per ten seconds of a generated plan.
+/// The maximum number of faults per ten seconds in a generated plan.
 const FAULTS_PER_TEN_SECONDS_MAX: u64 = 15;
 /// The probability that a seed has faults with triggers, in parts per million.
 const TRIGGERED_PPM: u32 = 350_000;
-/// The most faults with triggers in a generated plan.
+/// The maximum number of triggered faults in a generated plan.
 const TRIGGERED_MAX: u64 = 3;
-/// The time for which the last fault takes the leader of a user's system away, in per cent of its time for recovery.
+/// The duration range of the final leader outage in a user's system, as a percentage of its recovery time limit.
 const LEADERLESS_PERCENT: (u64, u64) = (40, 75);
-/// The probability that all clocks of a user's system are wrong for the whole run, if the seed has faults of clocks, in
-/// parts per million.
+/// The probability that a seed with clock faults skews every clock of a user's system for the whole run, in parts per
+/// million.
 const WRONG_CLOCKS_PPM: u32 = 500_000;
-/// The number of times that a fault is drawn again if it does not fit into the plan.
+/// The number of attempts to generate a fault that fits into the plan.
 const ATTEMPTS: u64 = 8;
 
-/// Generates the plan of one run. The same arguments give the same plan, and it passes [`check_plan`].
+/// Generates the fault plan for one run. The result is deterministic and passes [`check_plan`].
 ///
 /// The plan is empty only if the selection is `none` or none of its faults can happen on the cluster (see
 /// [`Selection::check`]). If `all` is selected, at least one fault can change what clients observe.
@@ -85,22 +85,22 @@ fn build<'topology>(
     Some(plan)
 }
 
-/// The choices that shape the whole plan of one seed.
+/// The per-seed choices that shape a whole plan.
 struct SeedProfile {
-    /// The kinds of faults from which the seed draws.
+    /// The fault kinds that this seed uses.
     kinds: Vec<&'static FaultKind>,
-    /// The patterns of several faults from which the seed draws.
+    /// The multi-fault patterns that this seed uses.
     patterns: Vec<&'static FaultPattern>,
-    /// The probability that an episode is a pattern, in parts per million.
+    /// The probability that an episode (a group of faults) uses a predefined pattern, in parts per million.
     pattern_ppm: u32,
     style: FaultStyle,
     /// True if one mild fault lasts for the whole run.
     has_lasting_fault: bool,
-    /// Spans without faults: the beginning and the end of each, in milliseconds of the chaos phase.
+    /// The fault-free periods, as start and end times in milliseconds since the chaos phase began.
     quiet: Vec<(u64, u64)>,
     /// The number of faults or groups of faults that the plan tries to place.
     episodes: u64,
-    /// The greatest estimated loss of operations, as the time that they would take, in milliseconds.
+    /// The budget for lost throughput, expressed as milliseconds of normal service.
     cost_max_ms: u64,
     faults_max: usize,
 }
@@ -126,7 +126,7 @@ impl SeedProfile {
         let wants_quiet = draw.chance(300_000);
         let horizon_ms = topology.horizon_ms;
         let most = (horizon_ms * FAULTS_PER_TEN_SECONDS_MAX / 10_000).clamp(1, FAULTS_MAX as u64 / 2);
-        // The smaller of two draws: most seeds get few faults, so that their failures are easy to understand.
+        // Take the smaller of two samples, so that most seeds get few faults and their failures are easy to understand.
         let episodes = draw.range(1..=most).min(draw.range(1..=most));
         Self {
             kinds,
@@ -142,7 +142,7 @@ impl SeedProfile {
     }
 }
 
-/// Draws one or two times without faults, in milliseconds.
+/// Generates one or two fault-free periods, in milliseconds.
 fn quiet(draw: &mut Draw, horizon_ms: u64) -> Vec<(u64, u64)> {
     let count = draw.range(1..=2);
     let window = |draw: &mut Draw| {
@@ -153,8 +153,8 @@ fn quiet(draw: &mut Draw, horizon_ms: u64) -> Vec<(u64, u64)> {
     (0..count).map(|_| window(draw)).collect()
 }
 
-/// Draws the kinds of a random subset of the families: of one family, of all, or of each with probability one half. At
-/// least one kind can act.
+/// Returns the kinds in a random subset of the families: one family, all of them, or each with probability 1/2. At
+/// least one kind has client-visible effects.
 fn some_families(
     selected: &[&'static FaultKind],
     decide: &Decide,
@@ -166,7 +166,7 @@ fn some_families(
     assert!(!families.is_empty(), "every mode has faults that can act");
     families.sort_unstable();
     families.dedup();
-    // One family that can act is always kept.
+    // Always keep one family with client-visible effects.
     let anchor = *draw.pick(&families);
     let kept: Vec<Family> = match draw.below(100) {
         0..25 => vec![anchor],
@@ -176,7 +176,8 @@ fn some_families(
     selected.iter().copied().filter(|kind| kept.contains(&kind.fault.family())).collect()
 }
 
-/// Draws a random subset of the kinds for half of the seeds, and all of them for the others. At least one can act.
+/// Returns a random subset of `kinds` for half of the seeds, and all kinds otherwise. At least one kind has
+/// client-visible effects.
 fn some_kinds(kinds: &[&'static FaultKind], decide: &Decide, topology: &Topology) -> Vec<&'static FaultKind> {
     let mut draw = decide.at("nemesis.kinds", &[]);
     let mut kept = kinds.to_vec();
@@ -196,20 +197,21 @@ struct PlanBuilder<'topology> {
     faults: Vec<PlannedDisturbance>,
     /// The names of the patterns whose faults are in the plan.
     placed: Vec<&'static str>,
-    /// The estimated loss of operations so far, as the time that they would take, in milliseconds.
+    /// The estimated throughput lost so far, expressed as milliseconds of normal service.
     spent_ms: u64,
 }
 
-/// The most changes of a sharded cluster that are added to the other faults of a plan.
+/// The maximum number of reconfigurations added to a sharded cluster's plan on top of its other faults.
 const CHANGES_MAX: u64 = 3;
 
 impl<'topology> PlanBuilder<'topology> {
     fn new(profile: SeedProfile, topology: &'topology Topology) -> Self {
-        assert!(!profile.kinds.is_empty(), "a plan draws from at least one kind");
+        assert!(!profile.kinds.is_empty(), "a plan uses at least one fault kind");
         Self { profile, topology, faults: Vec::new(), placed: Vec::new(), spent_ms: 0 }
     }
 
-    /// Adds faults inside the steps of servers, for some seeds. They leave room for all others, but only half of their budget.
+    /// For some seeds, adds faults that hit servers mid-operation. They do not count towards the fault limit, but leave
+    /// only half of the throughput budget for other faults.
     fn add_faults_inside_steps(&mut self, selected: &[&'static FaultKind], decide: &Decide) {
         if !self.topology.system.traits().has_machines {
             return;
@@ -258,7 +260,7 @@ impl<'topology> PlanBuilder<'topology> {
 
     /// Adds a fault, two faults that overlap, or a pattern, at a random time. Adds nothing if none of the attempts fits.
     fn add_episode(&mut self, episode: u64, decide: &Decide) {
-        // All attempts are of one pattern. With another pattern for each attempt, long ones would be rare.
+        // Use the same pattern for all attempts. Choosing a new one each time would make long patterns rare.
         let mut choice = decide.at("nemesis.choice", &[episode]);
         let is_pattern = choice.chance(self.profile.pattern_ppm) && !self.profile.patterns.is_empty();
         let pattern = is_pattern.then(|| *choice.pick(&self.profile.patterns));
@@ -277,8 +279,7 @@ impl<'topology> PlanBuilder<'topology> {
         }
     }
 
-    /// Adds changes of a sharded cluster to the other faults. None begins in the last second, so that all of them can take
-    /// effect.
+    /// Adds reconfigurations of a sharded cluster. None starts in the last second, so that all can take effect.
     fn add_changes(&mut self, decide: &Decide) {
         let of_cluster = |kind: &&FaultKind| kind.fault.family() == Family::Cluster;
         let kinds: Vec<&FaultKind> = self.profile.kinds.iter().copied().filter(of_cluster).collect();
@@ -297,8 +298,8 @@ impl<'topology> PlanBuilder<'topology> {
         }
     }
 
-    /// Damages a disk of a user's system, if the seed has a kind of damage that the system promises to survive. Among all
-    /// other kinds, these few would be too rare.
+    /// Adds a disk corruption fault if the seed includes a kind that the user's system guarantees to survive. These few
+    /// kinds would otherwise be chosen too rarely.
     fn add_damage(&mut self, decide: &Decide) {
         let is_survived = |kind: &&FaultKind| self.topology.survives.contains(kind.name);
         let kinds: Vec<&FaultKind> = self.profile.kinds.iter().copied().filter(is_survived).collect();
@@ -312,7 +313,7 @@ impl<'topology> PlanBuilder<'topology> {
         self.offer(at_ms, vec![(0, for_ms, fault)], None);
     }
 
-    /// Adds faults that begin at events of the protocol, for some seeds.
+    /// For some seeds, adds faults that are triggered by protocol events.
     fn add_triggered(&mut self, decide: &Decide) {
         let mut draw = decide.at("nemesis.triggers", &[]);
         if self.topology.events().is_empty() || !draw.chance(TRIGGERED_PPM) {
@@ -328,7 +329,7 @@ impl<'topology> PlanBuilder<'topology> {
         }
     }
 
-    /// Draws one fault of the plan, or two that overlap.
+    /// Generates one fault, or two overlapping faults.
     fn draw_some(&self, draw: &mut Draw) -> Vec<PatternPart> {
         let count = if draw.chance(300_000) { 2 } else { 1 };
         let mut parts = Vec::new();
@@ -342,7 +343,8 @@ impl<'topology> PlanBuilder<'topology> {
         parts
     }
 
-    /// Adds a group of faults if all of them end in time, outside the quiet times and within the budget. Returns true if so.
+    /// Adds a group of faults if they all end in time, avoid the quiet periods and fit the budget. Returns true if
+    /// added.
     fn offer(&mut self, at_ms: u64, parts: Vec<PatternPart>, on: Option<Cue>) -> bool {
         let planned = |(offset_ms, for_ms, fault): PatternPart| {
             let (at_ms, on) = (at_ms + offset_ms, on.clone());
@@ -354,7 +356,7 @@ impl<'topology> PlanBuilder<'topology> {
                 |(from_ms, to_ms): &(u64, u64)| planned.end_ms() <= *from_ms || *to_ms <= planned.at_ms;
             planned.end_ms() <= self.topology.horizon_ms && self.profile.quiet.iter().all(is_clear)
         };
-        // The faults overlap, so all but the most costly one cost little more.
+        // The faults overlap, so discount all but the most costly one.
         let costs_ms: Vec<u64> = group.iter().map(|planned| cost_ms(planned, self.topology)).collect();
         let greatest_ms = costs_ms.iter().copied().max().unwrap_or(0);
         let group_cost_ms = greatest_ms + (costs_ms.iter().sum::<u64>() - greatest_ms) / 3;
@@ -375,7 +377,7 @@ impl<'topology> PlanBuilder<'topology> {
         time_without_service_ms(&all, self.topology) <= self.topology.horizon_ms * STOPPED_PERCENT_MAX / 100
     }
 
-    /// Adds a fault that can act, whatever it costs, if the plan has none.
+    /// If the plan has no fault with client-visible effects, adds one regardless of the budget.
     fn ensure_something_acts(&mut self, decide: &Decide) {
         let topology = self.topology;
         // The event of a trigger may never happen.
@@ -389,7 +391,7 @@ impl<'topology> PlanBuilder<'topology> {
         let mut kinds: Vec<&FaultKind> =
             self.profile.kinds.iter().copied().filter(|kind| kind.can_act(topology)).collect();
         if kinds.is_empty() {
-            // Only faults that cannot act are selected, so one of them is added.
+            // No selected fault has client-visible effects, so add any of them.
             if !self.faults.is_empty() {
                 return;
             }
@@ -409,11 +411,11 @@ impl<'topology> PlanBuilder<'topology> {
         }
     }
 
-    /// Lets the chaos phase of a user's system end with a fault that takes the leader away for longer than an election. The
-    /// faults that were added last make room for it.
+    /// Ends the chaos phase of a user's system with a leader outage that outlasts an election. The most recently added
+    /// faults are removed if necessary to make room.
     ///
-    /// A leader often answers from its own state, and hides that the other replicas have lost data. The final reads then show
-    /// the data of its successor.
+    /// A leader often serves reads from its own state, which hides data loss on other replicas. After the outage, the
+    /// final reads go to its successor.
     fn end_without_leader(&mut self, decide: &Decide) {
         let Topology { horizon_ms, recovery_ms, .. } = *self.topology;
         if self.topology.system.traits().is_protocol_known || self.topology.servers < 3 {
@@ -440,10 +442,11 @@ impl<'topology> PlanBuilder<'topology> {
         self.faults.push(planned);
     }
 
-    /// Makes every clock of a user's system wrong for the whole run, for some seeds.
+    /// For some seeds, skews every clock of a user's system for the whole run.
     ///
-    /// A wrong clock does harm only together with another event, such as the end of a lease, and a wrong rate needs time to add
-    /// up. Short faults of one clock seldom meet both conditions. The built-in cluster has scenarios for its leases instead.
+    /// Clock skew causes harm only when it coincides with another event, such as a lease expiry, and drift takes time
+    /// to accumulate. Short faults on one clock rarely meet both conditions. The built-in cluster tests its leases with
+    /// scenarios instead.
     fn add_wrong_clocks(&mut self, decide: &Decide) {
         let mut draw = decide.at("nemesis.clocks", &[]);
         let of_clocks = |kind: &&'static FaultKind| match &kind.fault {
@@ -468,8 +471,8 @@ impl<'topology> PlanBuilder<'topology> {
         }));
     }
 
-    /// Aims the faults at servers by their numbers if they are programs that name no leader. The whole plan treats the same
-    /// server as the leader.
+    /// Replaces roles with server numbers for programs that do not report a leader. The same server stands in for the
+    /// leader throughout the plan.
     fn replace_roles(&mut self, decide: &Decide) {
         if self.topology.system.traits().has_leader {
             return;

@@ -1,8 +1,9 @@
-//! Draws the faults that strike a server inside one of its steps: crashes at an event of its disk, during slow syncs or stalls.
+//! Generates faults that hit a server mid-operation: crashes triggered by disk events, during slow fsyncs or stalls.
 //!
-//! A crash at a random time seldom falls between an answer and the end of the sync that should have come before it. A sync must
-//! also take some milliseconds until a runtime lets another thread answer. Likewise, a checkpoint holds half of a step only if the
-//! thread of that step has stalled, and it does harm only if the server crashes before the next checkpoint.
+//! A crash at a random time rarely lands between a reply and the completion of the fsync that should have preceded it.
+//! The fsync must also take a few milliseconds before a runtime lets another thread reply. Similarly, a checkpoint
+//! captures a half-finished operation only if that operation's thread stalled, and this causes harm only if the server
+//! crashes before the next checkpoint.
 
 use std::ops::RangeInclusive;
 
@@ -18,25 +19,25 @@ use super::faults::process::{DiskLoss, ProcessFault};
 use super::model::{RENAMED, REPLY_DURING_SYNC, SYNC_AFTER_STALL, SYNC_BEGUN, Topology};
 use super::target::Target;
 
-/// The shares of the seeds with crashes during slow syncs, with stalls, and with a power loss of all servers, in per cent.
+/// The percentages of seeds that get crashes during slow fsyncs, stalls, and a cluster-wide power loss, respectively.
 const SLOW_SYNCS_PERCENT: u64 = 35;
 const STALLS_PERCENT: u64 = 30;
 const POWER_LOSS_PERCENT: u64 = 20;
-/// The number of crashes during slow syncs.
+/// The range for the number of targeted crashes during slow fsyncs.
 const AIMED: RangeInclusive<u64> = 2..=5;
-/// The extra times of the syncs around such a crash, in milliseconds.
+/// The choices for the extra fsync latency around a targeted crash, in milliseconds.
 const SYNC_MS: [u64; 4] = [4, 4, 16, 50];
-/// The longest time for which syncs are slow, in milliseconds.
+/// The maximum duration of a period of slow fsyncs, in milliseconds.
 const SLOW_MS_MAX: u64 = 1_000;
-/// The longest stalls, in microseconds. Many servers make a checkpoint every 100 ms.
+/// The choices for the maximum stall duration, in microseconds. Many servers checkpoint every 100 ms.
 const STALLS_US: [u64; 3] = [30_000, 200_000, 200_000];
-/// The time between two crashes after stalls, in milliseconds, and the most such crashes.
+/// The choices for the interval between crashes that follow stalls, in milliseconds, and the limit on such crashes.
 const BETWEEN_CRASHES_MS: [u64; 3] = [300, 300, 600];
 const CRASHES_MAX: usize = 20;
-/// The factor for that time in a cluster that cannot spare a server, and so serves no client until the crashed one has started again.
+/// The multiplier for the interval between crashes in a cluster that is unavailable while any one server is down.
 const WITHOUT_SPARE: u64 = 5;
 
-/// Draws the faults inside steps that a seed has, of the kinds for which `is_selected` returns true.
+/// Generates a seed's mid-operation faults, using only the kinds for which `is_selected` returns true.
 pub(super) fn draw_faults(
     is_selected: &dyn Fn(&str) -> bool,
     decide: &Decide,
@@ -55,7 +56,7 @@ pub(super) fn draw_faults(
             if share < SLOW_SYNCS_PERCENT + STALLS_PERCENT + POWER_LOSS_PERCENT
                 && is_selected("crash-all") =>
         {
-            // A server that never syncs shows no event to aim at.
+            // A server that never fsyncs emits no event to trigger on.
             let (at_ms, quarter_ms) =
                 (draw.range(0..=topology.horizon_ms / 2), (topology.horizon_ms / 4).max(1));
             let for_ms = length_ms(&mut draw, SHORTEST_MS..=200).min(quarter_ms);
@@ -69,7 +70,8 @@ fn planned(at_ms: u64, for_ms: u64, on: Option<Cue>, fault: impl Into<Fault>) ->
     PlannedDisturbance { id: 0, at_ms, for_ms, on, fault: Disturbance::Common(fault.into()) }
 }
 
-/// Draws a crash, of one server or of all, at an event of a disk. Syncs are slow while an early answer is awaited.
+/// Generates a crash of one or all servers, triggered by a disk event. Fsyncs are slowed while the trigger waits for a
+/// premature reply.
 fn crash_during_slow_syncs(
     is_selected: &dyn Fn(&str) -> bool,
     draw: &mut Draw,
@@ -83,7 +85,7 @@ fn crash_during_slow_syncs(
     let events = [(REPLY_DURING_SYNC, 8), (REPLY_DURING_SYNC, 8), (SYNC_BEGUN, 8), (RENAMED, 2)];
     let (event, nth_max) = *draw.pick(&events);
     let trigger = Cue { nth: small(draw.range(1..=nth_max)), ..Cue::first(event) };
-    // An early answer does harm only if the power fails.
+    // A premature reply causes harm only on power loss.
     let losses = [DiskLoss::Unsynced, DiskLoss::Unsynced, DiskLoss::Torn, DiskLoss::Nothing];
     let loss = *draw.pick(&losses[..if event == REPLY_DURING_SYNC { 3 } else { 4 }]);
     let crash = match *draw.pick(&crashes) {
@@ -101,8 +103,8 @@ fn crash_during_slow_syncs(
     faults
 }
 
-/// Draws stalls on all servers for the first two thirds of the run, and crashes when a sync follows a stall. Most of these strike
-/// followers, because the cluster then goes on.
+/// Generates stalls on all servers for the first two thirds of the run, and crashes triggered by an fsync after a
+/// stall. Most crashes target followers, so that the cluster stays available.
 fn stalls(has_crashes: bool, draw: &mut Draw, topology: &Topology) -> Vec<PlannedDisturbance> {
     let (cost_us, for_ms) = (*draw.pick(&STALLS_US), (topology.horizon_ms * 2 / 3).max(1));
     let slow = |server| ProcessFault::Slow { target: Target::Server(server), cost_us };

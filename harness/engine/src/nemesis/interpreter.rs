@@ -1,9 +1,9 @@
-//! Carries out a plan on a surface, step by step of the run, and reports what it did.
+//! Executes a fault plan against the system under test as the run advances, and reports each action.
 //!
-//! The end of a fault undoes exactly its own effects. A server that several faults keep down starts when the last of them
-//! ends. A fault that cannot fire, because there is no leader yet, its server is down or it would leave the fault model, is
-//! withheld and tried again until its time is over; then a delay of the same length takes its place. There is no
-//! randomness and no clock here.
+//! Ending a fault reverts only that fault's effects. A server that several faults keep down restarts when the last one
+//! ends. A fault is withheld if there is no leader yet, its target is down, or it would exceed the fault model. It is
+//! retried until its window closes, and is then replaced by a message delay of the same duration. The interpreter uses
+//! no randomness and no clock.
 
 use squall_model::vec_map::{VecMap, VecSet};
 
@@ -19,28 +19,28 @@ use super::target::{Links, Target, endpoints_of, resolve};
 
 /// The time between two attempts to fire a withheld fault, in milliseconds.
 pub const RETRY_MS: u64 = 10;
-/// The delay of messages that takes the place of a fault that could not fire, in milliseconds: at least and at most.
+/// The minimum and maximum message delay substituted for a fault that could not fire, in milliseconds.
 const SUBSTITUTE_MS: (u64, u64) = (2, 10);
 
-/// An action of the nemesis, which the history shows.
+/// A nemesis action, as recorded in the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FaultChange {
     Begin {
         id: FaultId,
-        /// The fault, with servers in place of roles.
+        /// The fault, with roles resolved to servers.
         fault: Disturbance,
-        /// The fault in the words of a plan, and the leader if the plan names a role.
+        /// The fault in plan syntax, followed by the current leader if the plan targets a role.
         description: String,
-        /// The servers and clients at which the fault is aimed. Empty: the whole network.
+        /// The servers and clients that the fault targets. Empty if it affects the whole network.
         targets: Vec<Endpoint>,
     },
-    /// A fault has ended, and its effects with it.
+    /// A fault ended and its effects were removed.
     End { id: FaultId },
     /// A fault was due and could not fire. It is reported once for each reason.
     Withheld { id: FaultId, reason: String },
 }
 
-/// Carries out the faults of a plan on the system under test.
+/// Injects a plan's faults into the system under test.
 #[derive(Clone, Debug)]
 pub(crate) struct Interpreter {
     faults: Vec<RunningFault>,
@@ -49,7 +49,7 @@ pub(crate) struct Interpreter {
     holders: VecMap<usize, VecSet<FaultId>>,
     /// Servers whose disk has lost synced records at any time in the run.
     damaged: VecSet<usize>,
-    /// The first of the last servers, if no fault may reach them or the clients.
+    /// If set, the servers from this index on, and all clients, are exempt from faults.
     spared: Option<usize>,
     outside_model: bool,
     healed: bool,
@@ -58,22 +58,22 @@ pub(crate) struct Interpreter {
     events: Vec<FaultChange>,
 }
 
-/// A fault of the plan, and how far it has been carried out.
+/// A planned fault and its execution state.
 #[derive(Clone, Debug)]
 struct RunningFault {
     planned: PlannedDisturbance,
     /// The server whose event fired the fault's trigger.
     actor: Option<usize>,
-    /// The time from the trigger to the beginning of the fault, in milliseconds.
+    /// The delay between the trigger firing and the fault starting, in milliseconds.
     later_ms: u64,
     state: FaultState,
 }
 
 #[derive(Clone, Debug)]
 enum FaultState {
-    /// The fault waits for its time.
+    /// The fault is waiting for its start time.
     Waiting,
-    /// The fault waits for the event of its trigger.
+    /// The fault is waiting for its trigger event.
     Armed,
     /// The fault is due but cannot fire.
     Withheld { reason: String, retry_ms: u64 },
@@ -85,25 +85,24 @@ enum FaultState {
 
 #[derive(Clone, Debug)]
 struct ActiveFault {
-    /// The fault with servers in place of roles, at the time at which it began.
+    /// The fault with its actual start time, and with roles resolved to servers.
     resolved: PlannedDisturbance,
     steps: Vec<FaultStep>,
-    /// The number of steps that have been carried out so far.
+    /// The number of steps executed so far.
     done: usize,
 }
 
 /// A fault that may fire now.
 struct PermittedFault {
-    /// The fault, with servers in place of roles.
+    /// The fault, with roles resolved to servers.
     fault: Disturbance,
     leaves_model: bool,
-    /// The leader, if the plan names the fault's target by its role.
+    /// The current leader, if the plan specifies the target by role.
     leader: Option<usize>,
 }
 
 impl Interpreter {
-    /// Creates a nemesis that carries out these faults. Plans from files must have passed
-    /// [`check_plan`](super::check_plan).
+    /// Creates an interpreter for `faults`. Plans read from files must have passed [`check_plan`](super::check_plan).
     pub(crate) fn new(mut faults: Vec<PlannedDisturbance>, limits: Limits) -> Self {
         faults.sort_by_key(|planned| (planned.at_ms, planned.id));
         let ids: VecSet<FaultId> = faults.iter().map(|planned| planned.id).collect();
@@ -125,18 +124,19 @@ impl Interpreter {
         }
     }
 
-    /// Keeps all faults away from the servers from this index on, and from the clients.
+    /// Exempts the servers from index `spared` on, and all clients, from faults.
     pub(crate) fn sparing(self, spared: Option<usize>) -> Self {
         Self { spared, ..self }
     }
 
-    /// Leaves out a fault.
+    /// Removes a fault from the plan.
     pub(crate) fn without(mut self, id: FaultId) -> Self {
         self.faults.retain(|fault| fault.planned.id != id);
         self
     }
 
-    /// Lets a fault begin only some time after its trigger. So do those that count the same events further, or they would take its place.
+    /// Delays a fault by `later_ms` after its trigger fires. Faults that wait for later occurrences of the same event
+    /// are delayed too, since they would otherwise take its place.
     pub(crate) fn postponing(mut self, id: FaultId, later_ms: u64) -> Self {
         let first = self.faults.iter().map(|fault| &fault.planned).find(|planned| planned.id == id).cloned();
         let Some(PlannedDisturbance { at_ms, on: Some(cue), .. }) = first else { return self };
@@ -153,8 +153,8 @@ impl Interpreter {
         self
     }
 
-    /// Ends the faults whose time is over, and begins those that are due. `now_ms` is the time since the start of the chaos
-    /// phase. Call it once per step of the run, or at the times that [`next_ms`](Self::next_ms) returns.
+    /// Ends expired faults and starts those that are due. `now_ms` is the time since the chaos phase began. Call this
+    /// once per simulation step, or at the times that [`next_ms`](Self::next_ms) returns.
     pub(crate) fn tick(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<FaultChange> {
         assert!(now_ms >= self.last_tick_ms, "time went back from {} to {now_ms}", self.last_tick_ms);
         self.last_tick_ms = now_ms;
@@ -185,7 +185,7 @@ impl Interpreter {
         std::mem::take(&mut self.events)
     }
 
-    /// Drops the faults that have not begun. The others go on as planned.
+    /// Cancels the faults that have not started. Active faults continue as planned.
     pub(crate) fn call_off(&mut self, surface: &mut dyn Surface) {
         for fault in self.faults.iter_mut().filter(|fault| !matches!(fault.state, FaultState::Active(_))) {
             if matches!(std::mem::replace(&mut fault.state, FaultState::Over), FaultState::Armed) {
@@ -203,7 +203,7 @@ impl Interpreter {
         self.heal_before(u64::MAX, surface)
     }
 
-    /// Does the same for the faults that are planned before `now_ms`. Later ones still begin at their times.
+    /// Like `heal_all`, but only for faults planned before `now_ms`. Later faults still start on schedule.
     pub(crate) fn heal_before(&mut self, now_ms: u64, surface: &mut dyn Surface) -> Vec<FaultChange> {
         for position in 0..self.faults.len() {
             if self.faults[position].planned.at_ms >= now_ms {
@@ -216,7 +216,7 @@ impl Interpreter {
             if let (FaultState::Armed, Some(trigger)) = (&fault.state, &fault.planned.on) {
                 let id = fault.planned.id;
                 let reason = format!("its event was not seen: {} of {}", surface.let_pass(id), trigger.nth);
-                // A server that waited at the trigger from now on would never go on.
+                // Disarm the trigger, or a server that reached it later would block forever.
                 surface.disarm(id);
                 self.events.push(FaultChange::Withheld { id, reason });
             }
@@ -237,8 +237,7 @@ impl Interpreter {
         std::mem::take(&mut self.events)
     }
 
-    /// The time at which the next call of [`tick`](Self::tick) has something to do. `None`: never again, unless a trigger
-    /// fires.
+    /// Returns when [`tick`](Self::tick) next has work to do, or `None` if only a trigger can create more work.
     pub(crate) fn next_ms(&self) -> Option<u64> {
         let due = |fault: &RunningFault| match &fault.state {
             FaultState::Waiting => Some(fault.planned.at_ms),
@@ -253,17 +252,18 @@ impl Interpreter {
         self.faults.iter().filter_map(due).min()
     }
 
-    /// Returns true if a fault waits for its trigger. Then [`tick`](Self::tick) may have something to do at any time.
+    /// Returns true if a fault is waiting for its trigger, in which case [`tick`](Self::tick) may have work at any
+    /// time.
     pub(crate) fn is_watching(&self) -> bool {
         self.faults.iter().any(|fault| matches!(fault.state, FaultState::Armed))
     }
 
-    /// Returns true if a fault has fired that the mode does not promise to survive.
+    /// Returns true if a fault outside the system's fault model has fired.
     pub(crate) fn outside_model(&self) -> bool {
         self.outside_model
     }
 
-    /// The faults that have begun and not ended, with servers in place of roles.
+    /// Returns the active faults, with roles resolved to servers.
     pub(crate) fn active(&self) -> impl Iterator<Item = &PlannedDisturbance> {
         self.faults.iter().filter_map(|fault| match &fault.state {
             FaultState::Active(active) => Some(&active.resolved),
@@ -271,7 +271,7 @@ impl Interpreter {
         })
     }
 
-    /// Begins to count the events of a fault's trigger.
+    /// Arms a fault's trigger, so that it starts counting events.
     fn arm(&mut self, position: usize, surface: &mut dyn Surface) {
         let fault = &mut self.faults[position];
         let id = fault.planned.id;
@@ -286,7 +286,7 @@ impl Interpreter {
         }
     }
 
-    /// Begins the faults whose triggers have fired, then lets the servers go on that waited for it.
+    /// Starts the faults whose triggers have fired, then resumes the servers blocked at those triggers.
     fn fire_triggered(&mut self, now_ms: u64, surface: &mut dyn Surface) {
         for fired in surface.take_fired() {
             let is_fired = |fault: &RunningFault| {
@@ -333,7 +333,7 @@ impl Interpreter {
         }
     }
 
-    /// Begins a delay of messages in place of a fault whose time is over before it could fire.
+    /// Injects a message delay instead of a fault whose window closed before it could fire.
     fn substitute(&mut self, position: usize, now_ms: u64, surface: &mut dyn Surface) {
         let fault = &mut self.faults[position];
         let PlannedDisturbance { id, for_ms, .. } = fault.planned;
@@ -351,7 +351,7 @@ impl Interpreter {
         }
     }
 
-    /// Begins a fault that names servers, not roles.
+    /// Starts a fault whose roles have been resolved to servers.
     fn begin(
         &mut self,
         position: usize,
@@ -388,7 +388,7 @@ impl Interpreter {
         self.advance(position, now_ms, surface);
     }
 
-    /// Carries out the steps of an active fault that are due, and ends the fault if its time is over.
+    /// Executes an active fault's due steps, and ends the fault if it has expired.
     fn advance(&mut self, position: usize, now_ms: u64, surface: &mut dyn Surface) {
         let id = self.faults[position].planned.id;
         loop {
@@ -413,7 +413,7 @@ impl Interpreter {
             SurfaceCall::Cut { from, to } => surface.cut(id, from, to),
             SurfaceCall::Link { from, to, effect } => surface.link(id, from, to, &effect),
             SurfaceCall::Crash { server, loss } => {
-                // A fault that crashes several times may leave the model at any of them.
+                // A fault with several crashes can exceed the fault model at any of them.
                 let leaves_model = surface.is_up(server) && surface.may_stop(server, false).is_err();
                 if leaves_model && !self.limits.may_leave {
                     return;
@@ -432,7 +432,7 @@ impl Interpreter {
             SurfaceCall::Clock { server, change } => surface.clock(id, server, change),
             SurfaceCall::Disk { server, effect } => {
                 if matches!(effect, DiskEffect::BitFlip | DiskEffect::Truncate { .. } | DiskEffect::Wipe) {
-                    assert!(!surface.is_up(server), "n{} is down while its disk is damaged", server + 1);
+                    assert!(!surface.is_up(server), "n{} is down while its disk is being corrupted", server + 1);
                 }
                 if effect.takes_synced_data() {
                     self.damaged.insert(server);
@@ -454,7 +454,7 @@ impl Interpreter {
         }
     }
 
-    /// Undoes the effects of an active fault.
+    /// Reverts the effects of an active fault.
     fn end(&mut self, position: usize, surface: &mut dyn Surface) {
         let fault = &mut self.faults[position];
         let id = fault.planned.id;
@@ -469,11 +469,11 @@ impl Interpreter {
         self.events.push(FaultChange::End { id });
     }
 
-    /// Replaces roles by servers and checks that the fault may fire now.
+    /// Resolves roles to servers and checks that the fault may fire now.
     ///
     /// # Errors
     ///
-    /// The reason why the fault is withheld.
+    /// Returns the reason for withholding the fault.
     fn permit(
         &self,
         fault: &Disturbance,
@@ -490,7 +490,7 @@ impl Interpreter {
         let leader = surface.leader();
         let resolved = resolve(fault, surface, actor)?;
         let reached = self.spared.unwrap_or(surface.servers());
-        // The other side of a cut may have such servers, whose links stay.
+        // The far side of a partition may include exempt servers, whose links stay up.
         if let [target] = resolved.targets()[..]
             && target.server() >= reached
         {
@@ -538,7 +538,7 @@ impl Interpreter {
     }
 }
 
-/// Returns the server that this call stops, now or at its next write or sync.
+/// Returns the server that this call may stop, either now or at its next write or fsync.
 fn stopped_by(call: &SurfaceCall) -> Option<usize> {
     match call {
         SurfaceCall::Crash { server, .. }

@@ -1,6 +1,6 @@
-//! Splits one line of a plan into words, and reads the values that faults are made of.
+//! Tokenizes one plan line and parses fault parameters.
 //!
-//! Words end at white space and at the marks `, : | [ ] ..`. Each word keeps its column, so that an error points at it.
+//! Tokens end at whitespace and at the punctuation `, : | [ ] ..`. Each token records its column for error messages.
 
 use std::ops::Range;
 
@@ -14,38 +14,37 @@ use super::server_names::ServerNames;
 use super::target::{ClientSide, Links, Target};
 use super::words::Time;
 
-/// The longest time that a plan can contain, in milliseconds.
+/// The maximum time value in a plan, in milliseconds.
 const TIME_MS_MAX: u64 = 1_000_000_000;
-/// The greatest number of a server, client, group or shard that can be written.
+/// The highest server, client, group or shard number that the parser accepts.
 const INDEX_MAX: u32 = 1_000_000;
-/// The signs that end a word even without a space.
+/// Punctuation that ends a token even without whitespace.
 const MARKS: [&str; 6] = [",", ":", "|", "[", "]", ".."];
-/// The units of amounts other than times.
+/// The units for quantities that are not parsed as times.
 const OTHER_UNITS: [&str; 3] = ["%", "us", "ppm"];
 
-/// A word or a mark of a line, and the column where it begins, from 1.
+/// A token in a plan line, with its one-based starting column.
 #[derive(Clone, Copy, Debug)]
 struct PlanWord<'a> {
-    /// The word as names are spelled: in lower case, with `-` for `_`.
+    /// The normalized token: lower case, with `-` instead of `_`.
     text: &'a str,
     typed: &'a str,
     column: usize,
 }
 
-/// A line of a plan that is being read, word by word.
+/// A cursor over the tokens of one plan line.
 #[derive(Debug)]
 pub(super) struct PlanLine<'a> {
     number: usize,
     words: Vec<PlanWord<'a>>,
-    /// The number of words that have been read.
+    /// The number of tokens consumed.
     taken: usize,
     /// The column after the last word.
     end: usize,
     names: &'a ServerNames,
 }
 
-/// The end of an error about an unknown name: suggests the nearest known one, or says where to find the names if none is
-/// near.
+/// Returns the hint for an unknown-name error: the closest known name, or `where_to_look` if none is close.
 pub(super) fn suggestion(word: &str, names: &[&'static str], where_to_look: &str) -> String {
     match nearest(word, names.iter().copied()) {
         Some(name) => format!("; did you mean {name}?"),
@@ -53,18 +52,18 @@ pub(super) fn suggestion(word: &str, names: &[&'static str], where_to_look: &str
     }
 }
 
-/// The place where a user finds the names of all events.
+/// The error hint that says where to find all event names.
 pub(super) const WHERE_EVENTS: &str = "the table at the end of `squall soak --guided` shows all events";
-/// The place where a user finds the names of the kinds of messages.
+/// The error hint that says where to find all message kinds.
 pub(super) const WHERE_MESSAGES: &str = "the report of a run counts its messages by kind";
 
-/// The name that is nearest to a word, if any differs from it by a few letters only.
+/// Returns the name closest to `word`, if one is within a small edit distance.
 pub(super) fn nearest<'names>(word: &str, names: impl Iterator<Item = &'names str>) -> Option<&'names str> {
     let distance = |name: &&'names str| strsim::damerau_levenshtein(word, name);
     names.min_by_key(distance).filter(|name| distance(name) <= 1 + name.len() / 4)
 }
 
-/// Returns the length of the pattern between slashes with which a text begins.
+/// Returns the length of the slash-delimited pattern at the start of `text`.
 fn pattern_length(text: &str) -> Option<usize> {
     let mut is_escaped = false;
     let is_end = |letter: char| {
@@ -75,8 +74,8 @@ fn pattern_length(text: &str) -> Option<usize> {
     text.strip_prefix('/')?.find(is_end).map(|at| at + 2)
 }
 
-/// Returns the places of the words and marks of a line before its comment. A unit belongs to the number before it: `300 ms` is one
-/// word. So is a pattern between slashes.
+/// Returns the byte ranges of a line's tokens, ignoring any comment. A number with its unit, such as `300 ms`, is one
+/// token, and so is a slash-delimited pattern.
 fn spans(text: &str) -> Vec<Range<usize>> {
     let mark_at = |offset: usize| MARKS.into_iter().find(|mark| text[offset..].starts_with(mark));
     let mut spans: Vec<Range<usize>> = Vec::new();
@@ -117,7 +116,7 @@ fn split_sign(text: &str) -> (i64, &str) {
     text.strip_prefix('-').map_or((1, text.strip_prefix('+').unwrap_or(text)), |size| (-1, size))
 }
 
-/// Returns the length of a unit of time, or `None` if the word is no such unit.
+/// Returns the number of milliseconds in `unit`, or `None` if it is not a time unit.
 fn milliseconds_in(unit: &str) -> Option<u64> {
     match unit {
         "ms" | "msec" | "millisecond" | "milliseconds" => Some(1),
@@ -143,7 +142,7 @@ impl<'a> PlanLine<'a> {
         Self { number, words, taken: 0, end, names }
     }
 
-    /// Returns true if the line of the plan is empty, apart from a comment.
+    /// Returns true if the line is blank or contains only a comment.
     pub(super) fn is_empty(&self) -> bool {
         self.words.is_empty()
     }
@@ -157,33 +156,33 @@ impl<'a> PlanLine<'a> {
         self.words.get(self.taken).map(|word| word.text)
     }
 
-    /// An error about the word that was read last.
+    /// Creates an error that points at the last consumed token.
     pub(super) fn complain(&self, message: String) -> ReadError {
         let last = self.taken.checked_sub(1).and_then(|last| self.words.get(last));
         ReadError { line: self.number, column: last.map_or(1, |word| word.column), message }
     }
 
-    /// An error about the next word, which is not the expected one.
+    /// Creates an error saying that the next token is not what was expected.
     fn unexpected(&self, expected: &str) -> ReadError {
         let found = self.peek().map_or("the line ends".to_owned(), |text| format!("found {text:?}"));
         let message = format!("{found}; expected {expected}");
         ReadError { line: self.number, column: self.column(), message }
     }
 
-    /// Reads the next word if it is this one; returns true if so.
+    /// Consumes the next token if it equals `word`. Returns true if it did.
     pub(super) fn takes(&mut self, word: &str) -> bool {
         let is_next = self.peek() == Some(word);
         self.taken += usize::from(is_next);
         is_next
     }
 
-    /// Reads the next word, which must be this one.
+    /// Consumes the next token, which must equal `word`.
     pub(super) fn expect(&mut self, word: &str) -> Result<(), ReadError> {
-        let expected = if word == "for" { "a length, as in for 300ms" } else { word };
+        let expected = if word == "for" { "a duration, as in for 300ms" } else { word };
         if self.takes(word) { Ok(()) } else { Err(self.unexpected(expected)) }
     }
 
-    /// Reads the next word, which must not be a mark.
+    /// Consumes the next token, which must not be punctuation.
     pub(super) fn word(&mut self, expected: &str) -> Result<&'a str, ReadError> {
         let Some(text) = self.peek().filter(|text| !MARKS.contains(text)) else {
             return Err(self.unexpected(expected));
@@ -192,12 +191,12 @@ impl<'a> PlanLine<'a> {
         Ok(text)
     }
 
-    /// Checks that the whole line of the plan has been read.
+    /// Checks that the whole line has been consumed.
     pub(super) fn end(&self) -> Result<(), ReadError> {
         if self.peek().is_none() { Ok(()) } else { Err(self.unexpected("the end of the line")) }
     }
 
-    /// Reads a whole number up to `max`. `what` describes the number in an error.
+    /// Parses an integer no greater than `max`. `what` describes the number in error messages.
     pub(super) fn number(&mut self, what: &str, max: u32) -> Result<u32, ReadError> {
         let text = self.word(what)?;
         self.parse_small(text, what, max)
@@ -236,7 +235,7 @@ impl<'a> PlanLine<'a> {
         self.parse_time(text, TIME_MS_MAX)
     }
 
-    /// Reads `by` and a time with a sign, as in `by +300ms` or `by -2s`. Returns milliseconds.
+    /// Parses `by` and a signed time, as in `by +300ms` or `by -2s`. Returns milliseconds.
     pub(super) fn by_time(&mut self, max_ms: u64) -> Result<i64, ReadError> {
         self.expect("by")?;
         let (sign, size) = split_sign(self.word("a time, as in +300ms or -2s")?);
@@ -253,7 +252,8 @@ impl<'a> PlanLine<'a> {
         time_ms.ok_or_else(|| self.complain(format!("{text} is too large: write at most {}", Time(max_ms))))
     }
 
-    /// Parses a decimal number and multiplies it by a power of ten. The product must be whole. `None` if it overflows.
+    /// Parses a decimal number and scales it by a power of ten. The result must be an integer. Returns `None` on
+    /// overflow.
     fn parse_decimal(
         &self,
         number: &str,
@@ -271,7 +271,7 @@ impl<'a> PlanLine<'a> {
         Ok(format!("{whole}{fraction:0<places$}").parse().ok())
     }
 
-    /// Reads a range of times, as in `5ms..20ms`, or one time for both of its ends. Returns milliseconds.
+    /// Parses a time range such as `5ms..20ms`, or a single time that is used for both bounds. Returns milliseconds.
     pub(super) fn time_range(&mut self) -> Result<(u64, u64), ReadError> {
         let min_ms = self.time()?;
         Ok((min_ms, if self.takes("..") { self.time()? } else { min_ms }))
@@ -309,7 +309,7 @@ impl<'a> PlanLine<'a> {
         match text {
             "it" => return Ok(Target::Actor),
             "follower" => {
-                let position = self.number("the number of the follower", 1_000)?;
+                let position = self.number("the follower number", 1_000)?;
                 let error = || self.complain("followers are numbered from 1: write follower 1".to_owned());
                 return position.checked_sub(1).map(Target::Follower).ok_or_else(error);
             }
@@ -327,7 +327,7 @@ impl<'a> PlanLine<'a> {
             && !number.is_empty()
         {
             let error = || self.complain("servers are numbered from 1: the first is n1".to_owned());
-            let number = self.parse_small(number, "the number of the server", INDEX_MAX)?;
+            let number = self.parse_small(number, "the server number", INDEX_MAX)?;
             return number.checked_sub(1).map(Target::Server).ok_or_else(error);
         }
         if !self.names.is_empty() {
@@ -344,15 +344,15 @@ impl<'a> PlanLine<'a> {
 
     fn group(&mut self) -> Result<u32, ReadError> {
         self.expect("group")?;
-        let text = self.word("the number of the group")?;
-        self.parse_small(text, "the number of the group", INDEX_MAX)
+        let text = self.word("the group number")?;
+        self.parse_small(text, "the group number", INDEX_MAX)
     }
 
     /// Reads servers by index only: `n1, n3`.
     pub(super) fn servers(&mut self) -> Result<Vec<u32>, ReadError> {
         self.list(|line| match line.target()? {
             Target::Server(server) => Ok(server),
-            role => Err(line.complain(format!("{role} is a role; only servers such as n1 can stand here"))),
+            role => Err(line.complain(format!("{role} is a role; only servers such as n1 are allowed here"))),
         })
     }
 
@@ -361,7 +361,7 @@ impl<'a> PlanLine<'a> {
         self.list(Self::target)
     }
 
-    /// Reads items that are separated by commas.
+    /// Parses a comma-separated list.
     fn list<T>(&mut self, item: impl Fn(&mut Self) -> Result<T, ReadError>) -> Result<Vec<T>, ReadError> {
         let mut items = vec![item(self)?];
         // The words `, clients reach all` end a list.
@@ -378,7 +378,7 @@ impl<'a> PlanLine<'a> {
         let Some(number) = number.filter(|number| !number.is_empty()) else {
             return Err(self.complain(format!("{text:?} is not a client: the first is c0")));
         };
-        self.parse_small(number, "the number of the client", INDEX_MAX)
+        self.parse_small(number, "the client number", INDEX_MAX)
     }
 
     /// Reads clients: `c0, c3`, or `all clients` for an empty list.
@@ -431,7 +431,7 @@ impl<'a> PlanLine<'a> {
         }
     }
 
-    /// Reads a change of a cluster's configuration: `join g2`, `leave g1`, `move s3 to g2`.
+    /// Parses a configuration change: `join g2`, `leave g1`, `move s3 to g2`.
     pub(super) fn change(&mut self) -> Result<ClusterChange, ReadError> {
         let (group, expected) = ("a group, as in g1", "a change, as in join g2, leave g1 or move s3 to g2");
         match self.word(expected)? {
@@ -446,12 +446,12 @@ impl<'a> PlanLine<'a> {
         }
     }
 
-    /// Reads kinds of messages: `accept, promise`. They stay as typed, because users' systems name their own kinds.
+    /// Parses message kinds: `accept, promise`. They are not normalized, because users' systems define their own kinds.
     pub(super) fn message_kinds(&mut self) -> Result<Vec<String>, ReadError> {
-        self.list(|line| line.typed("a kind of message, as in accept").map(str::to_owned))
+        self.list(|line| line.typed("a message kind, as in accept").map(str::to_owned))
     }
 
-    /// Reads the next word as it was typed.
+    /// Consumes the next token and returns it as typed, without normalization.
     pub(super) fn typed(&mut self, expected: &str) -> Result<&'a str, ReadError> {
         self.word(expected).map(|_| self.words[self.taken - 1].typed)
     }

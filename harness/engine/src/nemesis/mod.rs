@@ -1,8 +1,8 @@
 //! The nemesis injects faults into the system under test, as in Jepsen.
 //!
-//! A plan is a list of faults with their times, drawn from a seed before the run or read from a file. The nemesis carries it out
-//! on a [`Surface`], through which alone it observes and changes the system. There is no randomness and no clock in it, so
-//! the same plan on the same system gives the same run.
+//! A plan is a list of timed faults, generated from a seed before the run or read from a file. The nemesis executes it
+//! against a [`Surface`], its only interface to the system. The nemesis uses no randomness and no clock, so the same
+//! plan on the same system produces the same run.
 
 mod aliases;
 pub mod budget;

@@ -1,8 +1,9 @@
-//! The fault model: the faults that each protocol promises to survive.
+//! The fault model: the faults that each protocol guarantees to tolerate.
 //!
-//! A run is judged inside the model. Faults outside it fire only if they are selected by name, and the verdict says so.
-//! Some faults are survived on a minority of the servers, counted over the whole run, so the interpreter decides when a
-//! fault fires. Where only the protocol knows if a server may be lost now, the surface is asked.
+//! Runs normally stay within the model. Faults outside it fire only if selected by name, and the verdict reports them.
+//! Some faults are tolerated only on a minority of servers, counted over the whole run, so the interpreter checks the
+//! model at injection time. If only the protocol knows whether a server can safely fail now, the interpreter asks the
+//! `Surface`.
 
 pub use squall_model::protocols::Mode;
 
@@ -14,13 +15,14 @@ pub const SHARD_GROUPS: u32 = 3;
 /// The number of shards in mode `sharded`.
 pub const SHARDS: u32 = squall_model::sharding::SHARDS;
 
-/// The fewest servers in mode `primary-backup`: a view service, a primary and a backup.
+/// The minimum cluster size in mode `primary-backup`: a view service, a primary and a backup.
 pub const PRIMARY_BACKUP_NODES_MIN: u32 = 3;
 
-/// The fewest servers in mode `sharded`: each group has three replicas on different servers.
+/// The minimum cluster size in mode `sharded`, where each group has three replicas on different servers.
 pub const SHARDED_NODES_MIN: u32 = 3;
 
-/// The events of a protocol at which faults are triggered. The second value is true if an event is rare: a few in a run.
+/// Returns the protocol events that can trigger faults. The flag is true for events that occur only a few times per
+/// run.
 pub fn protocol_events(mode: Mode) -> &'static [(&'static str, bool)] {
     match mode {
         Mode::Single => &[("booted", true), ("executed", false), ("reply-sent", false)],
@@ -72,32 +74,33 @@ pub fn protocol_events(mode: Mode) -> &'static [(&'static str, bool)] {
     }
 }
 
-/// The name by which triggers wait for any event that a sans-IO node has reported.
+/// The trigger event name that matches any event reported by a sans-IO node.
 pub const REPORTED: &str = "reported";
 
-/// The events of a user's sans-IO nodes at which faults are triggered, as in [`protocol_events`].
+/// The sans-IO node events that can trigger faults, in the format of [`protocol_events`].
 const DRIVEN_EVENTS: &[(&str, bool)] =
     &[("leader-elected", true), ("step-down", true), ("reply-sent", false), (REPORTED, false)];
 
-/// The event that a server begins to sync a file.
+/// Emitted when a server starts an fsync.
 #[doc(hidden)]
 pub const SYNC_BEGUN: &str = "sync-begun";
-/// The event that a server answers a client while one of its syncs is in flight.
+/// Emitted when a server replies to a client while one of its fsyncs is in flight.
 pub(crate) const REPLY_DURING_SYNC: &str = "reply-during-sync";
-/// The event that a server begins its first sync 10 to 80 ms after a fault has stalled one of its threads.
+/// Emitted for a server's first fsync that starts 10 to 80 ms after a fault stalled one of its threads.
 #[doc(hidden)]
 pub const SYNC_AFTER_STALL: &str = "sync-after-stall";
-/// The event that a server renames a file.
+/// Emitted when a server renames a file.
 pub(crate) const RENAMED: &str = "renamed";
-/// The events that a server is about to change its disk in a rare way, and has done so. It halts there until the fault has begun.
+/// The events just before and after a crash point (an infrequent file operation). The server blocks there until the
+/// fault has started.
 #[doc(hidden)]
 pub const BEFORE_RARE_CALL: &str = "before-rare-call";
 #[doc(hidden)]
 pub const AFTER_RARE_CALL: &str = "after-rare-call";
-/// The event that a server has ended its first rare call of a kind.
+/// Emitted after a server passes a given kind of crash point for the first time.
 #[doc(hidden)]
 pub const AFTER_NEW_CALL: &str = "after-new-call";
-/// The events that the disk of a server shows. They have no moments before a sync or before sending.
+/// The events derived from a server's disk activity. They do not support `before sync` or `before send`.
 pub(super) const DISK_EVENTS: [&str; 7] = [
     SYNC_BEGUN,
     REPLY_DURING_SYNC,
@@ -110,7 +113,7 @@ pub(super) const DISK_EVENTS: [&str; 7] = [
 
 pub use super::system_kind::SystemKind;
 
-/// The cluster and the run for which a plan is made.
+/// The cluster and run parameters that a fault plan depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Topology {
@@ -122,13 +125,13 @@ pub struct Topology {
     pub clients: u32,
     /// The length of the chaos phase, in milliseconds.
     pub horizon_ms: u64,
-    /// The time in which the cluster must serve again after a fault, in milliseconds. An election fits into it.
+    /// How soon the cluster must be available again after a fault, in milliseconds. Long enough for an election.
     pub recovery_ms: u64,
-    /// The greatest error of a clock's rate that the cluster tolerates, in parts per million; clocks must not jump. `None`:
-    /// the cluster does not rely on clocks.
+    /// The maximum clock drift that the cluster tolerates, in parts per million. If set, clocks must not jump either.
+    /// `None` if the cluster does not rely on clocks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_error_ppm_max: Option<u32>,
-    /// The damage to disks that a user's system promises to survive.
+    /// The kinds of disk corruption that the user's system guarantees to survive.
     #[serde(default, skip_serializing_if = "SurvivedDamage::is_none")]
     pub survives: SurvivedDamage,
     /// The kind of the system under test.
@@ -137,7 +140,7 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// The events at which faults are triggered. The second value is true if an event is rare: a few in a run.
+    /// Returns the events that can trigger faults. The flag is true for events that occur only a few times per run.
     pub fn events(&self) -> &'static [(&'static str, bool)] {
         match self.system.traits().events {
             EventSource::None => &[],
@@ -146,50 +149,50 @@ impl Topology {
         }
     }
 
-    /// The smallest number of servers that is a majority of the cluster.
+    /// Returns the size of a majority quorum.
     pub fn majority(&self) -> u32 {
         assert!(self.servers > 0, "a cluster has servers");
         self.servers / 2 + 1
     }
 
-    /// The number of servers that the cluster can lose for good: all that a majority does not need, and one in mode
-    /// `sharded`, because each group has three replicas.
+    /// Returns how many servers the cluster can lose permanently and keep a majority. In mode `sharded` this is one,
+    /// because each group has three replicas.
     pub fn minority(&self) -> u32 {
         minority(self.mode, self.servers)
     }
 
-    /// Returns the promises of the cluster.
+    /// Returns the cluster's fault tolerance guarantees.
     pub(super) fn promises(&self) -> Promises {
         Promises { mode: self.mode, clock_error_ppm_max: self.clock_error_ppm_max, survives: self.survives }
     }
 }
 
-/// The number of servers that a cluster can lose for good. See [`Topology::minority`].
+/// Returns how many servers a cluster can lose permanently. See [`Topology::minority`].
 pub(super) fn minority(mode: Mode, servers: u32) -> u32 {
     if mode == Mode::Sharded { 1 } else { (servers - 1) / 2 }
 }
 
-/// The faults that take synced data from a disk, and that a user's system promises to survive on a minority of its servers.
+/// The faults that destroy synced data and that a user's system guarantees to survive on a minority of its servers.
 ///
-/// Most consensus libraries assume that synced data stays, so by default `all` has none of these faults.
+/// Most consensus libraries assume that synced data is never lost, so `all` excludes these faults by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct SurvivedDamage {
-    /// Syncs report success and keep nothing.
+    /// Fsyncs report success without making data durable.
     pub lying_sync: bool,
     /// A bit of synced data flips.
     pub bit_flip: bool,
-    /// Everything on a disk is gone.
+    /// All data on a disk is lost.
     pub wipe: bool,
 }
 
 impl SurvivedDamage {
-    /// Returns true if the system promises to survive none of the faults.
+    /// Returns true if the system tolerates none of these faults.
     pub fn is_none(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Returns true if the system promises to survive the fault with this name.
+    /// Returns true if the system guarantees to survive the named fault.
     pub(super) fn contains(mut self, name: &str) -> bool {
         self.promise(name).is_some_and(|is_promised| *is_promised)
     }
@@ -207,7 +210,7 @@ impl SurvivedDamage {
 impl std::str::FromStr for SurvivedDamage {
     type Err = String;
 
-    /// Parses names of faults, separated by commas.
+    /// Parses a comma-separated list of fault names.
     fn from_str(text: &str) -> Result<Self, String> {
         let mut damage = Self::default();
         for name in text.split(',').map(str::trim) {
@@ -219,7 +222,7 @@ impl std::str::FromStr for SurvivedDamage {
     }
 }
 
-/// The properties of a cluster that decide which faults are inside its fault model. [`Topology`] describes each.
+/// The cluster properties that determine its fault model. See [`Topology`] for the fields.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Promises {
     pub(super) mode: Mode,
@@ -227,25 +230,25 @@ pub(super) struct Promises {
     pub(super) survives: SurvivedDamage,
 }
 
-/// How far a protocol promises to survive a fault.
+/// The extent to which a protocol is guaranteed to tolerate a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tolerance {
     /// The protocol survives the fault at any time, on any server.
     Always,
     /// The protocol survives the fault on a minority of the servers, counted over the whole run.
     Minority,
-    /// The protocol does not promise to survive the fault, for this reason.
+    /// The fault is outside the protocol's fault model, for the given reason.
     Never(&'static str),
 }
 
-/// The usual reason why a protocol does not survive a fault.
+/// The default reason why a fault is outside the fault model.
 pub(super) const NOT_PROMISED: &str = "the mode does not promise to survive it";
 
-/// The limits within which faults fire. Stored with the plan, because they decide which faults fire.
+/// Restrictions on which faults may fire. They affect the run, so they are stored with the plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Limits {
-    /// The protocol whose promises decide which faults are inside the model.
+    /// The protocol whose guarantees define the fault model.
     pub mode: Mode,
     /// True if faults outside the fault model fire. Otherwise they are withheld.
     pub may_leave: bool,
@@ -258,18 +261,18 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Limits within which only those faults fire that the mode promises to survive.
+    /// Returns limits that allow only faults within the mode's fault model.
     pub fn inside(mode: Mode) -> Self {
         Self { mode, may_leave: false, clock_error_ppm_max: None, survives: SurvivedDamage::default() }
     }
 
-    /// Limits within which every fault fires. [`Nemesis::outside_model`](super::Nemesis::outside_model) then tells if a
-    /// fault outside the model did.
+    /// Returns limits that allow every fault. [`Nemesis::outside_model`](super::Nemesis::outside_model) reports whether
+    /// a fault outside the model fired.
     pub fn none(mode: Mode) -> Self {
         Self { may_leave: true, ..Self::inside(mode) }
     }
 
-    /// Returns the promises of the cluster.
+    /// Returns the cluster's fault tolerance guarantees.
     pub(super) fn promises(&self) -> Promises {
         Promises { mode: self.mode, clock_error_ppm_max: self.clock_error_ppm_max, survives: self.survives }
     }

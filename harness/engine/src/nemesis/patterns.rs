@@ -1,8 +1,8 @@
-//! Patterns of several faults: many bugs show only when a second fault meets what the first one left behind, and faults
-//! that are drawn independently seldom fall within the same election.
+//! Multi-fault patterns. Many bugs appear only when a second fault hits the state that the first one left behind, and
+//! independently generated faults rarely fall within the same election.
 //!
-//! Each pattern names the bugs that it is meant to expose. It is drawn only if all kinds of its faults are selected. Times
-//! vary; the only assumption about the cluster is that an election takes a few hundred milliseconds.
+//! Each pattern documents the bugs that it targets. A pattern is used only if all its fault kinds are selected. Timing
+//! is randomized and assumes only that an election takes a few hundred milliseconds.
 
 use squall_workloads::decide::Draw;
 
@@ -17,23 +17,22 @@ use super::shard_patterns::SHARD_PATTERNS;
 use super::target::{ClientSide, Links, Target};
 use super::view_patterns::VIEW_PATTERNS;
 
-/// A fault of a pattern: its beginning after that of the pattern and its length, in milliseconds, and the fault.
+/// One fault in a pattern: its offset from the pattern's start, its duration (both in milliseconds), and the fault.
 pub(super) type PatternPart = (u64, u64, Fault);
 
-/// Several faults that belong together, because only their combination exposes some bugs.
+/// A combination of faults that exposes bugs which none of them exposes alone.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FaultPattern {
     pub(super) name: &'static str,
-    /// The names of the faults that a user must have selected.
+    /// The fault kinds that must be selected for this pattern to be used.
     pub(super) needs: &'static [&'static str],
-    /// The smallest number of servers on which the faults are drawn.
+    /// The minimum number of servers that the pattern needs.
     pub(super) servers_min: u32,
-    /// Draws the faults, each with its beginning and its length.
+    /// Generates the pattern's faults, each with its offset and duration.
     pub(super) parts: fn(&mut Draw, &Topology) -> Vec<PatternPart>,
 }
 
-/// Several faults that belong together. They are drawn on `servers_min` servers or more, if all kinds of faults in `needs`
-/// are selected.
+/// Defines a pattern that requires at least `servers_min` servers and all fault kinds in `needs`.
 pub(super) const fn pattern(
     name: &'static str,
     servers_min: u32,
@@ -43,7 +42,7 @@ pub(super) const fn pattern(
     FaultPattern { name, needs, servers_min, parts }
 }
 
-/// The patterns of faults that are drawn for clusters of every mode.
+/// The fault patterns that apply to every mode.
 pub(super) const PATTERNS: &[FaultPattern] = &[
     pattern(
         "acknowledged before durable",
@@ -65,7 +64,7 @@ pub(super) const PATTERNS: &[FaultPattern] = &[
     pattern("restarting clients", 1, &["client-crash"], restarting_clients),
 ];
 
-/// Returns the patterns of faults for clusters of this mode.
+/// Returns the fault patterns that apply to `mode`.
 pub(super) fn patterns(mode: Mode) -> impl Iterator<Item = &'static FaultPattern> {
     let own = match mode {
         Mode::PrimaryBackup => VIEW_PATTERNS,
@@ -75,7 +74,7 @@ pub(super) fn patterns(mode: Mode) -> impl Iterator<Item = &'static FaultPattern
     PATTERNS.iter().chain(own)
 }
 
-/// Creates a fault of a pattern. It begins `at_ms` milliseconds after the pattern.
+/// Creates a fault that starts `at_ms` milliseconds into its pattern.
 pub(super) fn part(at_ms: u64, for_ms: u64, fault: impl Into<Fault>) -> PatternPart {
     (at_ms, for_ms, fault.into())
 }
@@ -84,8 +83,8 @@ fn cut_leader(clients: ClientSide) -> PartitionFault {
     PartitionFault::Isolate { target: Target::Leader, clients }
 }
 
-/// Some followers are cut off, and the others crash before their disks have synced. Then the leader is cut off, and the new
-/// majority lacks operations that were acknowledged.
+/// Some followers are isolated, and the others crash before their fsyncs complete. Then the leader is isolated, so the
+/// new majority is missing acknowledged operations.
 ///
 /// Exposes values and promises that are acknowledged before they are durable.
 fn acknowledged_before_durable(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
@@ -119,10 +118,10 @@ fn power_failure(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
     parts
 }
 
-/// The leader's messages are lost in part, so that some followers lack entries that others have. Then the leader is gone.
+/// Some of the leader's messages are lost, so some followers are missing entries. Then the leader fails.
 ///
-/// Exposes wrong choices of values in phase 1 of Paxos, slots that are never filled or applied out of order, and replies
-/// for entries that are overwritten later.
+/// Exposes incorrect value selection in Paxos phase 1, slots that are never filled or are applied out of order, and
+/// replies for entries that are later overwritten.
 fn half_sent(draw: &mut Draw, topology: &Topology, gone: impl Into<Fault>) -> Vec<PatternPart> {
     let (lossy_ms, gone_ms) = (draw.range(200..=600), length_ms(draw, 200..=1_000));
     let proposal = if topology.mode == Mode::PrimaryBackup { "forward" } else { "accept" };
@@ -150,7 +149,7 @@ fn half_sent_then_down(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart>
     half_sent(draw, topology, gone)
 }
 
-/// Messages of an old leader arrive after its successor was elected, at servers that have just restarted.
+/// An old leader's messages reach freshly restarted servers after its successor was elected.
 ///
 /// Exposes promises that are forgotten or ignored, and acknowledgements that are counted for the wrong ballot.
 fn stale_accepts(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
@@ -167,7 +166,7 @@ fn stale_accepts(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
 
 /// The leader reaches one server less than a majority, and every acknowledgement arrives twice.
 ///
-/// Exposes votes that are counted twice, and quorums that are no majority.
+/// Exposes double-counted votes and quorums that are not a majority.
 fn duplicated_votes(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
     let for_ms = length_ms(draw, 400..=1_500);
     let ppm = small(draw.range(300_000..=900_000));
@@ -195,7 +194,7 @@ fn late_duplicates(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
     ]
 }
 
-/// Each new leader is cut off soon, while messages between servers are reordered.
+/// Each new leader is quickly isolated, while messages between servers are reordered.
 ///
 /// Exposes messages that are handled in the wrong ballot.
 fn frequent_elections(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
@@ -211,7 +210,7 @@ fn frequent_elections(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart>
 
 /// The leader sends but does not receive, then receives but does not send, or the other way round.
 ///
-/// Exposes leaders that keep others from being elected, elections without end, and reads from an old leader.
+/// Exposes leaders that block elections, election livelock, and stale reads from an old leader.
 fn one_way_leader(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
     let (target, clients) = (Target::Leader, *draw.pick(&[ClientSide::Follow, ClientSide::ReachAll]));
     let (first_ms, second_ms) = (length_ms(draw, 400..=1_500), length_ms(draw, 200..=800));
@@ -233,7 +232,7 @@ fn torn_twice(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
 
 /// A bit flips on a server's disk, and soon the server is needed for a majority.
 ///
-/// Exposes damaged records that are read as valid.
+/// Exposes corrupt records that are read as valid.
 fn damaged_disk(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
     let target = Target::Server(small(draw.below(u64::from(topology.servers))));
     let later_ms = draw.range(300..=900);
@@ -246,7 +245,7 @@ fn damaged_disk(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
 
 /// The leader is paused during an election or two, then handles all messages that have arrived since.
 ///
-/// Exposes reads from an old leader, and decisions that it makes.
+/// Exposes stale reads and decisions by a deposed leader.
 fn paused_leader(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
     let (first_ms, second_ms) = (length_ms(draw, 300..=900), length_ms(draw, 300..=600));
     let pause = ProcessFault::Pause { target: Target::Leader };

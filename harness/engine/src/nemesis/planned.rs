@@ -1,4 +1,4 @@
-//! The identity of a fault in its plan.
+//! Fault ids.
 
 pub use crate::compat::faults::{PlannedFault, in_words};
 

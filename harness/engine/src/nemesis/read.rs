@@ -1,4 +1,4 @@
-//! Reads plans that are written in words: one fault per line. `#` begins a comment, and empty lines are skipped.
+//! Parses the text format of plans: one fault per line. `#` starts a comment, and blank lines are ignored.
 //!
 //! ```text
 //! at 1.2s: isolate leader for 300ms
@@ -7,10 +7,10 @@
 //! on log /became leader/: crash it for 300ms
 //! ```
 //!
-//! `[7]` is the id of a fault, on which its random decisions depend. A fault without one gets the number of its place
-//! in the plan. What [`in_words`](super::in_words) writes reads back as the same plan.
+//! `[7]` is the fault's id, which seeds its random decisions. It defaults to the fault's position in the plan. The
+//! output of [`in_words`](super::in_words) parses back to the same plan.
 //!
-//! Letter case, `_` for `-`, a space before a unit and the kind of line endings make no difference.
+//! The parser is case-insensitive and accepts `_` for `-`, a space before a unit, and any line ending.
 
 use std::collections::BTreeMap;
 
@@ -31,42 +31,42 @@ use super::target::Target;
 use super::trigger::{Moment, NTH_MAX};
 use super::validate::{FAULTS_MAX, PlanError, check_contradictions, check_plan};
 
-/// An error in the text of a plan.
+/// An error in a plan's text, with its location.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{line}:{column}: {message}")]
 pub struct ReadError {
-    /// The number of the line with the error, from 1.
+    /// The one-based line number of the error.
     pub line: usize,
-    /// The column at which the error is, from 1.
+    /// The one-based column of the error.
     pub column: usize,
     /// A description of the error, and what to write instead.
     pub message: String,
 }
 
-/// A plan that was read from text, with the line of each fault.
+/// A plan parsed from text, with the line number of each fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct WrittenPlan {
-    /// The faults of the plan, in the order of their lines.
+    /// The plan's faults, in source order.
     pub faults: Vec<PlannedDisturbance>,
     pub(crate) lines: BTreeMap<FaultId, usize>,
 }
 
-/// Reads a plan in words. [`WrittenPlan::check`] then tells if the plan suits a cluster.
+/// Parses a plan from text. Use [`WrittenPlan::check`] to validate it against a cluster.
 ///
 /// # Errors
 ///
-/// The first error in the text, with its line and column.
+/// Returns the first parse error, with its line and column.
 #[doc(hidden)]
 pub fn read_plan(text: &str) -> Result<WrittenPlan, ReadError> {
     read_named_plan(text, &ServerNames::default(), u32::MAX)
 }
 
-/// Reads a plan whose servers may have these names. Faults reach so many of them.
+/// Parses a plan that may refer to servers by custom `names`. Only the first `reached` servers may be targeted.
 ///
 /// # Errors
 ///
-/// The first error in the text, with its line and column.
+/// Returns the first parse error, with its line and column.
 #[doc(hidden)]
 pub fn read_named_plan(text: &str, names: &ServerNames, reached: u32) -> Result<WrittenPlan, ReadError> {
     let mut plan = WrittenPlan { faults: Vec::new(), lines: BTreeMap::new() };
@@ -92,7 +92,7 @@ pub fn read_named_plan(text: &str, names: &ServerNames, reached: u32) -> Result<
                 && index >= reached
                 && let Some(name) = names.0.get(index as usize)
             {
-                let message = format!("no fault reaches {name}: set `faults = true` for its role");
+                let message = format!("faults are disabled for {name}: set `faults = true` for its role");
                 return Err(ReadError { line: number, column: 1, message });
             }
         }
@@ -115,7 +115,7 @@ impl WrittenPlan {
     ///
     /// # Errors
     ///
-    /// The first fault that cannot run, with its line.
+    /// Returns an error, with a line number, for the first fault that cannot run.
     pub fn check(&self, topology: &Topology) -> Result<(), ReadError> {
         let with_line = |error: PlanError| {
             let line = error.fault().and_then(|id| self.lines.get(&id)).copied().unwrap_or(1);
@@ -128,7 +128,7 @@ impl WrittenPlan {
 }
 
 fn id_in_brackets(line: &mut PlanLine<'_>) -> Result<FaultId, ReadError> {
-    let id = line.number("the id of the fault", FaultId::MAX - 100)?;
+    let id = line.number("the fault id", FaultId::MAX - 100)?;
     line.expect("]").map(|()| id)
 }
 
@@ -184,7 +184,7 @@ fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<Cue>), ReadError> {
             "send" => Moment::BeforeSend,
             other => {
                 return Err(
-                    line.complain(format!("unknown moment {other:?}: write before sync or before send"))
+                    line.complain(format!("unknown trigger phase {other:?}: write before sync or before send"))
                 );
             }
         };
@@ -193,13 +193,13 @@ fn trigger(line: &mut PlanLine<'_>) -> Result<(u64, Option<Cue>), ReadError> {
         trigger.of = Some(line.target()?);
         if trigger.of == Some(Target::Actor) {
             return Err(line.complain(
-                "`of it` cannot stand in a trigger: name a server or a role, or remove these words"
+                "`of it` is not allowed in a trigger: specify a server or a role, or remove it"
                     .to_owned(),
             ));
         }
     }
     if line.takes("nth") {
-        trigger.nth = line.number("the number of the event", NTH_MAX)?;
+        trigger.nth = line.number("the event number", NTH_MAX)?;
         if trigger.nth == 0 {
             return Err(line.complain("events are numbered from 1: write nth 1, or leave it out".to_owned()));
         }

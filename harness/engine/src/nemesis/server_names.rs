@@ -1,19 +1,19 @@
-//! The names that a user has given to the servers. The simulation numbers them, and calls them `n1`, `n2` and so on.
+//! User-defined server names. Internally, servers are numbered and called `n1`, `n2` and so on.
 
 use serde::{Deserialize, Serialize};
 
-/// The name of each server, in the order of their numbers. A server without one keeps its usual name.
+/// The custom server names, ordered by server number. A server without one keeps its default name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ServerNames(pub Vec<String>);
 
 impl ServerNames {
-    /// Returns true if all servers have their usual names.
+    /// Returns true if all servers use their default names.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Returns the name of the server with this number, from 1.
+    /// Returns the name of a server, given its one-based number.
     pub fn of(&self, number: u64) -> String {
         self.own(number).map_or_else(|| format!("n{number}"), str::to_owned)
     }
@@ -22,19 +22,19 @@ impl ServerNames {
         self.0.get(usize::try_from(number.checked_sub(1)?).ok()?).map(String::as_str)
     }
 
-    /// Returns the number of the server to which the user has given this name.
+    /// Looks up a server's number by its custom name.
     pub fn number(&self, name: &str) -> Option<u32> {
         (1..).zip(&self.0).find(|(_, own)| *own == name).map(|(number, _)| number)
     }
 
-    /// Replaces the usual name with which a text begins, as in `n2` or `n2: down`.
+    /// Replaces a default name at the start of `text`, as in `n2` or `n2: down`, with the custom name.
     pub fn at_start(&self, text: &str) -> String {
         let (word, rest) = text.split_at(text.find([' ', ',', ':', ')']).unwrap_or(text.len()));
         let own = word.strip_prefix('n').and_then(|number| self.own(number.parse().ok()?));
         format!("{}{rest}", own.unwrap_or(word))
     }
 
-    /// Replaces the usual names in a line of a plan. A pattern between slashes is the user's text, and stays.
+    /// Replaces the default names in a plan line with custom names. Slash-delimited patterns are left unchanged.
     pub fn in_fault(&self, line: &str) -> String {
         let renamed = |text: &str| -> String {
             text.split_inclusive([' ', ',', '(']).map(|word| self.at_start(word)).collect()

@@ -1,6 +1,7 @@
-//! Patterns of faults for sharded clusters: they strike while shards move, and while groups agree on a transaction.
+//! Fault patterns for sharded clusters, which target shard migrations and cross-group transactions.
 //!
-//! See [`patterns`](super::patterns). A fault on a role that no server plays yet waits for it until the fault's time is over.
+//! See [`patterns`](super::patterns). A fault that targets a role waits until a server has that role or its window
+//! closes.
 
 use squall_model::ids::GroupId;
 use squall_model::node::NodeId;
@@ -17,7 +18,7 @@ use super::model::{SHARD_GROUPS, SHARDS, Topology};
 use super::patterns::{FaultPattern, PatternPart, part, pattern};
 use super::target::{ClientSide, Links, Target};
 
-/// The patterns of faults for clusters of mode `sharded`.
+/// The fault patterns for mode `sharded`.
 pub(super) const SHARD_PATTERNS: &[FaultPattern] = &[
     pattern("whole group down", 3, &["crash", "leave", "join"], whole_group_down),
     pattern("missed configurations", 3, &["pause", "storm"], missed_configurations),
@@ -31,7 +32,7 @@ fn some_group(draw: &mut Draw) -> u32 {
     small(draw.range(1..=SHARD_GROUPS.into()))
 }
 
-/// Draws `count` changes that each move a shard to another group, as one fault.
+/// Generates one fault that consists of `count` random shard moves.
 fn moves(draw: &mut Draw, count: u64) -> ClusterFault {
     let one = |draw: &mut Draw| {
         let shard = small(draw.below(SHARDS.into()));
@@ -51,7 +52,7 @@ fn crash(draw: &mut Draw, target: Target) -> ProcessFault {
 
 /// All servers of a group crash as the group leaves the cluster, and start again one by one.
 ///
-/// Exposes deletions, replies and promises of a group that precede their durability.
+/// Exposes groups that delete, reply or send a Paxos promise before the underlying state is durable.
 fn whole_group_down(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {
     let group = some_group(draw);
     let hosts: Vec<NodeId> = (0..topology.servers).map(NodeId).collect();
@@ -76,7 +77,7 @@ fn missed_configurations(draw: &mut Draw, topology: &Topology) -> Vec<PatternPar
     vec![part(0, for_ms, ProcessFault::Pause { target }), part(50, for_ms - 100, moves(draw, count))]
 }
 
-/// The leader of the controller reaches only clients, while the operator changes the configuration.
+/// The controller's leader can reach only clients while the operator changes the configuration.
 ///
 /// Exposes configurations that no majority has accepted.
 fn controller_cut_off(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
@@ -86,7 +87,7 @@ fn controller_cut_off(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart>
     vec![part(0, 1_500, moves(draw, 4)), part(at_ms, for_ms, isolate)]
 }
 
-/// A shard moves to and fro between two groups, while its copies arrive late, twice and out of order.
+/// A shard moves back and forth between two groups while its transfers are delayed, duplicated and reordered.
 ///
 /// Exposes old copies of a shard that replace newer ones.
 fn late_transfers(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
@@ -118,7 +119,7 @@ fn crashing_movers(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
 
 /// The coordinator of a transaction crashes, then a participant, or the other way round.
 ///
-/// Exposes locks that are never released, and transactions that take effect in part.
+/// Exposes locks that are never released, and partially applied transactions.
 fn crashing_parties(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
     let mut roles = [Role::Coordinator, Role::Participant];
     draw.shuffle(&mut roles);

@@ -1,7 +1,7 @@
-//! The steps that carry out a fault: calls of the surface, each at its time.
+//! Expands a fault into steps: timed calls to the `Surface` trait, which the interpreter executes.
 //!
-//! Times count from the beginning of the fault, so that a fault of many steps keeps its rhythm however the run's own
-//! steps fall. The targets of a fault are servers by now, not roles. The interpreter carries the steps out.
+//! Step times are relative to the fault's start, so its timing does not depend on the simulation's step boundaries.
+//! Roles have already been resolved to servers.
 
 use super::disturbance::Disturbance;
 use super::faults::cluster::ClusterChange;
@@ -10,7 +10,7 @@ use super::faults::server::ServerFault;
 use super::surface::{ClockChange, DiskEffect, Endpoint, LinkEffect};
 use super::target::ClientSide;
 
-/// One call of the surface. See the method of [`Surface`](super::Surface) with the same name.
+/// A deferred call to the [`Surface`](super::Surface) method of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum SurfaceCall {
     Cut { from: Endpoint, to: Endpoint },
@@ -27,17 +27,17 @@ pub(super) enum SurfaceCall {
     Lift,
 }
 
-/// A call of the surface and its time, in milliseconds from the beginning of the fault.
+/// A `Surface` call and its offset from the fault's start, in milliseconds.
 pub(super) type FaultStep = (u64, SurfaceCall);
 
-/// The servers and clients of a cluster. Clients are bound to the servers in turn: client 0 to server 0, and so on.
+/// The servers and clients of a cluster. Clients are assigned to servers round-robin, starting with server 0.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Endpoints {
     pub(super) servers: usize,
     pub(super) clients: usize,
 }
 
-/// Lists the steps of a fault over `for_ms` milliseconds, in order of time.
+/// Returns the steps of a fault that lasts `for_ms` milliseconds, in chronological order.
 pub(super) fn steps(fault: &Disturbance, for_ms: u64, endpoints: &Endpoints) -> Vec<FaultStep> {
     assert!(for_ms > 0, "a fault has a length");
     let steps = fault.definition().steps(for_ms, endpoints);
@@ -46,7 +46,7 @@ pub(super) fn steps(fault: &Disturbance, for_ms: u64, endpoints: &Endpoints) -> 
     steps
 }
 
-/// Lists steps that all happen at the beginning of the fault.
+/// Schedules all `calls` at the start of the fault.
 pub(super) fn at_once(calls: impl IntoIterator<Item = SurfaceCall>) -> Vec<FaultStep> {
     calls.into_iter().map(|call| (0, call)).collect()
 }
@@ -82,7 +82,7 @@ impl Endpoints {
         (0..self.clients).map(Endpoint::Client)
     }
 
-    /// Returns one side of a partition: these servers, and the clients that are bound to them if clients follow.
+    /// Returns one side of a partition: `servers`, plus their assigned clients if `clients` is `Follow`.
     pub(super) fn side(&self, servers: &[usize], clients: ClientSide) -> Vec<Endpoint> {
         let mut members: Vec<Endpoint> = servers.iter().copied().map(Endpoint::Server).collect();
         if clients == ClientSide::Follow {
@@ -98,19 +98,19 @@ impl Endpoints {
         (self.side(&[server], clients), self.side(&others, clients))
     }
 
-    /// Cuts one server off from all others, in both directions.
+    /// Isolates one server from all others, in both directions.
     pub(super) fn isolate(&self, server: usize, clients: ClientSide) -> Vec<SurfaceCall> {
         let (alone, others) = self.sides_of(server, clients);
         cut_both_ways(&alone, &others)
     }
 }
 
-/// Cuts every link from one group to another.
+/// Blocks every link from `senders` to `receivers`.
 pub(super) fn cut_one_way(senders: &[Endpoint], receivers: &[Endpoint]) -> Vec<SurfaceCall> {
     links(senders, receivers).map(|(from, to)| SurfaceCall::Cut { from, to }).collect()
 }
 
-/// Cuts every link between two groups, in both directions.
+/// Blocks every link between two groups, in both directions.
 pub(super) fn cut_both_ways(left: &[Endpoint], right: &[Endpoint]) -> Vec<SurfaceCall> {
     let mut calls = cut_one_way(left, right);
     calls.extend(cut_one_way(right, left));

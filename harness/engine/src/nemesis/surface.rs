@@ -1,8 +1,8 @@
-//! The interface between the nemesis and the system under test: everything that a fault can do to it.
+//! The interface through which the nemesis injects faults into the system under test.
 //!
-//! Each lasting effect belongs to the fault that caused it, so that the end of a fault undoes exactly its own effects: a
-//! link stays cut while *any* fault cuts it, and a server stays paused while any fault pauses it. Implemented by the
-//! simulated world and by turmoil. No protocol is known here.
+//! Each ongoing effect is owned by the fault that caused it, so ending a fault reverts only its own effects. A link
+//! stays blocked while *any* fault blocks it, and a server stays paused while any fault pauses it. The interface is
+//! protocol-independent and is implemented for the simulated world and for turmoil.
 
 use std::fmt;
 
@@ -22,9 +22,9 @@ use super::trigger::{FiredTrigger, Trigger};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Endpoint {
-    /// The server with this index, from 0. Server 0 is written `n1`.
+    /// A server, by zero-based index. Server 0 is displayed as `n1`.
     Server(usize),
-    /// The client with this index, from 0. Client 0 is written `c0`.
+    /// A client, by zero-based index. Client 0 is displayed as `c0`.
     Client(usize),
 }
 
@@ -37,61 +37,61 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// The effect of one fault on the messages of one link, in one direction. The effects of several faults add up: a message
-/// must survive each of them, and is delayed by each.
+/// One fault's effect on a one-way link. Effects accumulate: each fault may drop a message, and their delays add up.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LinkEffect {
     /// The probability that a message is lost, in parts per million.
     pub loss_ppm: u32,
-    /// The probability that a message arrives twice, in parts per million. Each copy is delayed and corrupted on its own.
+    /// The probability that a message is duplicated, in parts per million. Each copy is delayed and corrupted
+    /// independently.
     pub duplicate_ppm: u32,
     /// The probability that a message is held back, so that later ones arrive before it, in parts per million.
     pub reorder_ppm: u32,
     /// The probability that a byte of a message is changed, in parts per million. Its checksum then does not match.
     pub corrupt_ppm: u32,
-    /// The least extra delay of a message, in milliseconds.
+    /// The minimum extra message delay, in milliseconds.
     pub delay_min_ms: u64,
-    /// The greatest extra delay of a message, in milliseconds; at least `delay_min_ms`.
+    /// The maximum extra message delay, in milliseconds; at least `delay_min_ms`.
     pub delay_max_ms: u64,
-    /// The kinds of messages that are affected, as the protocol names them: `accept`, `heartbeat-ack`. Empty: all kinds.
+    /// The affected message kinds, such as `accept` or `heartbeat-ack`. Empty means all.
     pub kinds: Vec<String>,
 }
 
-/// An error of a server's clock.
+/// A skew applied to a server's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockChange {
-    /// The server's clock is wrong by a fixed amount.
+    /// The server's clock is offset by a fixed amount.
     Offset {
-        /// The time by which the clock is ahead, in milliseconds. Negative: behind.
+        /// The clock offset in milliseconds. Positive is ahead, negative is behind.
         by_ms: i64,
     },
-    /// The server's clock runs at a wrong rate, so that its error grows until the fault ends.
+    /// The server's clock runs at the wrong rate, so its skew grows until the fault ends.
     Drift {
-        /// The error of the rate, in parts per million. Negative: too slow.
+        /// The drift rate in parts per million. Negative values slow the clock down.
         ppm: i32,
     },
 }
 
-/// An effect on a server's disk. The first four last until the fault ends. The others happen once, to a server that is
-/// down, and show when it boots again.
+/// An effect on a server's disk. The first four variants last until the fault ends. The others are applied once, while
+/// the server is down, and become visible when it reboots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskEffect {
-    /// Every sync of the disk takes longer.
+    /// Every fsync takes longer.
     SlowSync {
-        /// The extra time of each sync, in milliseconds.
+        /// The extra latency of each fsync, in milliseconds.
         delay_ms: u64,
     },
-    /// Every sync fails and stops the server, which stays down.
+    /// Fsyncs fail with an I/O error. Built-in servers and sans-IO nodes stop instead, and stay down.
     FailedSync,
-    /// Every sync reports success and keeps nothing: a crash loses the records that it covered.
+    /// Every fsync reports success without making data durable, so a crash loses the records that it covered.
     LyingSync,
-    /// Every write fails and stops the server, which stays down.
+    /// Writes fail with `ENOSPC`. Built-in servers and sans-IO nodes stop instead, and stay down.
     Full,
     /// One bit of a record that was synced flips.
     BitFlip,
     /// The last synced records are lost.
     Truncate {
-        /// The greatest number of records that are lost.
+        /// The maximum number of records to lose.
         records: u32,
     },
     /// All records of the disk are lost.
@@ -99,7 +99,7 @@ pub enum DiskEffect {
 }
 
 impl DiskEffect {
-    /// Returns true if the server may lose data after its sync has reported success.
+    /// Returns true if the server may lose data after a successful fsync.
     pub fn takes_synced_data(self) -> bool {
         match self {
             Self::LyingSync | Self::BitFlip | Self::Truncate { .. } | Self::Wipe => true,
@@ -108,7 +108,7 @@ impl DiskEffect {
     }
 }
 
-/// The system under test, as the nemesis observes and changes it.
+/// The interface through which the nemesis observes the system under test and injects faults.
 ///
 /// Calls take no simulated time. A second call of the same method, for the same fault and the same link or server, replaces
 /// the first. Indices are below [`servers`](Self::servers) and [`clients`](Self::clients); other indices may panic.
@@ -117,15 +117,15 @@ pub trait Surface {
     fn servers(&self) -> usize;
     /// Returns the number of clients in the run.
     fn clients(&self) -> usize;
-    /// The leader. If several servers that are up consider themselves leader, the one with the highest ballot, term or
-    /// view. `None` if there is no leader, or the system does not report it.
+    /// Returns the current leader. If several running servers claim leadership, the highest ballot, term or view wins.
+    /// Returns `None` if there is no leader or the system does not report one.
     fn leader(&self) -> Option<usize>;
-    /// The server that plays this role, in this group if one is given. If several do, the one with the highest ballot.
-    /// `None` if there is none, or the system does not report roles.
+    /// Returns the server that has `role`, within `group` if given. If there are several, the highest ballot wins.
+    /// Returns `None` if there is none or the system does not report roles.
     fn holder(&self, role: Role, group: Option<u32>) -> Option<usize> {
         if role == Role::Leader && group.is_none() { self.leader() } else { None }
     }
-    /// The server behind a target now. `None` for [`Target::Actor`], which only a fired trigger knows.
+    /// Resolves a target to a server. Returns `None` for [`Target::Actor`], which only a fired trigger can resolve.
     fn locate(&self, target: Target) -> Option<usize> {
         let leader = self.leader();
         match target {
@@ -139,41 +139,41 @@ pub trait Surface {
             Target::Actor => None,
         }
     }
-    /// Returns true if the server's process runs. A paused or slow process runs.
+    /// Returns true if the server's process is alive, even if it is paused or slow.
     fn is_up(&self, server: usize) -> bool;
     /// Checks that the protocol survives the loss of this server now, with or without its disk.
     ///
     /// # Errors
     ///
-    /// The reason why the loss would leave the fault model, in words.
+    /// Returns the reason why losing the server would exceed the fault model.
     fn may_stop(&self, _server: usize, _loses_disk: bool) -> Result<(), &'static str> {
         Ok(())
     }
-    /// Returns true if this system can carry out the fault.
+    /// Returns true if this system supports the fault.
     fn supports(&self, fault: &Fault) -> bool;
     /// Returns true if servers emit events for which triggers can wait.
     fn emits_events(&self) -> bool {
         false
     }
-    /// Begins to wait for the event of a fault's trigger.
+    /// Arms a fault's trigger.
     fn arm(&mut self, _fault: FaultId, _trigger: &Trigger) {}
-    /// Begins to wait for the cue of a fault. A surface that knows only triggers gets it as one.
+    /// Arms a trigger of the internal type. By default, converts it to the stable type and calls `arm`.
     #[doc(hidden)]
     fn await_cue(&mut self, fault: FaultId, cue: &Cue) {
         self.arm(fault, &cue.clone().into());
     }
 
-    /// Returns true if the machines of this system can carry out a fault of servers.
+    /// Returns true if this system's machines support the operator fault.
     #[doc(hidden)]
     fn supports_on_machine(&self, _fault: &ServerFault) -> bool {
         false
     }
 
-    /// Lets the machine of a server begin a fault.
+    /// Starts an operator fault on a server's machine.
     #[doc(hidden)]
     fn begin_on_machine(&mut self, _id: FaultId, _server: usize, _fault: &ServerFault) {}
 
-    /// Stops waiting for the event of a fault's trigger.
+    /// Disarms a fault's trigger.
     fn disarm(&mut self, _fault: FaultId) {}
     /// Returns the triggers that fired since the last call, in order, and disarms them.
     fn take_fired(&mut self) -> Vec<FiredTrigger> {
@@ -183,10 +183,10 @@ pub trait Surface {
     fn let_pass(&self, _fault: FaultId) -> u32 {
         0
     }
-    /// Lets the server go on that waits at the moment of the fault's trigger.
+    /// Resumes the server that is blocked at the fault's trigger.
     fn let_go(&mut self, _fault: FaultId) {}
 
-    /// Cuts the link from `from` to `to`, also for messages that are under way. The other direction is not affected.
+    /// Blocks the link from `from` to `to`, including in-flight messages. The other direction is not affected.
     fn cut(&mut self, fault: FaultId, from: Endpoint, to: Endpoint);
     /// Applies an effect to the messages from `from` to `to`.
     fn link(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect);
@@ -199,16 +199,16 @@ pub trait Surface {
     fn pause(&mut self, _fault: FaultId, _server: usize) {}
     /// Makes a server take `cost_us` microseconds longer for each message and timer.
     fn slow(&mut self, _fault: FaultId, _server: usize, _cost_us: u64) {}
-    /// Crashes a client and starts it again at once, without its memory. The result of its pending operation is unknown.
+    /// Crashes a client and restarts it immediately, without its state. Its pending operation becomes indeterminate.
     fn crash_client(&mut self, fault: FaultId, client: usize);
-    /// Makes a server's clock wrong.
+    /// Skews a server's clock.
     fn clock(&mut self, _fault: FaultId, _server: usize, _change: ClockChange) {}
     /// Applies an effect to a server's disk.
     fn disk(&mut self, _fault: FaultId, _server: usize, _effect: DiskEffect) {}
     /// Changes the configuration of a sharded cluster, as its operator would.
     fn administer(&mut self, _fault: FaultId, _change: ClusterChange) {}
-    /// Ends all lasting effects of a fault, on links, servers, clocks and disks.
+    /// Removes all of a fault's ongoing effects on links, servers, clocks and disks.
     fn lift(&mut self, fault: FaultId);
-    /// The number of messages and operations that the fault has changed since the start of the run.
+    /// Returns the number of messages and operations that the fault has affected so far.
     fn effective(&self, fault: FaultId) -> u64;
 }

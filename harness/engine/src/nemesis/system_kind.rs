@@ -1,78 +1,78 @@
-//! The kinds of systems under test, and the one table of the properties in which they differ for the nemesis.
+//! The kinds of system under test, and the table of their properties that matter to the nemesis.
 
 use serde::{Deserialize, Serialize};
 
-/// The kind of the system under test, which decides the faults that can happen to it.
+/// The kind of system under test, which determines the faults that can be injected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SystemKind {
     /// The built-in cluster.
     #[default]
     BuiltIn,
-    /// Nodes of a user in the simulated world. They suffer every fault, but lose records that they have synced only if they
-    /// promise to survive that: see [`SurvivedDamage`](super::SurvivedDamage).
+    /// A user's sans-IO nodes. All faults apply, but synced records are lost only if the system guarantees to survive
+    /// that. See [`SurvivedDamage`](super::SurvivedDamage).
     Driven,
-    /// A user's own system on Squall's own hosts. It suffers every fault that names no part of a protocol: see
+    /// A user's system on Squall's hosts. All protocol-independent faults apply. See
     /// [`Fault::suits_any_software`](super::Fault::suits_any_software).
     Hosted,
-    /// Unmodified programs. They suffer faults of the network and pauses, and crashes only if these are selected by name: most such
-    /// programs keep nothing on their disks.
+    /// Unmodified programs. Network faults and pauses apply. Crashes apply only if selected by name, because most such
+    /// programs persist nothing.
     Program,
-    /// Unmodified servers, which keep their data in files. They suffer what happens to programs, crashes and faults of disks.
+    /// Unmodified servers that store their data in files. All faults for programs apply, plus crashes and disk faults.
     Server,
-    /// A user's own system under turmoil. It suffers only basic faults: see [`Fault::is_basic`](super::Fault::is_basic).
+    /// A user's system under turmoil. Only basic faults apply. See [`Fault::is_basic`](super::Fault::is_basic).
     Own,
 }
 
-/// The properties of a kind of system that decide which faults it gets.
+/// The properties of a system kind that determine which faults are injected.
 #[derive(Clone, Copy, Debug)]
 #[doc(hidden)]
 pub struct KindTraits {
-    /// The name of the kind in messages; `None` if its mode names it.
+    /// The name to use in messages, or `None` to use the mode's name.
     pub name: Option<&'static str>,
-    /// The faults that can happen to it.
+    /// The faults that this kind of system supports.
     pub(super) reach: Reach,
-    /// The events at which generated faults begin.
+    /// The events that can trigger generated faults.
     pub(super) events: EventSource,
-    /// True if Squall knows the messages of the protocol, and all damage that it survives.
+    /// True if Squall knows the protocol's messages and which kinds of corruption it survives.
     pub is_protocol_known: bool,
-    /// True if plans may name any event or kind of message, because the user's nodes choose these names.
+    /// True if plans may use any event name or message kind, because the user's nodes define them.
     pub names_own_events: bool,
     /// True if the nodes are unmodified programs, whose threads can stall.
     pub has_programs: bool,
-    /// True if each node has a machine with a disk, an output and an operator that faults can watch and use.
+    /// True if each node runs on a machine whose disk, log output and operator commands are available to faults.
     pub has_machines: bool,
     /// True if nodes are expected to survive a restart.
     pub survives_restarts: bool,
-    /// True if faults can be aimed at the leader.
+    /// True if faults can target the leader.
     pub has_leader: bool,
-    /// True if the software may write no files and use only TCP, so that faults of disks and duplicates have no effect.
+    /// True if the software may write no files and use only TCP, so that disk faults and duplication have no effect.
     pub may_hide_faults: bool,
 }
 
-/// The faults that can happen to a kind of system.
+/// The set of faults that a kind of system supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reach {
     All,
-    /// All but those that name kinds of messages.
+    /// All faults except those that refer to message kinds.
     AnyMessages,
-    /// Those that name no kinds of messages, no records and no groups.
+    /// Protocol-independent faults, which do not refer to message kinds, records or groups.
     AnySoftware,
-    /// The same, without those of disks.
+    /// Protocol-independent faults, excluding disk faults.
     AnySoftwareWithoutDisk,
-    /// The same, with all faults of disks.
+    /// Protocol-independent faults, plus all disk faults.
     AnySoftwareWithDisk,
     /// Partitions, crashes, and delays of all messages.
     Basic,
 }
 
-/// The events at which generated faults begin.
+/// The events that can trigger generated faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EventSource {
     None,
-    /// Those of the protocol of the mode.
+    /// The events of the mode's built-in protocol.
     Protocol,
-    /// Those that every sans-IO node has.
+    /// The events that every sans-IO node emits.
     DrivenNodes,
 }
 

@@ -1,7 +1,7 @@
-//! Where a fault strikes: servers, by index or by the role they play, and links between servers and clients.
+//! Fault targets: servers, selected by index or role, and the links between servers and clients.
 //!
-//! Roles are replaced by servers at the moment the fault fires. Two roles may be played by one server then, so the
-//! sides of a cut are made disjoint here. A fault for whose role there is no server is withheld, with the reason.
+//! Roles are resolved to servers when the fault fires. Two roles may resolve to the same server, so the sides of a
+//! partition are then made disjoint. If no server has the role, the fault is withheld with a reason.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -17,19 +17,18 @@ use super::words::FaultField;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Target {
-    /// The server with this index, from 0. Server 0 is written `n1` in plans and reports.
+    /// A server, by zero-based index. Server 0 appears as `n1` in plans and reports.
     Server(u32),
-    /// The server that leads the cluster.
+    /// The cluster's current leader.
     #[default]
     Leader,
-    /// The server at this position, from 0, among all servers but the leader, in order of index. A position beyond the
-    /// last server starts again at the first.
+    /// The nth non-leader server in index order, counting from 0 and wrapping around.
     Follower(u32),
     /// The server that plays this role. If several do, the one with the highest ballot, term or view.
     Role {
         /// The role that the server plays, such as `candidate`.
         role: Role,
-        /// The shard group in which the server plays the role. `None`: any group.
+        /// The shard group in which to look for the role, or `None` for any group.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         group: Option<u32>,
     },
@@ -42,7 +41,7 @@ impl Target {
     ///
     /// # Panics
     ///
-    /// If the target is a role: [`resolve`] replaces roles by servers before a fault is carried out.
+    /// Panics if the target is a role. [`resolve`] replaces roles with servers before a fault is injected.
     pub(super) fn server(self) -> usize {
         match self {
             Self::Server(server) => server as usize,
@@ -64,18 +63,18 @@ impl Display for Target {
     }
 }
 
-/// The side of a partition on which clients are.
+/// How a partition affects clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClientSide {
-    /// Each client is on the side of the server to which it is bound, and is cut off with it.
+    /// Each client is partitioned along with its assigned server.
     #[default]
     Follow,
     /// Clients reach every server.
     ReachAll,
 }
 
-/// The links, each in one direction, on which a fault acts.
+/// The directed links that a fault affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Links {
@@ -107,7 +106,7 @@ impl Links {
         matches!(self, Self::From(_) | Self::To(_) | Self::Between { .. })
     }
 
-    /// Returns the servers that the links name by role or by index, to be replaced.
+    /// Returns mutable references to the servers that these links refer to.
     pub(super) fn targets_mut(&mut self) -> Vec<&mut Target> {
         match self {
             Self::All | Self::Servers | Self::Requests | Self::Replies => Vec::new(),
@@ -131,12 +130,11 @@ impl Display for Links {
     }
 }
 
-/// Replaces the roles in a fault by the servers that play them now. `actor` is the server whose event fired the fault's
-/// trigger.
+/// Resolves a fault's roles to the servers that currently have them. `actor` is the server that fired its trigger.
 ///
 /// # Errors
 ///
-/// The reason why the fault cannot strike now, in words: a role is not played, or two roles are played by one server.
+/// Returns why the fault cannot fire now: no server has a role, or two roles resolve to the same server.
 pub(super) fn resolve(
     fault: &Disturbance,
     surface: &dyn Surface,
@@ -168,7 +166,7 @@ pub(super) fn resolve(
     Ok(resolved)
 }
 
-/// Makes the sides of a cut disjoint. An empty right side becomes all servers that are not on the left.
+/// Makes the sides of a partition disjoint. An empty right side becomes all servers that are not on the left.
 fn separate(left: &mut Vec<Target>, right: &mut Vec<Target>, servers: u32) -> Result<(), String> {
     if right.is_empty() {
         right.extend((0..servers).map(Target::Server));
@@ -181,7 +179,7 @@ fn separate(left: &mut Vec<Target>, right: &mut Vec<Target>, servers: u32) -> Re
     if right.is_empty() { Err("no server is on the other side of the cut".to_owned()) } else { Ok(()) }
 }
 
-/// The servers and clients at which a fault is aimed, after [`resolve`]. Empty for a fault of the whole network.
+/// Returns the servers and clients that a fault targets, after [`resolve`]. Empty for a network-wide fault.
 pub(super) fn endpoints_of(fault: &Disturbance, all: &Endpoints) -> Vec<Endpoint> {
     let mut fault = fault.clone();
     let mut endpoints: Vec<Endpoint> =

@@ -1,17 +1,17 @@
-//! Triggers: events of the protocol at which faults begin, in place of a time.
+//! Triggers, which start a fault on a protocol event instead of at a fixed time.
 //!
-//! When a server handles a message or a timer, it first changes its state, then syncs its records to disk, then sends its
-//! messages. A trigger names an event and one of these moments. A server that reaches the moment waits there until the
-//! nemesis has acted, so that a fault can fall exactly between the sync and the messages.
+//! A server handles a message or timer in three phases: it updates its state, fsyncs its records, and sends its
+//! messages. A trigger specifies an event and a phase. The server blocks there until the nemesis has acted, so a fault
+//! can land exactly between the fsync and the sends.
 
 use serde::{Deserialize, Serialize};
 
 use super::planned::FaultId;
 
-/// The greatest number of events for which a trigger can wait.
+/// The maximum value of a trigger's `nth`.
 pub const NTH_MAX: u32 = 1_000_000;
 
-/// The moment at which a fault begins, relative to the event that triggers it.
+/// The phase of the triggering event's handling in which a fault starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Moment {
@@ -24,7 +24,7 @@ pub enum Moment {
     BeforeSend,
 }
 
-/// A trigger whose event happened, so that its fault begins.
+/// A trigger that has fired, so that its fault is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FiredTrigger {
     /// The id of the fault that begins.

@@ -1,7 +1,7 @@
-//! Checks plans, which people write and change, before they run.
+//! Validates plans, which may be handwritten or edited, before they run.
 //!
-//! A plan that passes never makes the interpreter panic or repeat without bound. It may still leave the fault model: plans
-//! from files run as they are.
+//! A valid plan never makes the interpreter panic or loop without bound. It may still exceed the fault model, because
+//! plans from files run as written.
 
 use std::collections::BTreeSet;
 
@@ -19,21 +19,21 @@ use super::planned::FaultId;
 use super::target::{Links, Target};
 use super::trigger::{Moment, NTH_MAX};
 
-/// The most faults in one plan.
+/// The maximum number of faults in a plan.
 pub const FAULTS_MAX: usize = 1_000;
-/// The most repetitions of one fault that repeats.
+/// The maximum number of repetitions of a periodic fault.
 pub const REPETITIONS_MAX: u64 = 10_000;
-/// The greatest time in a field of a fault, in milliseconds.
+/// The maximum value of a fault's time parameter, in milliseconds.
 pub const SPAN_MS_MAX: u64 = 60_000;
-/// The greatest extra time for each message and timer, in microseconds.
+/// The maximum extra processing time per message or timer on a slow server, in microseconds.
 pub const COST_US_MAX: u64 = 1_000_000;
-/// The greatest error of a clock, in milliseconds.
+/// The maximum clock offset, in milliseconds.
 pub const CLOCK_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
-/// The greatest error of a clock's rate, in parts per million.
+/// The maximum clock drift, in parts per million.
 pub const DRIFT_PPM_MAX: u32 = 500_000;
-/// The most records that one fault removes from a disk.
+/// The maximum number of records that one fault removes from a disk.
 pub const RECORDS_MAX: u32 = 1_000_000;
-/// The most kinds of messages that one fault names.
+/// The maximum number of message kinds that one fault can list.
 pub const MESSAGE_KINDS_MAX: usize = 64;
 
 /// A reason why a plan cannot run.
@@ -46,9 +46,9 @@ pub enum PlanError {
         count: usize,
     },
     /// Two faults have the same id.
-    #[error("id {id} is used by more than one fault: give each fault an id of its own")]
+    #[error("id {id} is used by more than one fault: give each fault a unique id")]
     DuplicateId {
-        /// The id that several faults have.
+        /// The duplicated id.
         id: FaultId,
     },
     /// A fault of the plan cannot run on the cluster.
@@ -64,7 +64,7 @@ pub enum PlanError {
 }
 
 impl PlanError {
-    /// Returns the id of the fault that cannot run; `None` if the plan has too many.
+    /// Returns the id of the invalid fault, or `None` if the error is that the plan has too many faults.
     pub fn fault(&self) -> Option<FaultId> {
         match self {
             Self::TooMany { .. } => None,
@@ -77,7 +77,7 @@ impl PlanError {
 ///
 /// # Errors
 ///
-/// The first fault that cannot run.
+/// Returns an error for the first fault that cannot run.
 #[doc(hidden)]
 pub fn check_plan(faults: &[PlannedDisturbance], topology: &Topology) -> Result<(), PlanError> {
     assert!(topology.servers > 0 && topology.clients > 0, "a topology has servers and clients: {topology:?}");
@@ -94,12 +94,12 @@ pub fn check_plan(faults: &[PlannedDisturbance], topology: &Topology) -> Result<
     Ok(())
 }
 
-/// Checks that no fault of a plan keeps another one from ever firing. Only faults that begin at a time and name servers by
-/// index are compared; others may still be in each other's way.
+/// Checks that no fault in a plan prevents another from ever firing. Only faults with a fixed start time and server
+/// index are compared, so others may still conflict.
 ///
 /// # Errors
 ///
-/// The first fault that can never fire.
+/// Returns an error for the first fault that can never fire.
 pub(crate) fn check_contradictions(faults: &[PlannedDisturbance]) -> Result<(), PlanError> {
     for (position, planned) in faults.iter().enumerate() {
         for (other_position, other) in faults.iter().enumerate().filter(|(other, _)| *other != position) {
@@ -135,7 +135,7 @@ fn keeps_down(other: &PlannedDisturbance, planned: &PlannedDisturbance) -> bool 
     needs_it && other.at_ms < planned.at_ms && planned.end_ms() <= other.end_ms()
 }
 
-/// Checks one fault of a plan against the cluster on which it runs.
+/// Validates one planned fault against the cluster topology.
 pub(super) struct FaultCheck<'plan> {
     pub(super) planned: &'plan PlannedDisturbance,
     pub(super) topology: &'plan Topology,
@@ -209,21 +209,21 @@ impl FaultCheck<'_> {
             }
             if trigger.moment != Moment::After {
                 return Err(
-                    self.problem(format!("a fault begins after {event}: remove \"before\" and its word"))
+                    self.problem(format!("a fault can only start after {event}: remove \"before sync\" or \"before send\""))
                 );
             }
         }
         self.number("nth", u64::from(trigger.nth), 1, u64::from(NTH_MAX))?;
         match trigger.of {
             Some(Target::Actor) => Err(self.problem(
-                "`of it` cannot stand in a trigger: name a server or a role, or remove these words",
+                "`of it` is not allowed in a trigger: specify a server or a role, or remove it",
             )),
             Some(target) => self.target(target),
             None => Ok(()),
         }
     }
 
-    /// Checks that the links on which a fault acts exist, and the kinds of messages that it names.
+    /// Checks that a fault's links and message kinds exist.
     pub(super) fn links(&self, links: Links, kinds: &[String]) -> Result<(), PlanError> {
         if let Links::Between { from, to } = links
             && from == to
@@ -234,7 +234,7 @@ impl FaultCheck<'_> {
             self.servers_min(2)?;
         }
         if kinds.len() > MESSAGE_KINDS_MAX {
-            return Err(self.problem(format!("the fault names more than {MESSAGE_KINDS_MAX} kinds of messages; split it into several faults")));
+            return Err(self.problem(format!("the fault lists more than {MESSAGE_KINDS_MAX} message kinds; split it into several faults")));
         }
 
         let possible = message_kinds(self.topology.mode);
@@ -275,7 +275,7 @@ impl FaultCheck<'_> {
         Err(self.problem(format!("there is no client c{client}: write c0 to c{}", clients - 1)))
     }
 
-    /// Checks that a list names every server or client only once.
+    /// Checks that a list of servers or clients has no duplicates.
     pub(super) fn distinct(&self, list: &[u32]) -> Result<(), PlanError> {
         if BTreeSet::from_iter(list).len() == list.len() {
             return Ok(());
@@ -294,7 +294,7 @@ impl FaultCheck<'_> {
         )))
     }
 
-    /// Checks that a time in a fault is at least `min` milliseconds, and not too long.
+    /// Checks that a time parameter is between `min` and `SPAN_MS_MAX` milliseconds.
     pub(super) fn time(&self, field: &'static str, value: u64, min: u64) -> Result<(), PlanError> {
         self.number(field, value, min, SPAN_MS_MAX)
     }

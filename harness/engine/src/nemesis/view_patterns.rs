@@ -1,4 +1,4 @@
-//! Patterns of faults for primary and backup: they strike while one view follows another.
+//! Fault patterns for primary-backup clusters, which target view changes.
 //!
 //! See [`patterns`](super::patterns). The view service is the first server. It starts a new view about 300 ms after a server
 //! falls silent.
@@ -18,7 +18,7 @@ use super::target::{ClientSide, Links, Target};
 /// The server that is the view service of a primary-backup cluster.
 const VIEW_SERVICE: Target = Target::Server(0);
 
-/// The patterns of faults for clusters of mode `primary-backup`.
+/// The fault patterns for mode `primary-backup`.
 pub(super) const VIEW_PATTERNS: &[FaultPattern] = &[
     pattern("unreachable primary", 3, &["isolate"], unreachable_primary),
     pattern("late forwards", 3, &["isolate", "delay"], late_forwards),
@@ -28,22 +28,23 @@ pub(super) const VIEW_PATTERNS: &[FaultPattern] = &[
     pattern("late pings", 3, &["crash", "delay"], late_pings),
 ];
 
-/// Creates a partition that cuts only the link between the primary and the view service.
+/// Creates a partition between only the primary and the view service.
 fn cut_from_view_service() -> PartitionFault {
     let (left, right) = (vec![Target::Leader], vec![VIEW_SERVICE]);
     PartitionFault::Split { left, right, clients: ClientSide::ReachAll }
 }
 
-/// The view service replaces a primary that still runs and does not know it.
+/// The view service replaces a primary that is still running and unaware of the change.
 ///
-/// Exposes reads without the backup's consent, backups that obey an old primary, and primaries that go on alone.
+/// Exposes reads that the backup has not confirmed, backups that obey an old primary, and primaries that continue
+/// alone.
 fn unreachable_primary(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
     let (first_ms, second_ms) = (length_ms(draw, 400..=1_500), length_ms(draw, 400..=1_000));
     let cut = cut_from_view_service();
     vec![part(0, first_ms, cut.clone()), part(first_ms + draw.range(0..=300), second_ms, cut)]
 }
 
-/// Messages of the old primary arrive when its backup is primary already.
+/// The old primary's messages arrive after its backup has been promoted.
 ///
 /// Exposes messages whose view is not checked.
 fn late_forwards(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
@@ -53,9 +54,9 @@ fn late_forwards(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
     vec![part(0, cut_ms, cut_from_view_service()), part(draw.range(50..=250), 400, delay)]
 }
 
-/// A primary crashes, and soon its successor.
+/// A primary crashes, and its successor crashes soon afterwards.
 ///
-/// Exposes servers that are promoted without the state.
+/// Exposes servers that are promoted before they have received the state.
 fn two_failovers(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
     let crash = |loss| ProcessFault::Crash { target: Target::Leader, loss };
     let (first_ms, second_ms) = (length_ms(draw, 50..=600), length_ms(draw, 50..=600));
@@ -65,7 +66,7 @@ fn two_failovers(draw: &mut Draw, _topology: &Topology) -> Vec<PatternPart> {
     ]
 }
 
-/// A server restarts, and the state that is sent to a new backup arrives late and twice.
+/// A server restarts, and the state transfer to the new backup is delayed and duplicated.
 ///
 /// Exposes backups that serve before they have the state, and states that are installed twice.
 fn disturbed_transfer(draw: &mut Draw, topology: &Topology) -> Vec<PatternPart> {

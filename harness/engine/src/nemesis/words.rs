@@ -1,7 +1,7 @@
-//! The words and values of which faults are written in plans: `bridge over n1, clients reach all`.
+//! The keywords and parameters that make up a fault in plan syntax, as in `bridge over n1, clients reach all`.
 //!
-//! Each fault lists its words and values once, as [`FaultField`]s. From this list it is printed, read, and aimed at
-//! servers, so that every plan that is printed reads back as the same plan.
+//! Each fault declares its syntax once, as a list of [`FaultField`]s. Printing, parsing and target resolution all use
+//! that list, so every printed plan parses back to the same plan.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -14,18 +14,18 @@ use super::surface::Endpoint;
 use super::target::{ClientSide, Links, Target};
 use super::validate::{CLOCK_MS_MAX, COST_US_MAX, DRIFT_PPM_MAX, RECORDS_MAX};
 
-/// A word or a value that follows the name of a fault in a plan.
+/// A keyword or parameter that follows a fault's name in a plan.
 #[derive(Debug)]
 pub(super) enum FaultField<'a> {
-    /// A fixed word: `over`.
+    /// A keyword, such as `over`.
     Word(&'static str),
     /// A name that the user has chosen: `defragment`.
     Name(&'a mut String),
-    /// Every server. Not written, because the fault's name says so.
+    /// All servers. Implied by the fault's name, so nothing is printed.
     EveryServer,
     /// A server: `n1`, `leader`, `follower 2`.
     Target(&'a mut Target),
-    /// Two sides of a cut: `n1, n2 | n3`. An empty right side is written `rest`.
+    /// The two sides of a partition: `n1, n2 | n3`. An empty right side is written `rest`.
     Sides(&'a mut Vec<Target>, &'a mut Vec<Target>),
     /// A server, or `all servers` for `None`.
     TargetOrAll(&'a mut Option<Target>),
@@ -35,15 +35,15 @@ pub(super) enum FaultField<'a> {
     Client(&'a mut u32),
     /// Clients: `c0, c2`. An empty list is written `all clients`.
     Clients(&'a mut Vec<u32>),
-    /// The side on which clients are: `, clients reach all`, or nothing if they follow their server.
+    /// How a partition affects clients: `, clients reach all`, or omitted if they follow their server.
     ClientSide(&'a mut ClientSide),
-    /// The loss of a disk in a crash: `losing unsynced`, `tearing unsynced`, or nothing.
+    /// The data lost in a crash: `losing unsynced`, `tearing unsynced`, or omitted for none.
     DiskLoss(&'a mut DiskLoss),
     /// Links: `on replies`, `from leader to n2`.
     Links(&'a mut Links),
-    /// Kinds of messages: `accept, promise`.
+    /// Message kinds: `accept, promise`.
     MessageKinds(&'a mut Vec<String>),
-    /// The kinds of messages that are affected: `only accept, promise`, or nothing for all kinds.
+    /// An optional message kind filter: `only accept, promise`, or omitted for all kinds.
     OnlyMessageKinds(&'a mut Vec<String>),
     /// Parts per million, written as a percentage: `12.5%`.
     Share(&'a mut u32),
@@ -59,14 +59,14 @@ pub(super) enum FaultField<'a> {
     ByRate(&'a mut i32),
     /// A number of records: `by 3 records`.
     ByRecords(&'a mut u32),
-    /// Changes of a cluster's configuration, one or more: `join g2, move s3 to g1`.
+    /// One or more configuration changes: `join g2, move s3 to g1`.
     Changes(&'a mut Vec<ClusterChange>),
-    /// One change of a cluster's configuration: `join g2`.
+    /// One configuration change: `join g2`.
     Change(&'a mut ClusterChange),
 }
 
 impl<'a> FaultField<'a> {
-    /// Takes the field's value from the next words of a line.
+    /// Parses the field's value from the next tokens of `line`.
     pub(super) fn read(self, line: &mut PlanLine<'_>) -> Result<(), ReadError> {
         match self {
             Self::Word(word) => line.expect(word)?,
@@ -123,7 +123,7 @@ impl<'a> FaultField<'a> {
         Ok(())
     }
 
-    /// The servers that the field names by role or by index, to be replaced.
+    /// Returns mutable references to the target servers in this field.
     pub(super) fn into_targets(self) -> Vec<&'a mut Target> {
         match self {
             Self::Target(target) => vec![target],
@@ -134,7 +134,7 @@ impl<'a> FaultField<'a> {
         }
     }
 
-    /// The servers and clients that the field names. Its targets are servers, not roles.
+    /// Returns the servers and clients that the field refers to. Roles must already be resolved.
     pub(super) fn endpoints(self, all: &Endpoints) -> Vec<Endpoint> {
         let client = |client: &u32| Endpoint::Client(*client as usize);
         match self {
@@ -153,7 +153,7 @@ impl<'a> FaultField<'a> {
 }
 
 impl Display for FaultField<'_> {
-    /// Writes the word or value as in a plan, with the space or comma before it.
+    /// Formats the field in plan syntax, including its leading space or comma.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Word(word) => write!(f, " {word}"),

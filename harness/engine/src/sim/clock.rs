@@ -1,9 +1,9 @@
 //! The clock of one simulated node: an offset and a rate relative to simulated time.
 //!
-//! A node sees only its own clock. A clock that is too fast fires timers early. The clocks of a user's nodes
-//! agree until a fault acts, and those of the built-in cluster never do. The error that a wrong rate has built up remains when the fault ends: a clock jumps only when a fault
-//! makes it jump. Of several wrong rates the latest counts, so that small errors do not add up to one beyond the
-//! bound of leases.
+//! A node sees only its own clock, and a fast clock fires timers early. A user's nodes have synchronized clocks until a
+//! fault skews them, while the built-in cluster's clocks always differ. Accumulated drift remains when a fault ends, so
+//! a clock jumps only under a jump fault. If drift faults overlap, only the latest applies, so that small drifts cannot
+//! add up to exceed the lease bound.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::nemesis::{ClockChange, FaultId};
 
 const MILLION: i128 = 1_000_000;
 
-/// The time that clocks show at the start of a run, roughly. It is large, so that a clock can jump backwards.
+/// The approximate clock value at the start of a run. It is large so that a clock can jump backwards.
 pub const CLOCK_START: Duration = Duration::from_secs(1_000_000);
 const EPOCH_US: i128 = CLOCK_START.as_micros().cast_signed();
 
@@ -24,11 +24,11 @@ const START_US_MAX: u64 = 10_000_000;
 /// The clock of one node: converts simulated time to the time that the node sees.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Clock {
-    /// The time that the clock showed at the start, relative to [`EPOCH_US`].
+    /// The clock's initial value, relative to [`EPOCH_US`].
     start_us: i128,
-    /// The errors of active faults, in the order in which they began.
+    /// The skews from active faults, in start order.
     errors: Vec<(FaultId, ClockChange)>,
-    /// The error that wrong rates had built up when the rate last changed.
+    /// The drift accumulated up to the last rate change.
     drift_us: i128,
     rate_changed_at: Micros,
 }
@@ -50,7 +50,7 @@ impl Clock {
         Micros(u64::try_from(own.max(0)).expect("simulated time fits 64 bits"))
     }
 
-    /// Returns the sum of all jumps that still make the clock wrong, in microseconds.
+    /// Returns the sum of all active clock jumps, in microseconds.
     pub(crate) fn jumps_us(&self) -> i64 {
         let jump = |(_, change): &(FaultId, ClockChange)| match change {
             ClockChange::Offset { by_ms } => by_ms * 1_000,
@@ -65,18 +65,18 @@ impl Clock {
         Micros(u64::try_from(elapsed.max(0)).expect("simulated time fits 64 bits"))
     }
 
-    /// Returns the difference of the node's clock from the true time, in microseconds.
+    /// Returns the clock's offset from the true time, in microseconds.
     pub(crate) fn error_us(&self, now: Micros) -> i64 {
         Self::error_of(self.node_time(now), now)
     }
 
-    /// Returns the difference of a clock that shows `node_time` from the true time, in microseconds.
+    /// Returns the offset of `node_time` from the true time, in microseconds.
     pub(crate) fn error_of(node_time: Micros, now: Micros) -> i64 {
         let error = i128::from(node_time.0) - EPOCH_US - i128::from(now.0);
         i64::try_from(error).expect("errors of clocks are small")
     }
 
-    /// Adds the error of a fault from `now` on, and replaces an earlier error of the same fault.
+    /// Applies a fault's skew from `now` on, replacing any earlier skew from the same fault.
     pub(crate) fn change(&mut self, fault: FaultId, now: Micros, change: ClockChange) {
         self.lift(fault, now);
         self.errors.push((fault, change));
@@ -89,19 +89,19 @@ impl Clock {
         self.errors.retain(|(by, _)| *by != fault);
     }
 
-    /// Returns the id of the earliest fault that still makes the clock wrong.
+    /// Returns the id of the oldest fault that still skews the clock.
     pub(crate) fn fault(&self) -> Option<FaultId> {
         self.errors.first().map(|(fault, _)| *fault)
     }
 
     /// Converts a span of the node's own time to simulated time.
     pub(crate) fn simulated_span(&self, own: Micros) -> Micros {
-        // A clock runs at a tenth of the true speed at least.
+        // A clock never runs slower than a tenth of the true speed.
         let rate = (MILLION + self.drift_ppm()).max(MILLION / 10);
         Micros(u64::try_from(i128::from(own.0) * MILLION / rate).expect("spans fit 64 bits"))
     }
 
-    /// Returns the error of the rate, which is that of the latest fault.
+    /// Returns the current drift rate, which the most recent drift fault determines.
     fn drift_ppm(&self) -> i128 {
         let drift = |(_, change): &(FaultId, ClockChange)| match change {
             ClockChange::Offset { .. } => None,
@@ -129,7 +129,7 @@ mod tests {
         assert_eq!(clock.simulated_span(Micros(11_000)), Micros(10_000));
     }
 
-    /// Otherwise the end of a small error of the rate would be a large jump.
+    /// Otherwise ending a small drift would cause a large jump.
     #[test]
     fn the_error_of_a_wrong_rate_remains_when_the_fault_ends() {
         let mut clock = Clock::default();

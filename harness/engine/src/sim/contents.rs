@@ -1,10 +1,10 @@
-//! Compares the contents of a user's replicas, and says where they differ.
+//! Compares the contents of a user's replicas and reports where they differ.
 
 /// The number of characters that are shown on each side of the first difference.
 const CONTEXT: usize = 30;
 
-/// Describes the first difference between the first replica and another one. Each has its name and its contents. Returns `None`
-/// if all contents are equal.
+/// Describes the first difference between the first replica and any other, given `(name, contents)` pairs. Returns
+/// `None` if all contents are equal.
 pub(crate) fn first_difference(replicas: &[(String, String)]) -> Option<String> {
     let ((name, contents), others) = replicas.split_first()?;
     let (other_name, other) = others.iter().find(|(_, other)| other != contents)?;

@@ -1,8 +1,8 @@
-//! The coverage of a run: events of nodes under each family of faults, and abstract states of the cluster.
+//! Run coverage: the node events seen under each fault family, and the abstract cluster states reached.
 //!
-//! An abstract state says of each server whether it is up, its role, and roughly how far its ballot and log lag behind.
-//! Its fingerprint is the same in every process, so that runs can be compared. Recording coverage does not change a run
-//! or its digest.
+//! An abstract state records, for each server, whether it is up, its role, and roughly how far its ballot and log lag
+//! behind. Its fingerprint is stable across processes, so runs can be compared. Recording coverage does not affect a
+//! run or its digest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
@@ -13,16 +13,16 @@ use crate::nemesis::Family;
 
 use super::message_counts::index_of;
 
-/// The maximum number of states that are kept of one run.
+/// The maximum number of abstract states recorded per run.
 const STATES_MAX: usize = 4_096;
 
-/// A kind of node event with a family of faults that was active at the time; `None` if no fault was active.
+/// A node event kind paired with a fault family that was active at the time, or with `None` if no fault was.
 pub type CoverageCell = (&'static str, Option<Family>);
 
-/// The kinds of node events and the abstract states of the cluster that occurred in a run.
+/// The node event kinds and abstract cluster states that occurred in a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// The number of events, by kind and by the family of faults that was active.
+    /// Event counts, by event kind and active fault family.
     pub cells: BTreeMap<CoverageCell, u64>,
     /// Fingerprints of the abstract states of the cluster.
     pub states: BTreeSet<u64>,
@@ -38,7 +38,7 @@ pub(crate) struct CoverageRecorder {
     last_state: Vec<ServerSnapshot>,
 }
 
-/// The part of an abstract state that concerns one server.
+/// One server's part of an abstract cluster state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ServerSnapshot {
     pub(crate) is_up: bool,
@@ -46,14 +46,14 @@ pub(crate) struct ServerSnapshot {
     pub(crate) role: &'static str,
     /// True if no server has a higher ballot.
     pub(crate) is_ahead: bool,
-    /// The number of committed entries that the server lacks, as an [`octave`].
+    /// The number of committed entries that the server is missing, bucketed by [`octave`].
     pub(crate) missing: u32,
-    /// The number of committed entries that the server has not applied yet, as an [`octave`].
+    /// The number of committed entries that the server has not applied yet, bucketed by [`octave`].
     pub(crate) unapplied: u32,
 }
 
 impl CoverageRecorder {
-    /// Sets the families that have an active fault from now on.
+    /// Sets the fault families that are currently active.
     pub(crate) fn set_active_families(&mut self, mut families: Vec<Family>) {
         self.add_counts();
         families.sort_unstable();
@@ -61,13 +61,13 @@ impl CoverageRecorder {
         self.active = families;
     }
 
-    /// Counts an event of a node, for all families of faults that are active now.
+    /// Counts a node event under every active fault family.
     pub(crate) fn event(&mut self, kind: &'static str) {
         let index = index_of(&mut self.counts, kind);
         self.counts[index].1 += 1;
     }
 
-    /// Adds the counted events to the cells of the active families.
+    /// Flushes the buffered event counts into the coverage table, under the active fault families.
     fn add_counts(&mut self) {
         let cells = &mut self.coverage.cells;
         for (kind, count) in self.counts.drain(..) {
@@ -101,7 +101,7 @@ impl CoverageRecorder {
         }
     }
 
-    /// Returns the coverage so far and starts anew.
+    /// Resets the recorder and returns the coverage collected so far.
     pub(crate) fn take(&mut self) -> Coverage {
         self.add_counts();
         std::mem::take(&mut self.coverage)

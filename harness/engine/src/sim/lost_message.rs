@@ -1,8 +1,8 @@
-//! A single message that a plan takes away. Randomness is keyed, so all other messages arrive as before.
+//! Individual messages that a plan drops. Randomness is keyed, so dropping one does not affect other deliveries.
 
 use serde::{Deserialize, Serialize};
 
-/// A message that is lost, named by the key of its random decisions.
+/// A message to drop, identified by the same fields that key its random decisions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LostMessage {
@@ -20,6 +20,6 @@ pub struct LostMessage {
 }
 
 impl LostMessage {
-    /// The largest number of lost messages in a plan.
+    /// The maximum number of individually dropped messages in a plan.
     pub const COUNT_MAX: u64 = 1_000;
 }

@@ -9,7 +9,7 @@ use std::ptr;
 pub struct MessageCounts {
     /// The number of messages that were sent.
     pub sent: u64,
-    /// The number of messages that never arrived because they were lost, cut off or damaged.
+    /// The number of messages that never arrived because of loss, a partition or corruption.
     pub dropped: u64,
     /// The number of messages that a fault delayed.
     pub delayed: u64,
@@ -19,11 +19,11 @@ pub struct MessageCounts {
     pub bytes: u64,
 }
 
-/// A kind of message, such as `accept`, with its place in the counts of a run.
+/// A message kind, such as `accept`, with its index in the run's counters.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MessageKind {
     pub(crate) name: &'static str,
-    /// A hash of the name, which is part of the key of random decisions. It is the same in every process.
+    /// A hash of the name, used to key random decisions. Stable across processes.
     pub(crate) hash: u64,
     /// The index of this kind in the [`MessageCounter`].
     pub(crate) index: usize,
@@ -33,7 +33,7 @@ pub(crate) struct MessageKind {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MessageCounter {
     kinds: Vec<(&'static str, KindEntry)>,
-    /// The kind of the last message: a server mostly sends the same kind to several others.
+    /// Caches the last message's kind, because a server usually sends the same kind to several peers.
     last: Option<MessageKind>,
 }
 
@@ -54,12 +54,12 @@ impl MessageCounter {
         *self.last.insert(MessageKind { name, hash, index })
     }
 
-    /// Returns the counts of one kind of message, to be increased.
+    /// Returns a mutable reference to the counters for one message kind.
     pub(crate) fn counts_mut(&mut self, kind: MessageKind) -> &mut MessageCounts {
         &mut self.kinds[kind.index].1.counts
     }
 
-    /// Returns the counts of all kinds of messages that occurred, sorted by name.
+    /// Returns the counters for all message kinds seen, sorted by name.
     pub(crate) fn counts(&self) -> Vec<(String, MessageCounts)> {
         let mut counts: Vec<_> =
             self.kinds.iter().map(|(name, entry)| ((*name).to_owned(), entry.counts)).collect();
@@ -70,7 +70,7 @@ impl MessageCounter {
 
 /// Returns the index of a name in a short list, and appends the name if it is new.
 ///
-/// Equal names are mostly the same string in memory, so pointers are compared first.
+/// Equal names usually share an address, so pointers are compared first.
 pub(super) fn index_of<C: Default>(entries: &mut Vec<(&'static str, C)>, name: &'static str) -> usize {
     let index = entries.iter().position(|(known, _)| ptr::eq(*known, name));
     index.or_else(|| entries.iter().position(|(known, _)| *known == name)).unwrap_or_else(|| {

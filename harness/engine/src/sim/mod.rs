@@ -1,8 +1,8 @@
-//! The simulators, each in a directory, beside what they share: the network, clocks, traces and coverage.
+//! The simulators and their shared components: the network, clocks, traces and coverage.
 //!
-//! `world` holds state machines with their disks and timers. `event_loop` and `turmoil_hosts` both execute it and give the same
-//! run, to the last event of the digest. Software that is written for tokio runs in `tokio_world`, or under turmoil. Time is an
-//! argument, and every random decision has a key. Nothing here knows histories or verdicts.
+//! `world` contains state machines with their disks and timers. Both `event_loop` and `turmoil_hosts` can execute it,
+//! and they produce identical runs and digests. Tokio-based software runs in `tokio_world` or under turmoil. Time is
+//! passed in as an argument, and every random decision is keyed. This module does not depend on histories or verdicts.
 
 mod clock;
 mod contents;

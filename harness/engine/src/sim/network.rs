@@ -1,8 +1,8 @@
 //! The network between nodes: decides whether, when and how often each message arrives.
 //!
-//! Each direction of each pair of nodes is a link of its own. A cut applies when a message is sent and again when it
-//! arrives, so it also drops messages in flight. Every random decision has the key (link, kind of message, millisecond,
-//! number within that millisecond): without one message, the others arrive as before.
+//! Each direction between two nodes is a separate link. Partitions are checked on send and again on arrival, so they
+//! also drop in-flight messages. Every random decision is keyed by (link, message kind, millisecond, sequence number
+//! within that millisecond), so removing one message does not affect the others.
 
 use squall_workloads::decide::{Decide, Draw};
 use squall_workloads::network_shape;
@@ -16,32 +16,32 @@ use super::message_counts::MessageKind;
 const REORDER_MS_MAX: u64 = 60;
 /// The maximum delay of a duplicate, in milliseconds (exclusive).
 const DUPLICATE_MS_MAX: u64 = 100;
-/// The time after which a lost message is sent again on an ordered link, in milliseconds. It doubles with every attempt.
+/// The initial retransmission timeout on an ordered link, in milliseconds. It doubles with every attempt.
 const RESEND_MS: u64 = 200;
-/// The maximum number of times that a message is sent again.
+/// The maximum number of retransmissions per message.
 const RESENDS_MAX: u32 = 4;
 
-/// The range of a message's latency without faults, in milliseconds.
+/// The message latency range in the absence of faults, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Latency {
     pub(crate) min_ms: u64,
     pub(crate) max_ms: u64,
 }
 
-/// The network's decision about one message: its arrival, its duplicates, and the faults behind them.
+/// How one message is delivered: its arrival, any duplicates, and the faults that affected it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Delivery {
     /// The arrival of the message itself; `None` if it is lost.
     first: Option<Arrival>,
     duplicates: Vec<Arrival>,
-    /// The ids of the faults that lost, delayed, duplicated or damaged the message.
+    /// The ids of the faults that dropped, delayed, duplicated or corrupted the message.
     pub(crate) causes: Vec<FaultId>,
     /// True if a fault delayed the message.
     pub(crate) delayed: bool,
 }
 
 impl Delivery {
-    /// Creates the decision for a message that arrives at these times, in milliseconds from now; never if there are none.
+    /// Creates a delivery with one arrival per delay in `after_ms`. An empty slice drops the message.
     pub(crate) fn planned(after_ms: &[u64]) -> Self {
         let mut arrivals = after_ms.iter().map(|after_ms| Arrival { after_ms: *after_ms, corrupt: None });
         Self { first: arrivals.next(), duplicates: arrivals.collect(), ..Self::default() }
@@ -62,18 +62,18 @@ pub(crate) struct Arrival {
     pub(crate) corrupt: Option<u64>,
 }
 
-/// The connection from one node to another, in this direction only, with the faults that act on it.
+/// A one-way link between two nodes, with its active faults.
 #[derive(Clone, Debug, Default)]
 struct Link {
     cuts: Vec<FaultId>,
     effects: Vec<(FaultId, LinkEffect)>,
-    /// The single messages that the plan takes away.
+    /// The individual messages that the plan drops on this link.
     lost: Vec<LostMessage>,
     /// The millisecond in which the last message was sent.
     last_ms: u64,
-    /// The messages in that millisecond, by the index of their kind.
+    /// The number of messages sent during `last_ms`, indexed by message kind.
     sent: Vec<u64>,
-    /// True if messages arrive in their order and at most once, as on a connection of TCP.
+    /// True if messages arrive in order and at most once, as on a TCP connection.
     is_ordered: bool,
     /// The millisecond in which the last message arrives, if the link is ordered.
     last_arrival_ms: u64,
@@ -108,14 +108,14 @@ pub(crate) struct Network {
     endpoints: usize,
     links: Vec<Link>,
     pub(crate) latency: Latency,
-    /// The latency between two servers, if it is another one than that of clients.
+    /// The latency between servers, if it differs from the client latency.
     pub(crate) server_latency: Option<network_shape::Latency>,
 }
 
 impl Network {
-    /// Creates the links between servers and clients, by their numbers. The links between two servers are ordered if the first
-    /// value of `ordered` is true, those between clients and servers if the second one is. On an ordered link, a lost message is
-    /// sent again, and nothing arrives twice.
+    /// Creates a network for the given numbers of servers and clients. `ordered.0` makes server-to-server links
+    /// ordered, and `ordered.1` client-to-server links. An ordered link retransmits lost messages and never delivers
+    /// duplicates.
     pub(crate) fn new((servers, clients): (usize, usize), latency: Latency, ordered: (bool, bool)) -> Self {
         assert!(latency.min_ms >= 1, "a message takes at least one tick");
         assert!(latency.min_ms <= latency.max_ms, "an empty range of latencies");
@@ -147,7 +147,7 @@ impl Network {
         &mut self.links[index]
     }
 
-    /// Cuts the link from one node to another. The other direction is not affected.
+    /// Blocks the link from one node to another. The other direction is not affected.
     pub(crate) fn cut(&mut self, fault: FaultId, from: Endpoint, to: Endpoint) {
         let cuts = &mut self.link(from, to).cuts;
         if !cuts.contains(&fault) {
@@ -155,14 +155,14 @@ impl Network {
         }
     }
 
-    /// Makes a fault lose, delay, duplicate or damage the messages from one node to another.
+    /// Applies a fault that drops, delays, duplicates or corrupts the messages from one node to another.
     pub(crate) fn degrade(&mut self, fault: FaultId, from: Endpoint, to: Endpoint, effect: &LinkEffect) {
         let effects = &mut self.link(from, to).effects;
         effects.retain(|(by, _)| *by != fault);
         effects.push((fault, effect.clone()));
     }
 
-    /// Takes away a single message from one node to another.
+    /// Marks a single message from one node to another to be dropped.
     pub(crate) fn lose(&mut self, from: Endpoint, to: Endpoint, message: &LostMessage) {
         self.link(from, to).lost.push(message.clone());
     }
@@ -175,12 +175,12 @@ impl Network {
         }
     }
 
-    /// Returns the id of a fault that cuts the link from one node to another; `None` if it is intact.
+    /// Returns the id of a fault that blocks the link from `from` to `to`, or `None` if the link is up.
     pub(crate) fn cut_by(&mut self, from: Endpoint, to: Endpoint) -> Option<FaultId> {
         self.link(from, to).cuts.first().copied()
     }
 
-    /// Decides how a message that is sent now arrives. Faults have no effect unless `faulty` is set.
+    /// Decides how to deliver a message that is sent now. Faults apply only if `faulty` is set.
     pub(crate) fn decide(
         &mut self,
         decide: &Decide,
@@ -213,7 +213,7 @@ impl Network {
             if !effect.kinds.is_empty() && !effect.kinds.iter().any(|name| name == kind.name) {
                 continue;
             }
-            // Each fault has its own random key: without one fault, the others act as before.
+            // Each fault has its own random key, so removing one fault does not affect the others.
             let mut draw = decide.at("fault", &[u64::from(*fault), line, kind.hash, now_ms, nth]);
             if draw.chance(effect.loss_ppm) {
                 delivery.causes.push(*fault);
@@ -257,7 +257,7 @@ impl Network {
     }
 }
 
-/// Sends a lost message again, until it is not lost. Returns false if the sender gives up.
+/// Retransmits a lost message until it gets through. Returns false if the sender gives up.
 fn resend(draw: &mut Draw, loss_ppm: u32, arrival: &mut Arrival) -> bool {
     for attempt in 0..RESENDS_MAX {
         arrival.after_ms += RESEND_MS << attempt;

@@ -1,4 +1,4 @@
-//! Tests of the network: latency, cuts, effects of faults, and random decisions that do not depend on earlier messages.
+//! Network tests: latency, partitions, fault effects, and independence of random decisions from earlier messages.
 
 use squall_workloads::Decide;
 

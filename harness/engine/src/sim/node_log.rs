@@ -1,7 +1,7 @@
-//! The log of the software under test: what it traces with [`tracing`], and what it shows of its state.
+//! Captures the log of the software under test: its [`tracing`] events and the state variables that it records.
 //!
-//! Every line belongs to the server whose software runs. `SQUALL_LOG=debug` records more. The log is no part of the digest, so a
-//! failure can be replayed with another level, or with new log statements.
+//! Each line is attributed to the currently running server. `SQUALL_LOG=debug` records more. The log is not part of the
+//! digest, so a failure can be replayed at another log level or with new log statements.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -22,20 +22,20 @@ thread_local! {
     static LOG: RefCell<Option<Rc<RefCell<LogState>>>> = const { RefCell::new(None) };
     /// The spans that this thread has entered.
     static ENTERED: RefCell<Vec<u64>> = const { RefCell::new(Vec::new()) };
-    /// Keeps the subscriber of the run on a thread of a node.
+    /// Keeps the run's tracing subscriber installed on a node's thread.
     static SUBSCRIBER: RefCell<Option<DefaultGuard>> = const { RefCell::new(None) };
 }
 
 #[derive(Debug, Default)]
 struct LogState {
-    /// The index of the server whose software runs; `None` while clients run.
+    /// The index of the currently running server, or `None` while clients run.
     server: Option<usize>,
     lines: Vec<ServerEvent>,
     spans: BTreeMap<u64, OpenSpan>,
     last_span: u64,
 }
 
-/// A span that software has created and not closed yet.
+/// A tracing span that has not been closed yet.
 #[derive(Debug)]
 struct OpenSpan {
     name: &'static str,
@@ -46,12 +46,12 @@ struct OpenSpan {
 
 /// Collects the log of the current thread's run until it is dropped.
 pub(crate) struct NodeLog {
-    /// Ends the collection of traced events when it is dropped.
+    /// Uninstalls the tracing subscriber when dropped.
     _subscriber: DefaultGuard,
 }
 
 impl NodeLog {
-    /// Starts to collect what software logs on this thread.
+    /// Starts capturing log output on this thread.
     pub(crate) fn start() -> Self {
         let level = std::env::var("SQUALL_LOG").ok().and_then(|level| level.parse().ok());
         LOG.set(Some(Rc::default()));
@@ -59,7 +59,7 @@ impl NodeLog {
         Self { _subscriber: tracing::subscriber::set_default(subscriber) }
     }
 
-    /// Returns a function with which another thread of the run writes to this log.
+    /// Returns a function that connects another thread of the run to this log.
     pub(crate) fn share() -> impl FnOnce() {
         let (log, subscriber) =
             (LOG.with_borrow(Clone::clone), tracing::dispatcher::get_default(Clone::clone));
@@ -69,17 +69,17 @@ impl NodeLog {
         }
     }
 
-    /// Sets the server whose software runs from now on; `None` for clients, whose lines are not kept.
+    /// Attributes subsequent log lines to `server`. `None` selects the clients, whose lines are discarded.
     pub(crate) fn select(server: Option<usize>) {
         with_log(|log| log.server = server);
     }
 
-    /// Returns the server whose software runs. A panic may ask for it while the log is in use.
+    /// Returns the currently running server. Safe to call from a panic hook while the log is borrowed.
     pub(crate) fn selected() -> Option<usize> {
         LOG.try_with(|log| log.try_borrow().ok()?.as_ref()?.try_borrow().ok()?.server).ok()?
     }
 
-    /// Adds an event of the selected server.
+    /// Records an event for the currently running server.
     pub(crate) fn add(what: Happening) {
         with_log(|log| {
             let Some(server) = log.server.filter(|_| log.lines.len() < SERVER_EVENTS_MAX) else { return };
@@ -89,9 +89,9 @@ impl NodeLog {
         });
     }
 
-    /// Adds the lines to the other events of the servers. Returns a note if the log has reached its bound.
+    /// Merges the log lines into the other server events. Returns a note if the log was truncated.
     ///
-    /// Within its millisecond, a line stands before the first message that its server sends.
+    /// Within a millisecond, a line is ordered before the first message that its server sends.
     pub(crate) fn finish(
         self,
         servers: &[String],
@@ -110,7 +110,7 @@ impl NodeLog {
             events.push(ServerEvent { trace_position, ..line });
         }
         events.sort_by_key(|event| event.time_us);
-        is_full.then(|| format!("the log reached its bound of {SERVER_EVENTS_MAX} lines and stops there"))
+        is_full.then(|| format!("the log was truncated at its limit of {SERVER_EVENTS_MAX} lines"))
     }
 }
 
@@ -120,7 +120,7 @@ impl Drop for NodeLog {
     }
 }
 
-/// Adds a line that a program has written to the log of the selected server, unless `SQUALL_LOG` asks only for warnings.
+/// Appends a line of program output to the current server's log, unless `SQUALL_LOG` disables the info level.
 pub fn log_output(program: &str, is_of_server: bool, stream: Stream, line: &str) {
     if tracing::enabled!(tracing::Level::INFO) {
         NodeLog::add(Happening::Output { program: program.into(), is_of_server, stream, line: line.into() });
@@ -131,7 +131,7 @@ fn with_log<R>(act: impl FnOnce(&mut LogState) -> R) -> Option<R> {
     LOG.try_with(|log| log.borrow().as_ref().map(|log| act(&mut log.borrow_mut()))).ok()?
 }
 
-/// The part of a log line that names the values of fields: the message first, then `name=value`.
+/// The formatted fields of a tracing event: the message, followed by `name=value` pairs.
 #[derive(Default)]
 struct FieldText {
     message: String,
@@ -140,7 +140,7 @@ struct FieldText {
 
 impl Visit for FieldText {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
-        // Writing to a text never fails.
+        // Writing to a string never fails.
         let _ = match field.name() {
             "message" => write!(self.message, "{value:?}"),
             name => write!(self.others, " {name}={value:?}"),
@@ -152,7 +152,7 @@ impl Visit for FieldText {
     }
 }
 
-/// Turns the events that software traces into lines of the log.
+/// Converts tracing events into log lines.
 struct LogSubscriber {
     level: LevelFilter,
 }
@@ -199,7 +199,7 @@ impl Subscriber for LogSubscriber {
         });
         let (metadata, spans) = (event.metadata(), spans.unwrap_or_default());
         let FieldText { message, others } = fields;
-        // Squall logs the calls of programs itself.
+        // Syscall log lines come from Squall itself, so omit their source location.
         let is_of_program = metadata.target() == "call";
         let place = metadata.file().zip(metadata.line()).filter(|_| !is_of_program);
         let place = place.map(|(file, line)| format!(" ({}:{line})", from_its_package(file).display()));

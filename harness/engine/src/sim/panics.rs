@@ -1,7 +1,7 @@
-//! Records panics of the software under test, and its calls of `exit` and `abort`.
+//! Records panics in the software under test, and its calls to `exit` and `abort`.
 //!
-//! A simulator ignores the panic of a spawned task, so that a run with a panic could end as valid. A panic hook
-//! therefore records every panic of a thread that runs a simulation, with its source location.
+//! Simulators ignore panics in spawned tasks, so a run could pass despite one. A panic hook therefore records every
+//! panic on a simulation thread, with its source location.
 
 use std::cell::RefCell;
 use std::panic::{self, PanicHookInfo};
@@ -17,10 +17,10 @@ use super::node_log::NodeLog;
 use crate::facts::Finding;
 use crate::facts::GapCause;
 
-/// The kind of the violation of a node that has ended its process.
+/// The violation kind for a node that exits its process.
 const EXIT: &str = "exit";
 
-/// Texts of panics that show a mistake in the setup, each with its remedy.
+/// Panic messages that indicate a test setup error, each with a hint for fixing it.
 const HINTS: [(&str, GapCause, &str); 7] = [
     (
         "Cannot start a runtime from within a runtime",
@@ -33,8 +33,7 @@ const HINTS: [(&str, GapCause, &str); 7] = [
     (
         "IO is disabled",
         GapCause::Setup,
-        " The software opens a socket of tokio::net where that is not simulated. Run the test with `squall test`, or use \
-         squall::host::net (with Simulator::Turmoil: turmoil::net).",
+        " The software opens a tokio::net socket, which is not simulated here. Run the test with `squall test`, or use squall::host::net (with Simulator::Turmoil: turmoil::net).",
     ),
     (
         "can call blocking only when running on the multi-threaded runtime",
@@ -44,11 +43,11 @@ const HINTS: [(&str, GapCause, &str); 7] = [
     ("scoped thread local", GapCause::NeedsTurmoil, NEEDS_TURMOIL),
 ];
 
-/// The advice after a panic at which a library sets a static variable again.
+/// The hint for a panic caused by a library initializing a global twice.
 const SETS_STATIC: &str = ". All nodes and runs share static variables. Leave that call out in tests, or add .as_processes() to the trial, \
     which gives each node a process of its own.";
 
-/// The advice after the panic of a socket of turmoil in another simulator.
+/// The hint for a panic caused by using a turmoil socket under another simulator.
 pub const NEEDS_TURMOIL: &str =
     ". If the software uses turmoil::net, add .simulator(Simulator::Turmoil) to the trial.";
 
@@ -57,7 +56,7 @@ thread_local! {
     static PANICS: RefCell<Option<Rc<RefCell<Vec<Panic>>>>> = const { RefCell::new(None) };
 }
 
-/// A panic of the software under test, or the error with which it has ended.
+/// A panic in the software under test, or the error that it terminated with.
 #[derive(Debug)]
 pub(crate) struct Panic {
     /// The index of the server, if it is known.
@@ -65,9 +64,9 @@ pub(crate) struct Panic {
     /// The file and the line of a panic; `None` for an error.
     place: Option<String>,
     text: String,
-    /// The mistake in the setup that the panic shows, if it does.
+    /// The test setup error that the panic indicates, if any.
     mistake: Option<GapCause>,
-    /// The call with which the software has ended its process, if that has happened in place of a panic.
+    /// The `exit` or `abort` call, if the software terminated that way instead of panicking.
     exit: Option<NodeExit>,
 }
 
@@ -97,7 +96,7 @@ impl From<&PanicHookInfo<'_>> for Panic {
     }
 }
 
-/// Returns the words that name a place in the user's code after a sentence, if it is known.
+/// Formats a source location as the message suffix `, in PLACE`. Returns an empty string if it is unknown.
 pub(crate) fn in_place(place: &str) -> String {
     if place.is_empty() { String::new() } else { format!(", in {place}") }
 }
@@ -110,8 +109,8 @@ pub(super) fn from_its_package(file: &str) -> PathBuf {
 }
 
 impl Panic {
-    /// Returns the violation, or the mistake in the setup. The kind of a violation names the place, so that shrinking does not slip
-    /// from one panic to another.
+    /// Converts the panic to a violation or a setup error. The violation kind includes the source location, so that
+    /// shrinking cannot switch to a different panic.
     pub(crate) fn into_finding(self, servers: &[String], now: Micros) -> Finding {
         let Self { server, place, text, mistake, exit } = self;
         let (ms, node) = (now.0 / 1_000, server.map_or("the software", |server| &servers[server]));
@@ -163,13 +162,13 @@ impl PanicRecorder {
         Self(())
     }
 
-    /// Returns a function with which another thread of the run records its panics here.
+    /// Returns a function that connects another thread of the run to this panic recorder.
     pub(crate) fn share() -> impl FnOnce() {
         let panics = PANICS.with_borrow(Clone::clone);
         move || PANICS.set(panics)
     }
 
-    /// Records that the running node has ended its process.
+    /// Records that the current node exited its process.
     pub(crate) fn note_exit(exit: NodeExit) {
         let exit = Panic { server: NodeLog::selected(), exit: Some(exit), ..String::new().into() };
         with_panics(|panics| panics.push(exit));
@@ -180,12 +179,12 @@ impl PanicRecorder {
         with_panics(|panics| panics.len()).unwrap_or(0)
     }
 
-    /// Forgets all panics but the first `count`, because a fault explains the others.
+    /// Discards all panics after the first `count`, because an injected fault explains them.
     pub(crate) fn excuse_from(count: usize) {
         with_panics(|panics| panics.truncate(count));
     }
 
-    /// Returns all panics since the last call.
+    /// Drains and returns the recorded panics.
     pub(crate) fn take(&self) -> Vec<Panic> {
         with_panics(std::mem::take).unwrap_or_default()
     }

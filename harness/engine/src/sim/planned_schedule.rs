@@ -1,13 +1,13 @@
-//! The order of messages and timers that a plan prescribes for a part of the chaos phase.
+//! An explicit schedule of message deliveries and timers for part of the chaos phase.
 //!
 //! ```text
 //! at 24ms: request 1 from c0 to n1        the first request on this link arrives
 //! at 28ms: timer election of n3
 //! ```
 //!
-//! When the schedule begins, all earlier faults end, and the messages under way count as sent at that moment. Until its
-//! end, a message that is not listed is lost, and a timer that is not listed waits. After that, everything happens as in any
-//! other run, except that clients no longer give up: a client that the schedule leaves stuck shows as a hang.
+//! When the schedule starts, all earlier faults end, and in-flight messages are treated as sent at that time. Until it
+//! ends, unlisted messages are dropped and unlisted timers are deferred. The run then continues normally, except that
+//! clients do not time out, so a client that the schedule leaves stuck shows up as a hang.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -18,27 +18,27 @@ use squall_model::node::{Micros, NodeId};
 use squall_model::protocols::Mode;
 use squall_model::protocols::message_kinds;
 
-/// The prescribed order of messages and timers.
+/// An explicit schedule of message deliveries and timer expirations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlannedSchedule {
-    /// The beginning of the schedule, in milliseconds from the start of the chaos phase. If it is 0, that phase waits until
-    /// all servers agree, and all clients ask the first server first.
+    /// The schedule's start, in milliseconds since the chaos phase began. If 0, the chaos phase waits until all servers
+    /// agree, and all clients try the first server first.
     #[serde(default)]
     pub from_ms: u64,
     /// The end of the schedule, in milliseconds from the start of the chaos phase.
     pub until_ms: u64,
-    /// The messages that arrive and the timers that fire until then.
+    /// The message deliveries and timer expirations in the schedule.
     pub events: Vec<PlannedEvent>,
 }
 
-/// An event of a prescribed order, written in words.
+/// One event in a schedule, serialized as a line of text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct PlannedEvent {
     /// The time of the event, in milliseconds from the start of the chaos phase.
     pub at_ms: u64,
-    /// The event.
+    /// The message delivery or timer expiration.
     pub action: PlannedAction,
 }
 
@@ -49,7 +49,7 @@ pub enum PlannedAction {
     Message {
         /// The kind of the message, such as `accept`.
         kind: String,
-        /// The number of the message among those of its kind that the sender sends to the receiver, from 1.
+        /// The message's one-based position among those with the same kind, sender and receiver.
         nth: u64,
         /// The sender.
         from: NodeId,
@@ -60,7 +60,7 @@ pub enum PlannedAction {
     Timer {
         /// The name of the timer, such as `election`.
         name: String,
-        /// The server or client whose timer it is.
+        /// The server or client that owns the timer.
         node: NodeId,
     },
 }
@@ -122,7 +122,7 @@ impl TryFrom<String> for PlannedEvent {
     }
 }
 
-/// The largest number of events in a schedule.
+/// The maximum number of events in a schedule.
 const EVENTS_MAX: usize = 10_000;
 
 impl PlannedSchedule {
@@ -159,13 +159,13 @@ impl PlannedSchedule {
                 _ if event.at_ms < self.from_ms => "is before the beginning of the schedule",
                 _ if event.at_ms > self.until_ms => "is after the end of the schedule",
                 PlannedAction::Message { from, to, .. } if !exists(from) || !exists(to) => {
-                    "names a server or client that does not exist"
+                    "refers to a server or client that does not exist"
                 }
                 PlannedAction::Timer { node, .. } if !exists(node) => {
-                    "names a server or client that does not exist"
+                    "refers to a server or client that does not exist"
                 }
                 PlannedAction::Message { kind, .. } if !kinds.contains(&&**kind) => {
-                    "names an unknown kind of message"
+                    "refers to an unknown message kind"
                 }
                 _ => continue,
             };
@@ -175,7 +175,7 @@ impl PlannedSchedule {
     }
 }
 
-/// A prescribed order that has begun.
+/// A planned schedule that is in progress.
 #[derive(Clone, Debug)]
 pub(crate) struct ActiveSchedule {
     pub(crate) began: Micros,
@@ -207,8 +207,8 @@ impl ActiveSchedule {
         self.schedule.events.iter().filter_map(timer).collect()
     }
 
-    /// Returns the time from now to each arrival of a message that is sent now, in milliseconds. It is empty if the message
-    /// is lost, and `None` if the schedule is over.
+    /// Returns the delay of each delivery of a message sent now, in milliseconds. The list is empty if the message is
+    /// dropped. Returns `None` if the schedule is over.
     pub(crate) fn arrivals(
         &mut self,
         now: Micros,

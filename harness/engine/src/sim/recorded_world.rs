@@ -1,4 +1,4 @@
-//! The interface through which a run reads what happened in its simulated world, whatever runs there.
+//! The simulator-independent interface for reading what a simulated world recorded.
 
 use crate::facts::{ServerEvent, TraceEvent};
 use crate::nemesis::{Endpoint, Family, Surface};
@@ -8,60 +8,60 @@ use super::lost_message::LostMessage;
 use super::message_counts::MessageCounts;
 use super::planned_schedule::PlannedSchedule;
 
-/// The key of a run's random decisions, and the shortest and the longest of the times that they choose.
+/// A run's randomness key and its latency ranges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Timing {
-    /// The key.
+    /// The hash key for random decisions.
     pub key: u64,
-    /// The latency of a message, in milliseconds.
+    /// The minimum and maximum message latency, in milliseconds.
     pub latency_ms: (u64, u64),
-    /// The length of a sync, in milliseconds.
+    /// The minimum and maximum fsync latency, in milliseconds.
     pub sync_ms: (u64, u64),
 }
 
-/// The part of a run in which one step has ended and the next has not begun.
+/// The stage that a run is in when it pauses between two steps to allow a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pause {
-    /// The servers start.
+    /// The servers are booting.
     Booting,
-    /// A shared boot is complete, and nothing of the plan has happened yet.
+    /// The boot that several runs share is complete, and the plan has not started yet.
     Booted,
-    /// The operations and faults of the plan happen.
+    /// The plan's operations and faults are in progress.
     Running,
-    /// They are over.
+    /// The plan's operations and faults have ended.
     Recovering,
 }
 
-/// A simulated world, as the outcome of a run describes it. Faults act on it through [`Surface`].
+/// A simulated world whose records make up the run's result. Faults are injected through [`Surface`].
 pub(crate) trait RecordedWorld: Surface {
-    /// Begins the order of messages and timers that the plan prescribes. Only worlds of nodes can follow one.
+    /// Starts the plan's explicit message and timer schedule. Only state machine worlds support this.
     fn begin_schedule(&mut self, _schedule: &PlannedSchedule) {}
-    /// Lets another timing decide from now on. Only worlds of nodes can change theirs.
+    /// Switches to a new randomness key and latency ranges. Only state machine worlds support this.
     fn set_timing(&mut self, _timing: Timing) {}
-    /// Lets the machines of servers take or resume a snapshot. Returns false if the run is to end, because it begins again.
+    /// Lets the servers' machines take or restore a snapshot. Returns false if the run must abort and start over.
     fn pause(&self, _pause: Pause) -> bool {
         true
     }
-    /// Takes away a single message from one node to another.
+    /// Marks a single message from one node to another to be dropped.
     fn lose_message(&mut self, from: Endpoint, to: Endpoint, message: &LostMessage);
-    /// Sets the families that have an active fault from now on.
+    /// Sets the fault families that are currently active.
     fn set_active_families(&mut self, families: Vec<Family>);
     /// Returns the digest of everything that has happened in the simulated world so far.
     fn digest(&self) -> u128;
-    /// Returns the events of nodes that the history shows.
+    /// Returns the node events that appear in the history.
     fn node_events(&self) -> Vec<ServerEvent>;
     /// Returns how many messages of each kind were sent, lost, delayed and duplicated.
     fn message_counts(&self) -> Vec<(String, MessageCounts)>;
-    /// Returns the events and states that occurred in the run, and forgets them.
+    /// Resets the coverage and returns the events and states recorded so far.
     fn take_coverage(&mut self) -> Coverage;
     /// Takes the trace, which is empty unless the run records one.
     fn take_trace(&mut self) -> Vec<TraceEvent>;
     /// Returns a sentence for each limit of the simulation that the run reached, such as a full trace.
     fn bounds_hit(&self) -> Vec<String>;
-    /// Returns a line about the state of each server, such as its role and its ballot.
+    /// Returns a one-line description of each server's state, such as its role and ballot.
     fn node_states(&self) -> Vec<String>;
 
-    /// Returns the server and the port of a socket on a loopback address that another host has tried to reach.
+    /// Returns the server and port of a loopback-bound socket that another host tried to reach, if any.
     fn unreachable_port(&self) -> Option<(usize, u16)> {
         None
     }

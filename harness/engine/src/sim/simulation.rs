@@ -1,5 +1,4 @@
-//! The simulation of a run, which advances simulated time step by step: under turmoil, in an event loop, or on Squall's own
-//! hosts.
+//! Advances a run's simulated time step by step, using turmoil, the event loop, or Squall's hosts.
 //!
 //! Runs are deterministic because tick, epoch and seed are fixed and the run steps the simulation itself. A thread
 //! has one simulation at a time, which never leaves the thread.
@@ -21,8 +20,7 @@ use super::turmoil_hosts;
 /// The name of the host on which all clients of a run execute.
 pub(crate) const CLIENTS: &str = "clients";
 
-/// The future that a host of turmoil runs. All hosts have this type, so that turmoil and tokio are compiled for it
-/// once.
+/// The future that a turmoil host runs. It is boxed so that turmoil and tokio are monomorphized only once.
 pub(crate) type HostFuture = Pin<Box<dyn Future<Output = turmoil::Result>>>;
 
 /// A simulation in progress, which advances one millisecond at a time.
@@ -38,7 +36,7 @@ enum Engine {
     Turmoil(Box<turmoil::Sim<'static>>),
     /// Executes the servers, which are state machines, and then the clients, once per step.
     EventLoop { servers: Box<dyn FnMut()>, clients: Pin<Box<dyn Future<Output = ()>>> },
-    /// Runs the software of a user's own system, and the clients, on Squall's own hosts.
+    /// Runs a user's system and the clients on Squall's hosts.
     Hosts(Rc<RefCell<TokioWorld>>),
 }
 
@@ -53,7 +51,7 @@ impl Simulation {
         Self::new(Engine::EventLoop { servers, clients })
     }
 
-    /// Returns a simulation that runs the hosts of a world. Their threads share `panics`, so it has begun before them.
+    /// Returns a simulation that runs a world's hosts. Their threads share `panics`, so it must be started before them.
     pub(crate) fn hosts(world: Rc<RefCell<TokioWorld>>, panics: PanicRecorder) -> Self {
         Self { engine: Engine::Hosts(world), steps: 0, panics }
     }
@@ -82,7 +80,7 @@ impl Simulation {
         Micros::from_millis(self.steps)
     }
 
-    /// Returns the panics since the last step, after one was caught.
+    /// Drains the recorded panics after one was caught. Never returns an empty list.
     pub(crate) fn take_panics(&self) -> Vec<Panic> {
         let panics = self.panics.take();
         // Another panic hook may have replaced the recorder.
@@ -93,8 +91,8 @@ impl Simulation {
     ///
     /// # Errors
     ///
-    /// A description of each panic and of each failed host. The run cannot continue. The event loop ends the step
-    /// at the panic, while turmoil may execute further hosts.
+    /// Returns every panic and host failure, after which the run cannot continue. The event loop aborts the step at the
+    /// panic, while turmoil may still execute other hosts.
     pub(crate) fn step(&mut self) -> Result<(), Vec<Panic>> {
         let (now, elapsed) = (self.now(), Duration::from_millis(self.steps));
         let engine = &mut self.engine;

@@ -1,4 +1,4 @@
-//! A set of the kinds of rare calls. It has a fixed size, because the line of each seed has two.
+//! A set of crash point kinds. Its size is fixed because every seed's result line contains two such sets.
 
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
@@ -6,13 +6,13 @@ use squall_model::machine::RareCall;
 
 const BITS: u16 = 1_024;
 
-/// A bit for the hash of each kind, so that two kinds may count as one. A file has the numbers of the bits.
+/// A bitset of hashed crash point kinds, in which colliding kinds count as one. Serialized as a list of bit indices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<u16>", into = "Vec<u16>")]
 pub struct CallKinds([u64; BITS as usize / 64]);
 
 impl CallKinds {
-    /// Returns the kinds of these calls.
+    /// Returns the set of kinds among the given crash points.
     pub fn of<'a>(calls: impl Iterator<Item = &'a RareCall>) -> Self {
         let bit = |call: &RareCall| {
             let [low, high, ..] = SipHasher13::new().hash(call.kind().as_bytes()).to_le_bytes();
@@ -21,7 +21,7 @@ impl CallKinds {
         calls.map(bit).collect::<Vec<_>>().into()
     }
 
-    /// Adds the kinds of another set.
+    /// Merges `other` into this set.
     pub fn add(&mut self, other: &Self) {
         self.0.iter_mut().zip(other.0).for_each(|(own, other)| *own |= other);
     }

@@ -1,7 +1,7 @@
-//! The clock of the clients in a run, with sleeps and timeouts in simulated time.
+//! The clients' clock, which provides sleeps and timeouts in simulated time.
 //!
-//! Sleeps that end at the same time end in the order in which they began, under both simulators. Tokio's timers
-//! would need its runtime, and their order would depend on its timer wheel.
+//! Sleeps with the same deadline complete in the order they started, under both simulators. Tokio's timers would
+//! require its runtime, and their order would depend on its timer wheel.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use squall_model::node::Micros;
 
-/// The position of a sleep in the order in which sleeps end: its end, then the order of beginning.
+/// A sleep's sort key: its deadline, then its start order.
 type SleepKey = (Micros, u64);
 
 #[derive(Debug, Default)]
@@ -30,7 +30,7 @@ struct ClockState {
 pub(crate) struct ClientClock(RefCell<ClockState>);
 
 impl ClientClock {
-    /// Sets the simulated time and ends the sleeps that are over.
+    /// Sets the simulated time and wakes the expired sleeps.
     pub(crate) fn set_now(&self, now: Micros) {
         let mut state = self.0.borrow_mut();
         assert!(now >= state.now, "simulated time never goes backwards");

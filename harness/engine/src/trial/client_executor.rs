@@ -1,8 +1,7 @@
 //! Executes all clients of a run as one task, in a fixed order.
 //!
-//! In every round each client that was woken continues, in the order of the clients. Rounds follow until no client
-//! is awake. The queue of a runtime would order clients by the history of their wake-ups, which differs between the
-//! simulators.
+//! Each round polls the woken clients in index order, and rounds repeat until no client is awake. A runtime's task
+//! queue would poll them in wake-up order, which differs between the simulators.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -10,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
-/// The work of one client for the whole run, as a future.
+/// The future that runs one client for the whole run.
 pub(crate) type ClientFuture = Pin<Box<dyn Future<Output = ()>>>;
 
 /// Wakes the executor, once per step of the simulation.
@@ -59,13 +58,13 @@ impl Wake for ClientWaker {
 
 /// A client that the executor polls.
 struct ExecutedClient {
-    /// `None` after the client has ended.
+    /// The client's future, or `None` once it has completed.
     future: Option<ClientFuture>,
     state: Arc<ClientWaker>,
     waker: Waker,
 }
 
-/// Executes the work of all clients, as one future.
+/// A future that drives all clients.
 pub(crate) struct ClientExecutor {
     clients: Vec<ExecutedClient>,
     /// Called before each round, to deliver messages to clients and to send their requests.

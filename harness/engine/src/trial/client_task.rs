@@ -1,8 +1,8 @@
-//! The clients of a run. Each client issues the operations of its script, then helps to test recovery, and finally
-//! reads every key.
+//! The client tasks. Each client runs its script, then issues operations that test recovery, and finally reads every
+//! key.
 //!
-//! A client has one operation in flight at a time. After an operation with an unknown outcome, the client continues
-//! as a new process with a new connection. Clients of a user's own system then also change to another server.
+//! A client has at most one operation in flight. After an indeterminate operation, it continues as a new process on a
+//! new connection. Clients of a user's system also switch to another server.
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -24,9 +24,10 @@ use super::operations::{OperationEnd, Operations};
 use super::phase::{PhaseSignal, RunPhase};
 use super::recorder::EventOrigin;
 
-/// The pause after a failed attempt, to connect or to have an operation succeed.
+/// The delay before retrying a failed connection attempt or operation.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// The longest time by which a pause of a script outlasts the faults. It is not zero, because the digests of stored runs depend on it.
+/// How long a scripted pause may continue after the faults end. Nonzero because the digests of stored runs depend on
+/// it.
 const LATENESS_MAX: Duration = Duration::from_secs(2);
 
 /// The progress of all clients, which the step loop watches.
@@ -34,17 +35,17 @@ const LATENESS_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct ClientProgress {
     pub(crate) now: Micros,
     pub(crate) chaos_began: Micros,
-    /// True once the system has answered for the first time.
+    /// True once the system has responded for the first time.
     pub(crate) has_answered: bool,
-    /// The number of clients that have yet to greet their servers.
+    /// The number of clients whose warm-up request has not completed.
     pub(crate) greeting: usize,
     /// The time of the last successful operation.
     pub(crate) last_success: Micros,
     /// The time of the first successful operation after all faults had ended.
     pub(crate) first_recovery: Option<Micros>,
-    /// The number of operations that clients have invoked and that are not complete.
+    /// The number of in-flight operations.
     pub(crate) in_flight: usize,
-    /// The number of operations that clients repeat until they succeed.
+    /// The number of operations that clients are retrying until they succeed.
     pub(crate) repeated: usize,
 }
 
@@ -71,19 +72,19 @@ pub(super) struct ClientTask {
     pub(crate) servers: Vec<NodeName>,
     /// The index of the server to which this client connects first, and for its final reads.
     pub(crate) home: usize,
-    /// True if the client asks that server once before the run begins, so that its program is a part of a shared boot.
+    /// True if the client sends a warm-up request to its home server, so that the shared boot includes its program.
     pub(crate) greets: bool,
     /// The time after which an operation or a connection attempt fails.
     pub(crate) timeout: Duration,
-    /// The same for a request before the chaos phase.
+    /// The timeout for requests before the chaos phase.
     pub(crate) boot_timeout: Duration,
-    /// The time within which the system must serve again after the faults.
+    /// How soon the system must be available again after the faults end.
     pub(crate) recovery: Duration,
     /// The part of the chaos phase that a schedule covers, in milliseconds.
     pub(crate) scheduled_ms: Range<u64>,
 }
 
-/// A client's current connection to the system, and the process under which the history shows it.
+/// A client's current connection and its process id in the history.
 struct Session {
     process: ProcessId,
     /// The index of the server.
@@ -91,14 +92,14 @@ struct Session {
     connection: Box<dyn Connection>,
 }
 
-/// The result of an operation, as far as it matters for the next step of the client.
+/// The outcome of an operation attempt, which determines what the client does next.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Attempt {
-    /// The system answered, so that the outcome of the operation is known.
+    /// The system responded, so the outcome is known.
     Answered,
     /// The operation certainly had no effect.
     Failed,
-    /// The operation may have had an effect. The process ends.
+    /// The operation may have taken effect. The client must continue under a new process id.
     Indeterminate,
 }
 
@@ -122,7 +123,7 @@ impl ClientTask {
         phase.reached(RunPhase::Done).await;
     }
 
-    /// Connects to a server. Every attempt uses a new process, beginning with this one.
+    /// Connects to a server, retrying until it succeeds. Each attempt uses a new process id, starting with `process`.
     async fn connect(&self, mut process: ProcessId, mut server: usize) -> Session {
         loop {
             let attempt = self.connector.connect(self.servers[server].clone(), process);
@@ -139,7 +140,7 @@ impl ClientTask {
         *session = self.connect(self.next_process(session.process), server).await;
     }
 
-    /// Returns the server that a client tries after an error of this one.
+    /// Returns the server to try after an error from `server`.
     fn server_after(&self, server: usize) -> usize {
         let changes = self.connector.changes_server() && !self.rules.keeps_server;
         if changes { (server + 1) % self.servers.len() } else { server }
@@ -156,20 +157,20 @@ impl ClientTask {
         (next != server || matches!(error, OpError::Indeterminate(_))).then_some(next)
     }
 
-    /// Waits before a client repeats an operation. Without a pause, the connection of a user's own system that fails at once
-    /// would stop the simulation.
+    /// Waits before retrying an operation. Otherwise a connection that fails immediately would spin without letting
+    /// simulated time advance.
     async fn pause(&self, is_reconnected: bool) {
         if self.connector.changes_server() || !is_reconnected {
             self.shared.clock.sleep(RETRY_PAUSE).await;
         }
     }
 
-    /// Returns the process that this client uses after `process`. No two clients have a process in common.
+    /// Returns this client's next process id after `process`. Clients never share process ids.
     fn next_process(&self, process: ProcessId) -> ProcessId {
         ProcessId(process.0 + self.clients)
     }
 
-    /// Sends a request and waits for its result: until the timeout, and again while the system is known to work on it.
+    /// Sends a request and waits for its result. The timeout is extended while the request is known to be in progress.
     async fn invoke(&self, op: &AnyOp, session: &mut Session) -> Result<AnyRet, OpError> {
         let timeout =
             if self.shared.phase.current() == RunPhase::Start { self.boot_timeout } else { self.timeout };
@@ -184,7 +185,7 @@ impl ClientTask {
         }
     }
 
-    /// Sends requests until the system answers. They change nothing and are not part of the history.
+    /// Sends requests until the system responds. They have no side effects and are not recorded in the history.
     async fn ping(&self, session: &mut Session) {
         while self.shared.phase.current() == RunPhase::Start {
             let ping = self.operations.borrow().ping();
@@ -203,14 +204,14 @@ impl ClientTask {
         }
     }
 
-    /// Sends one request to the client's own server, as soon as the system has answered.
+    /// Sends one warm-up request to the client's home server, once the system has responded.
     async fn greet(&self, session: &mut Session) {
         self.shared.progress.borrow_mut().greeting += 1;
         while !self.shared.progress.borrow().has_answered {
             self.shared.clock.sleep(RETRY_PAUSE).await;
         }
         let ping = self.operations.borrow().ping();
-        // A server that is not ready yet has the whole run for that.
+        // Ignore errors, because the server may still become ready later in the run.
         let _ = self.invoke(&ping, session).await;
         self.shared.progress.borrow_mut().greeting -= 1;
     }
@@ -227,7 +228,7 @@ impl ClientTask {
                 (progress.now.0 - progress.chaos_began.0) / 1_000
             };
             if self.scheduled_ms.contains(&now_ms) {
-                // A step stands for the same operation in every schedule, whatever its time and the answers before it.
+                // A step must produce the same operation in every schedule, regardless of timing and earlier responses.
                 now_ms = self.scheduled_ms.start;
                 self.operations.borrow_mut().forget(self.client);
             }
@@ -236,7 +237,8 @@ impl ClientTask {
         }
     }
 
-    /// Waits before a step. A long pause ends with the faults, or the system would be blamed for operations that were never issued.
+    /// Waits before a script step. A long pause is cut short after the faults end, so that the system is not blamed for
+    /// operations that were never issued.
     async fn pause_in_script(&self, pause: Duration) {
         let SharedState { clock, phase, .. } = &self.shared;
         let lateness = LATENESS_MAX.min(self.recovery / 2);
@@ -248,7 +250,7 @@ impl ClientTask {
         clock.sleep(pause.min(lateness)).await;
     }
 
-    /// Takes operations that must succeed after all faults have ended, and repeats each one until it does.
+    /// Issues the operations that must succeed after the faults end, retrying each until it does.
     async fn recover(&self, session: &mut Session) {
         loop {
             let next = self.operations.borrow_mut().take_required();
@@ -275,7 +277,7 @@ impl ClientTask {
         }
     }
 
-    /// Repeats an operation until the system answers. Returns false if the phase ends before.
+    /// Retries an operation until the system responds. Returns false if the phase ends first.
     async fn repeat(&self, mut op: AnyOp, phase: RunPhase, session: &mut Session) -> bool {
         self.shared.progress.borrow_mut().repeated += 1;
         loop {
@@ -294,7 +296,7 @@ impl ClientTask {
         }
     }
 
-    /// Issues an operation and records its invocation and completion. After an error, the client connects again if it must.
+    /// Issues an operation and records its invocation and completion. Reconnects after an error if necessary.
     async fn issue(&self, op: &AnyOp, session: &mut Session, is_scripted: bool) -> Attempt {
         let process = session.process;
         let node = self.servers[session.server].as_str();

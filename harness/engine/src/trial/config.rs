@@ -1,10 +1,10 @@
-//! The bounds of the sizes and times in a plan, and the error for a plan that cannot run.
+//! Limits on the sizes and durations in a plan, and the error type for invalid plans.
 
 use crate::nemesis;
 
 use super::spec::SCHEMA_LATEST;
 
-/// The bounds of a run's configuration. Larger runs would not fit a machine.
+/// Limits on a run's configuration. Larger runs would not fit on one machine.
 pub mod limits {
     /// The maximum number of servers in a run.
     pub const NODES_MAX: u32 = 16;
@@ -15,7 +15,7 @@ pub mod limits {
     pub const CLIENTS_MAX: u32 = 200;
     /// The maximum number of programs that speak Maelstrom's protocol in a run.
     pub const PROGRAMS_MAX: u32 = 200;
-    /// The maximum number of clients of such programs.
+    /// The maximum number of clients in a Maelstrom run.
     pub const PROGRAM_CLIENTS_MAX: u32 = 500;
     /// The maximum number of keys that the operations of a run use at a time.
     pub const KEYS_MAX: u32 = 10_000;
@@ -23,11 +23,11 @@ pub mod limits {
     pub const DURATION_MS_MAX: u64 = 600_000;
     /// The maximum number of log slots between two snapshots of a replica.
     pub const COMPACTION_SLOTS_MAX: u64 = 50_000;
-    /// The maximum number of log entries in a message between replicas, as a run may configure it.
+    /// The highest configurable number of log entries per message between replicas.
     pub const BATCH_ENTRIES_MAX: u64 = 10_000;
-    /// The maximum number of proposals that a leader has in flight, as a run may configure it.
+    /// The highest configurable number of in-flight proposals per leader.
     pub const IN_FLIGHT_MAX: u64 = 10_000;
-    /// The maximum of every timeout and latency, in simulated milliseconds.
+    /// The upper limit for all timeouts and latencies, in simulated milliseconds.
     pub const WAIT_MS_MAX: u64 = 60_000;
     /// The maximum number of operations in a run.
     pub const OPERATIONS_MAX: u64 = 200_000;
@@ -36,18 +36,18 @@ pub mod limits {
 /// The reason why a plan cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidPlan {
-    /// The plan has a format that this build does not read.
+    /// This build does not support the plan's schema version.
     #[error(
         "the plan's schema is {found}; this build reads schema 1 to {SCHEMA_LATEST}: use a newer Squall, or generate the plan again from its seed"
     )]
     Schema {
-        /// The number of the plan's format.
+        /// The plan's schema version.
         found: u32,
     },
-    /// A size or time is out of its bounds.
+    /// A size or duration is out of range.
     #[error("{name} is {value}; it must be between {min} and {max}")]
     OutOfBounds {
-        /// The name of the size or time.
+        /// The name of the out-of-range setting.
         name: &'static str,
         /// The invalid value in the plan.
         value: u64,
@@ -64,7 +64,7 @@ pub enum InvalidPlan {
     Faults(#[from] nemesis::PlanError),
 }
 
-/// Checks numbers of a plan. Each has its name in the file, its value, and the smallest and largest valid value.
+/// Checks that plan settings are in range. Each tuple is `(field name, value, min, max)`.
 pub(super) fn check_bounds(numbers: &[(&'static str, u64, u64, u64)]) -> Result<(), InvalidPlan> {
     let wrong = numbers.iter().find(|(_, value, min, max)| value < min || value > max);
     wrong.map_or(Ok(()), |&(name, value, min, max)| Err(InvalidPlan::OutOfBounds { name, value, min, max }))

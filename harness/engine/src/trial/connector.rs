@@ -1,6 +1,6 @@
-//! The connections of clients, without the types of their system and their workload.
+//! Type-erased client connections, independent of the system and workload types.
 //!
-//! The task of a client is large. It passes operations and results as `dyn Any`, so that it is compiled once.
+//! The client task is large, so it passes operations and results as `dyn Any` to be compiled only once.
 
 use std::any::Any;
 use std::future::Future;
@@ -16,14 +16,14 @@ use crate::system::NodeName;
 use super::hosted_system::{ConnectClient, Service};
 use super::recorder::OpOf;
 
-/// An operation of the run's workload.
+/// A type-erased workload operation.
 pub(super) type AnyOp = Box<dyn Any>;
-/// The result of such an operation.
+/// A type-erased operation result.
 pub(super) type AnyRet = Box<dyn Any>;
 
 type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, OpError>> + 'a>>;
 
-/// A [`ConnectClient`] of any type.
+/// A type-erased [`ConnectClient`].
 pub(super) trait Connector {
     fn service(&self) -> Service;
 
@@ -33,7 +33,7 @@ pub(super) trait Connector {
     fn connect(&self, node: NodeName, process: ProcessId) -> Pending<'static, Box<dyn Connection>>;
 }
 
-/// A [`Client`] of any type.
+/// A type-erased [`Client`].
 pub(super) trait Connection {
     fn invoke(&mut self, op: &AnyOp) -> Pending<'_, AnyRet>;
 }
@@ -48,7 +48,7 @@ where
     Rc::new(Typed(connector, PhantomData::<W>))
 }
 
-/// Returns an operation as its workload has made it.
+/// Downcasts an operation to its workload's type.
 pub(super) fn typed_op<W: Workload>(op: &AnyOp) -> &OpOf<W> {
     op.downcast_ref().expect("a run has one workload")
 }

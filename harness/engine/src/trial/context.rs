@@ -1,4 +1,4 @@
-//! Everything about a run that does not decide what happens in it: the simulator, bounds of real time, and observers.
+//! Run settings that do not affect what happens in the run: the simulator, wall-clock limits and observers.
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
@@ -7,33 +7,34 @@ use std::time::Duration;
 use super::options::RunOptions;
 use super::rules::TrialRules;
 
-/// The most calls of a record. Later ones are left out.
+/// The maximum number of system calls to record. Later ones are dropped.
 const CALLS_MAX: usize = 1_000_000;
 
-/// The circumstances of one run.
+/// How a run is executed and observed, as opposed to the plan that determines what happens in it.
 #[derive(Clone, Debug, Default)]
 pub struct RunContext {
     /// The simulator, and how much is recorded.
     pub options: RunOptions,
-    /// The bounds of real time, and the allowed escapes.
+    /// The wall-clock limits and the allowed simulation escapes.
     pub rules: TrialRules,
-    /// The record that gets the system calls of all programs.
+    /// Where to record the system calls of all programs.
     pub calls: Option<CallRecord>,
-    /// The stop at which a program goes to a debugger.
+    /// The point at which to hand a program to a debugger.
     pub debugger: Option<DebuggerStop>,
-    /// The snapshots of servers that the run may resume and take.
+    /// Which server snapshots the run may restore and take.
     pub snapshots: SnapshotUse,
 }
 
-/// The snapshots of servers that a run may resume and take.
+/// Which server snapshots a run may restore and take.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SnapshotUse {
-    /// The servers boot.
+    /// No snapshots. The servers boot from scratch.
     #[default]
     None,
-    /// That of a shared boot, for one of many seeds.
+    /// Only the boot snapshot that many seeds share.
     Boot,
-    /// Also those along the last failing run with the same key, for a variation of it.
+    /// The boot snapshot, plus checkpoints from the last failing run with the same key. Used for variations of that
+    /// run.
     Moments,
 }
 
@@ -49,18 +50,18 @@ impl From<RunOptions> for RunContext {
 pub struct RecordedCall {
     /// The simulated time, in microseconds.
     pub time_us: u64,
-    /// The number of its node, from 1.
+    /// The one-based number of the node that made the system call.
     pub node: u64,
-    /// The program, the thread, the call and its result.
+    /// A description of the program, thread, system call and result.
     pub text: String,
 }
 
-/// The system calls of a run, in their order. Where the records of two runs diverge, something of the host has got in.
+/// A run's system calls, in order. The point where two runs' records diverge shows where host nondeterminism leaked in.
 #[derive(Clone, Debug, Default)]
 pub struct CallRecord(Arc<Mutex<Vec<RecordedCall>>>);
 
 impl CallRecord {
-    /// Adds calls that a program of the node with this number has just made.
+    /// Records system calls that `program` on `node` has just made.
     pub fn add(&self, node: u64, program: &str, lines: &[String]) {
         let time_us = u64::try_from(squall_libc_shim::elapsed().as_micros()).expect("simulated time fits");
         let mut calls = self.0.lock().expect("no panic while it is in use");
@@ -68,31 +69,33 @@ impl CallRecord {
         calls.extend(lines.map(|line| RecordedCall { time_us, node, text: format!("{program} {line}") }));
     }
 
-    /// Removes and returns the calls.
+    /// Drains and returns the recorded system calls.
     pub fn take(&self) -> Vec<RecordedCall> {
         std::mem::take(&mut self.0.lock().expect("no panic while it is in use"))
     }
 }
 
-/// Gets the time and the processes of a stopped program. They end when it returns.
+/// A callback that receives the simulated time and a stopped program's process ids. The processes are killed when it
+/// returns.
 pub type Debugger = Box<dyn FnOnce(Duration, &[u32]) + Send>;
 
-/// A stop of a run, at which the program of a node goes to a debugger.
+/// The point in a run at which a node's program is handed to a debugger.
 #[derive(Clone)]
 pub struct DebuggerStop {
     node: u64,
     at: Duration,
-    /// The debugger, until it has had its turn.
+    /// The debugger callback, or `None` once it has been called.
     debugger: Arc<Mutex<Option<Debugger>>>,
 }
 
 impl DebuggerStop {
-    /// Creates a stop at the first turn of a node, by its number from 1, that is not before a time.
+    /// Creates a stop in the first time slice of `node` (numbered from 1) at or after `at`.
     pub fn new(node: u64, at: Duration, debugger: Debugger) -> Self {
         Self { node, at, debugger: Arc::new(Mutex::new(Some(debugger))) }
     }
 
-    /// Starts the debugger if this is the node and the time. `stop` gives the node's program away, and returns its processes.
+    /// Starts the debugger if the node matches and the stop is due. `stop` releases the node's program and returns its
+    /// process ids.
     pub fn offer(&self, node: u64, stop: impl FnOnce() -> Vec<u32>) {
         let now = squall_libc_shim::elapsed();
         if node == self.node

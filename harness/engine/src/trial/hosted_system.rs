@@ -1,8 +1,8 @@
 //! The interface between a run and the system that it tests.
 //!
-//! Every user's [`System`] has this interface. The built-in cluster implements it directly, because a run also
-//! controls the cluster's simulated world. Code for `dyn HostedSystem` is compiled once, not once for every system
-//! and workload.
+//! Every [`System`] implements this interface. The built-in cluster implements it directly, because a run also controls
+//! the cluster's simulated world. Code that uses `dyn HostedSystem` is compiled once rather than per system and
+//! workload.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -17,7 +17,7 @@ use crate::facts::Finding;
 use crate::sim::{HostFuture, SimulatedWorld, first_difference};
 use crate::system::{NodeContext, NodeName, System, check};
 
-/// The servers of the system under test, as a run controls them.
+/// The interface through which a run controls the servers under test.
 pub(crate) trait HostedSystem {
     /// Returns the names of all nodes of the system.
     fn nodes(&self) -> Vec<NodeName>;
@@ -25,13 +25,14 @@ pub(crate) trait HostedSystem {
     /// Returns the future that runs the software of one node under turmoil.
     fn serve(self: Rc<Self>, context: NodeContext) -> HostFuture;
 
-    /// Checks invariants inside the system. The error is the first that is broken.
+    /// Checks the system's internal invariants and returns the first violation.
     fn probe(&self) -> Result<(), Vec<Finding>>;
 
-    /// Checks the final state of the system, for example that all replicas are equal. `is_up` tells by its index if a server runs.
+    /// Checks the system's final state, for example that all replicas agree. `is_up` reports whether a server index is
+    /// up.
     fn settled(&self, is_up: &dyn Fn(usize) -> bool) -> Result<(), Violation>;
 
-    /// Returns the role of a server of a user's own system, such as `leader`.
+    /// Returns a server's role, such as `leader`, in a user's system.
     fn role(&self, _node: &NodeName) -> Option<Cow<'static, str>> {
         None
     }
@@ -52,22 +53,22 @@ pub(crate) trait HostedSystem {
         0
     }
 
-    /// Returns the simulated world of the servers. Without one, faults are turmoil's own.
+    /// Returns the servers' simulated world. Without one, faults are injected through turmoil.
     fn world(&self) -> Option<Rc<RefCell<dyn SimulatedWorld>>> {
         None
     }
 }
 
-/// The nodes that serve clients, and the time in which they begin to.
+/// Which nodes serve clients, and how soon they must start serving.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Service {
-    /// The number of the first nodes that serve; `None` if all do.
+    /// If set, only the first this many nodes serve clients.
     pub(crate) servers: Option<u32>,
-    /// The time for the first answer; `None` for the usual one.
+    /// The time limit for the first response, or `None` for the default.
     pub(crate) start_max: Option<std::time::Duration>,
-    /// True if a request to a server that is down is refused at once.
+    /// True if a request to a server that is down is rejected immediately.
     pub(crate) shows_crashes: bool,
-    /// The number of the last nodes that no fault reaches.
+    /// The number of nodes at the end of the node list that are exempt from faults.
     pub(crate) spared: u32,
 }
 
@@ -80,12 +81,12 @@ pub(crate) trait ConnectClient: 'static {
     /// themselves.
     const CHANGES_SERVER: bool = false;
 
-    /// Returns the limits that the system itself sets for its clients.
+    /// Returns which nodes serve clients, and the system's startup time limit.
     fn service(&self) -> Service {
         Service::default()
     }
 
-    /// Connects a client to a node. The history shows the client as this process.
+    /// Connects a client to a node. `process` identifies the client in the history.
     fn connect(
         self: Rc<Self>,
         node: NodeName,

@@ -1,6 +1,6 @@
-//! Checks the history of a run: by the checks of its workload, and by the least activity that its plan requires.
+//! Checks a run's history against the workload's checkers and the plan's minimum activity.
 //!
-//! A valid run with too little activity is vacuous: it shows nothing about the system.
+//! A run without violations but with too little activity is vacuous, because it proves nothing about the system.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -18,8 +18,8 @@ use crate::facts::Finding;
 
 type OperationOf<W> = Operation<OpOf<W>, RetOf<W>>;
 
-/// Checks the history of a run, and adds the result to an outcome that has everything else. Without `minima`, no run is
-/// vacuous. Only the first `chaos_operations` operations count as activity under faults.
+/// Checks a run's history and adds the findings to `outcome`. Without `minima`, no run is vacuous. Only the first
+/// `chaos_operations` operations count as activity under faults.
 pub(crate) fn judge<W: Workload>(
     workload: &W,
     recorder: Recorder<W>,
@@ -46,16 +46,16 @@ pub(crate) fn judge<W: Workload>(
     outcome.lines = lines;
 }
 
-/// The size of a checked history, and the bounds that it has reached.
+/// The size of a checked history, and the limits that it reached.
 struct CheckedHistory {
     operations: usize,
     /// True if clients have stopped because the history was full.
     is_full: bool,
-    /// True if the time of the checks has run out.
+    /// True if the checks timed out.
     is_late: bool,
 }
 
-/// Adds the findings of the checks, before those that the run has made inside the system.
+/// Inserts the history checks' findings before the run's findings about internal invariants.
 fn add_checks(
     outcome: &mut RunResult,
     checks: Vec<CheckOutcome>,
@@ -64,7 +64,7 @@ fn add_checks(
 ) {
     let mut found = Vec::new();
     if history.is_full {
-        let words = format!("the history reached its bound of {EVENTS_MAX} events; clients stopped there");
+        let words = format!("the history reached its limit of {EVENTS_MAX} events, so clients stopped");
         found.push(Finding::Undecided { words });
     }
     found.extend(checks.iter().flat_map(findings_of));
@@ -87,7 +87,7 @@ fn add_checks(
     outcome.checks = checks;
 }
 
-/// Returns findings that have at least the verdict of a check, even if the check gives no reason for it.
+/// Converts a check's outcome to findings at least as severe as its verdict, even if it reports no reason.
 fn findings_of(check: &CheckOutcome) -> Vec<Finding> {
     let mut found: Vec<Finding> = check.violations.iter().cloned().map(Finding::from).collect();
     let reason = check.reason.as_deref().unwrap_or("the check gives no reason for its verdict");
@@ -105,7 +105,7 @@ fn findings_of(check: &CheckOutcome) -> Vec<Finding> {
     found
 }
 
-/// Runs the checks of a workload. Also returns true if their time has run out.
+/// Runs a workload's checks. The returned flag is true if they timed out.
 fn check<W: Workload>(
     workload: &W,
     history: &History<OpOf<W>, RetOf<W>>,
@@ -143,7 +143,7 @@ fn count_by_outcome<W: Workload>(workload: &W, operations: &[OperationOf<W>]) ->
     counts
 }
 
-/// Lists the reasons why a valid run had too little activity to count. Empty: it counts.
+/// Returns the reasons why a run is vacuous, or an empty list if it had enough activity.
 fn reasons_for_vacuity<W: Workload>(
     workload: &W,
     chaos: &[OperationOf<W>],
@@ -174,8 +174,7 @@ fn percent(part: u64, whole: u64) -> u64 {
     (part * 100).checked_div(whole).unwrap_or(100)
 }
 
-/// Returns the number of completed operations that overlap another one on the same object, and of all completed
-/// operations.
+/// Returns the number of completed operations that overlap another on the same object, and the total number completed.
 fn overlapping<W: Workload>(workload: &W, operations: &[OperationOf<W>]) -> (u64, u64) {
     let mut ends: BTreeMap<String, (u64, bool)> = BTreeMap::new();
     let (mut overlapping, mut completed) = (0, 0);

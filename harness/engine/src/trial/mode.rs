@@ -1,6 +1,6 @@
-//! The mode of a run: the kind of its system, and the way in which that runs.
+//! The mode of a run: what kind of system it tests, and how that system is executed.
 //!
-//! Code that must treat systems differently asks the mode for a property. It never compares modes.
+//! Code that treats systems differently should query a property of the mode instead of comparing modes.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -10,7 +10,7 @@ use squall_model::protocols::Mode;
 use super::config::limits;
 use crate::nemesis::{KindTraits, SystemKind};
 
-/// The system of a run. Plans write it by its name.
+/// The kind of system that a run tests. Serialized by name in plans.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub enum SystemMode {
@@ -18,7 +18,7 @@ pub enum SystemMode {
     Cluster(Mode),
     /// A Rust system under turmoil.
     Turmoil,
-    /// A Rust system on Squall's own hosts. It gives other runs than under turmoil.
+    /// A Rust system on Squall's hosts. Its runs differ from those under turmoil.
     Hosted,
     /// A user's sans-IO nodes.
     Driven,
@@ -26,32 +26,33 @@ pub enum SystemMode {
     Maelstrom,
     /// Servers that a cluster file describes.
     Servers,
-    /// A name that Squall does not know: a mistake, or that of a user's own `SystemUnderTest`.
+    /// An unrecognized name: either a typo or the mode of a custom `SystemUnderTest`.
     Other(String),
 }
 
-/// The properties in which the runs of the modes differ.
+/// The run properties that depend on the mode.
 #[derive(Clone, Copy, Debug)]
 pub struct ModeTraits {
-    /// The most servers of a run.
+    /// The maximum number of servers.
     pub nodes_max: u32,
-    /// The fewest clients of a run.
+    /// The minimum number of clients.
     pub clients_min: u32,
-    /// The most clients of a run.
+    /// The maximum number of clients.
     pub clients_max: u32,
-    /// True if a user's code runs in the process of Squall. Its nodes are then confined, and only its test can replay a run.
+    /// True if user code runs in Squall's process. Its nodes are then confined to the simulation, and only the user's
+    /// test can replay a run.
     pub is_of_a_test: bool,
-    /// True if that code starts its own servers, so that an error at the start is a mistake in the test.
+    /// True if user code starts its own servers, so that a startup error indicates a test setup problem.
     pub starts_itself: bool,
-    /// True if the files and sockets of that code are simulated.
+    /// True if the user code's files and sockets are simulated.
     pub has_simulated_descriptors: bool,
-    /// True if the user may promise that the system survives damage to its disks.
+    /// True if the user may declare that the system survives disk corruption.
     pub may_survive_damage: bool,
-    /// True if the final reads may take any time while they succeed. A real server may be slow.
+    /// True if each successful final read resets the final-read timeout, because real servers can be slow.
     pub has_patient_final_reads: bool,
-    /// True if the messages between the nodes are counted and graded, and their lines of logs printed, as in Maelstrom.
+    /// True if inter-node messages are counted and graded, and node logs are printed, as in Maelstrom.
     pub is_graded: bool,
-    /// True if schema 3 has changed the meaning of the plans.
+    /// True if schema 3 changed the semantics of this mode's plans.
     pub has_schema_3: bool,
 }
 
@@ -81,7 +82,7 @@ impl SystemMode {
         if let Self::Cluster(mode) = self { Some(*mode) } else { None }
     }
 
-    /// Returns the kind of the system, as the nemesis knows it.
+    /// Returns the system kind that the nemesis uses.
     pub fn kind(&self) -> SystemKind {
         match self {
             Self::Cluster(_) | Self::Other(_) => SystemKind::BuiltIn,
@@ -93,12 +94,12 @@ impl SystemMode {
         }
     }
 
-    /// Returns the properties that decide which faults the system gets.
+    /// Returns the properties that determine which faults are injected.
     pub fn nodes(&self) -> KindTraits {
         self.kind().traits()
     }
 
-    /// Returns the properties of the runs.
+    /// Returns this mode's run properties.
     pub fn traits(&self) -> ModeTraits {
         // A single client shows no concurrency, but a test may ask for one, and it is Maelstrom's default for a single node.
         let usual = ModeTraits {

@@ -23,7 +23,7 @@ pub(super) struct WorkloadOperations<W: Workload> {
     workload: Rc<W>,
     recorder: Recorder<W>,
     scripts: Vec<ClientScript<W::Step>>,
-    /// The observations of each client, by its index.
+    /// What each client has observed so far, by client index.
     memories: Vec<W::Memory>,
     /// The operations that must succeed after all faults have ended, and that no client has taken yet.
     required: VecDeque<OpOf<W>>,
@@ -31,7 +31,7 @@ pub(super) struct WorkloadOperations<W: Workload> {
     final_reads: Vec<VecDeque<OpOf<W>>>,
     /// The next id for an operation outside the scripts.
     next_id: u32,
-    /// The factor by which time passes faster for the workload, which names its keys by it.
+    /// The speedup applied to the workload's clock, from which it derives its key names.
     key_pace: u64,
 }
 
@@ -52,7 +52,7 @@ impl<W: Workload> WorkloadOperations<W> {
     }
 }
 
-/// The end of an operation.
+/// The completion of an operation.
 pub(super) struct OperationEnd {
     pub(super) client: usize,
     pub(super) completion: Completion<AnyRet>,
@@ -60,41 +60,42 @@ pub(super) struct OperationEnd {
     pub(super) error: Option<String>,
     /// True if the operation is a step of the client's script, whose later steps may depend on it.
     pub(super) is_scripted: bool,
-    /// True if the run is at its final reads, of which a result may ask for one more.
+    /// True during the final reads, where a result may require a follow-up read.
     pub(super) is_final: bool,
 }
 
-/// The operations of a run, as the step loop and the clients use them, whatever their workload is.
+/// The workload-independent interface to a run's operations, used by the step loop and the clients.
 pub(super) trait Operations {
     /// Returns the number of clients.
     fn clients(&self) -> usize;
 
     fn run_rules(&self) -> RunRules;
 
-    /// Returns true while the system is known to work on an operation of this process, or of any. That time counts for no limit.
+    /// Returns true while an operation of `process` (or of any process, if `None`) is known to be in progress. That
+    /// time does not count towards timeouts.
     fn is_in_progress(&self, process: Option<ProcessId>) -> bool;
 
-    /// Returns true if the history has reached its bound, so that clients stop.
+    /// Returns true if the history has reached its size limit, in which case clients stop.
     fn is_full(&self) -> bool;
 
-    /// Returns an operation that changes nothing.
+    /// Returns an operation without side effects, to test whether the system responds.
     fn ping(&self) -> AnyOp;
 
     /// Returns the pause before a step of a client's script, in milliseconds; `None` after the last step.
     fn pause_ms(&self, client: usize, step: usize) -> Option<u32>;
 
-    /// Returns the operation that a step stands for at this time of the chaos phase.
+    /// Returns the operation that a script step produces at `now_ms` into the chaos phase.
     fn scripted(&self, client: usize, step: usize, now_ms: u64) -> AnyOp;
 
     /// Clears the observations of a client.
     fn forget(&mut self, client: usize);
 
-    /// Takes an operation that must succeed after all faults have ended.
+    /// Dequeues an operation that must succeed after all faults have ended.
     fn take_required(&mut self) -> Option<AnyOp>;
 
     fn take_final_read(&mut self, client: usize) -> Option<AnyOp>;
 
-    /// Returns the operation that follows an attempt without an answer.
+    /// Returns the operation to retry with after `op` got no response.
     fn next_attempt(&mut self, op: &AnyOp) -> AnyOp;
 
     fn record_invocation(&mut self, origin: EventOrigin<'_>, op: &AnyOp);
@@ -105,13 +106,13 @@ pub(super) trait Operations {
     /// Returns the number of operations that clients have issued so far.
     fn issued(&self) -> usize;
 
-    /// Requires an operation on every key that is in use at `now_ms`.
+    /// Queues a recovery operation for every key that is in use at `now_ms`.
     fn require_recovery(&mut self, now_ms: u64);
 
     /// Returns the number of required operations that no client has taken yet.
     fn required(&self) -> usize;
 
-    /// Requires final reads of every key. One client per server gets them all, so that every server answers.
+    /// Queues final reads of every key for one client per server, so that every server is read.
     fn require_final_reads(&mut self, servers: usize);
 
     /// Returns the time to wait before the final reads, in simulated milliseconds.
@@ -120,7 +121,7 @@ pub(super) trait Operations {
     /// Returns true if there are final reads that no client has taken yet.
     fn has_final_reads(&self) -> bool;
 
-    /// Records an event of a fault in the history. `what` is `begin`, `end` or `withheld`.
+    /// Records a fault event in the history. `what` is `begin`, `end` or `withheld`.
     fn record_fault(&mut self, time: Micros, what: &str, description: String, target: Option<String>);
 
     /// Checks the history and adds the result to the outcome of the run; see [`judge`]. The history is empty afterwards.

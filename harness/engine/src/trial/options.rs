@@ -1,7 +1,7 @@
 //! The options of a run: the simulator, and how much is recorded.
 //!
-//! Options do not change what happens in a run of the built-in cluster: turmoil and the event loop give the same run, to
-//! the last event of the digest. A user's own system has a mode of its own under each simulator.
+//! Options do not affect what happens in a run of the built-in cluster: turmoil and the event loop produce identical
+//! runs and digests. A user's system has a separate mode for each simulator.
 
 use std::fmt;
 
@@ -14,15 +14,15 @@ pub enum Simulator {
     /// Turmoil, which hosts any software that is written for tokio.
     #[default]
     Turmoil,
-    /// A loop that executes only state machines, many times faster: the built-in cluster and users' sans-IO nodes.
+    /// A much faster loop that runs only state machines: the built-in cluster and sans-IO nodes.
     EventLoop,
-    /// Squall's own hosts, each with a tokio runtime. They support every kind of fault. They run only users' own systems,
-    /// and are the default for them.
+    /// Squall's hosts, each with a tokio runtime. They support every kind of fault. Only users' systems run on them,
+    /// and do so by default.
     Tokio,
 }
 
 impl Simulator {
-    /// The simulators that run the built-in cluster. Both give the same runs.
+    /// The simulators that can run the built-in cluster. Both produce identical runs.
     pub const ALL: [Self; 2] = [Self::Turmoil, Self::EventLoop];
 
     /// Returns the name that selects the simulator on the command line.
@@ -41,7 +41,7 @@ impl fmt::Display for Simulator {
     }
 }
 
-/// Options that change the speed and the records of a run, but not what happens in it.
+/// Options that affect a run's speed and what it records, but not what happens in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RunOptions {
     /// The simulator that executes the run.
@@ -51,12 +51,12 @@ pub struct RunOptions {
     /// True if the run ends as soon as an invariant of the system is broken. The run is faster, but it does not
     /// show the consequences for clients.
     pub until_breach: bool,
-    /// True if the run ends with the schedule of its plan.
+    /// True if the run stops at the end of its plan's explicit schedule.
     pub until_end_of_schedule: bool,
 }
 
 impl RunOptions {
-    /// Returns the same options, with a record of every message and event.
+    /// Returns these options with tracing of every message and event enabled.
     #[must_use]
     pub fn traced(self) -> Self {
         Self { trace: true, ..self }

@@ -1,4 +1,4 @@
-//! A node or the clients of a Rust system in a process of their own, which is the program of the test, started again.
+//! Runs a Rust system's node or clients in a separate process by re-executing the test binary.
 //!
 //! That process is an ordinary program with an ordinary runtime. It is simulated from outside, like any server.
 
@@ -21,38 +21,39 @@ use tokio::task::{LocalSet, spawn_local};
 use super::planted_bug::switch_on_everywhere;
 use crate::system::{NodeContext, NodeName, System};
 
-/// The environment variable that has the [`Assignment`] of a process.
+/// The environment variable that contains a child process's [`Assignment`].
 pub const ASSIGNMENT_VARIABLE: &str = "SQUALL_ASSIGNMENT";
-/// The beginning of a line with an [`Answer`]. The test and the software may print other lines.
+/// The prefix that distinguishes an [`Answer`] line from other output of the test or the software.
 pub const ANSWER_MARK: &str = "squall answers ";
-/// The temporary directory of a node, which is a symbolic link. Before the trial it does not exist, and its name explains the error.
+/// A node's temporary directory, as a symbolic link. It does not exist before the trial, and is named so that the
+/// resulting error explains itself.
 const TEMPORARY_LINK: &str = "/dev/shm/only-in-the-closure-of-the-trial";
-/// The directories to which it leads: that with the files of the node, and one that is empty at each start.
+/// The targets of `TEMPORARY_LINK`: the node's durable directory, and one that is empty on every boot.
 const DURABLE: &str = "/tmp/squall";
 const EMPTY: &str = "/dev/shm/squall-empty";
 
-/// The status of a process that has panicked.
+/// The exit code of a process that panicked.
 const PANIC_STATUS: i32 = 101;
 
-/// The work of one process.
+/// Specifies what a re-executed test process should run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Assignment {
-    /// The number of earlier trials with processes in the test.
+    /// The number of earlier multi-process trials in the same test.
     pub trial: u32,
-    /// The key of the run.
+    /// The hash key for the run's random decisions.
     pub key: u64,
-    /// The planted bugs that are switched on.
+    /// The enabled planted bugs.
     pub bugs: Vec<String>,
-    /// The index of the node that the process is, or that its clients ask.
+    /// The index of the node that this process runs, or that its clients connect to.
     pub node: usize,
     pub role: Role,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum Role {
-    /// The node itself, after so many earlier starts.
+    /// Runs the node. `boot` is the number of earlier boots.
     Node { boot: u64 },
-    /// The clients of the node, which give an operation up after this time.
+    /// Runs the node's clients, with the given operation timeout.
     Clients { timeout: Duration },
 }
 
@@ -66,7 +67,7 @@ impl Role {
     }
 }
 
-/// The line by which the process of clients gets an operation.
+/// An operation sent to the client process, as one line of JSON.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Request<Op> {
     pub id: u64,
@@ -74,14 +75,14 @@ pub struct Request<Op> {
     pub op: Op,
 }
 
-/// The line by which it answers.
+/// The client process's response to a request, as one line of JSON.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Answer<Ret> {
     pub id: u64,
     pub result: Result<Ret, SentError>,
 }
 
-/// An [`OpError`] on its way between processes.
+/// A serializable [`OpError`], for sending between processes.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SentError(#[serde(with = "OpErrorShape")] pub OpError);
 
@@ -94,16 +95,16 @@ enum OpErrorShape {
     Indeterminate(String),
 }
 
-/// The facts about a system that a trial needs to run its nodes as processes.
+/// What a trial needs to know about a system to run its nodes as processes.
 #[derive(Clone, Debug)]
 pub struct SystemOutline {
     pub names: Vec<String>,
-    /// True if the system has a `probe` or a `settled` of its own.
+    /// True if the system overrides `probe` or `settled`.
     pub has_checks: bool,
 }
 
 impl Assignment {
-    /// Returns the work of the current process; `None` if no trial has started it.
+    /// Returns the current process's assignment, or `None` if it was not spawned by a trial.
     pub fn of_this_process() -> Option<Self> {
         let text = env::var(ASSIGNMENT_VARIABLE).ok()?;
         Some(
@@ -112,19 +113,19 @@ impl Assignment {
         )
     }
 
-    /// Gives a node an empty temporary directory, for the system that a new trial creates to learn its nodes.
+    /// Gives a node an empty temporary directory for the throwaway system that a new trial creates to list its nodes.
     pub fn prepare_trial(&self) {
         if let Role::Node { .. } = self.role {
             link_empty_directory(Path::new(EMPTY)).expect("a machine has temporary directories");
         }
     }
 
-    /// Does the work, and ends the process if that ever ends.
+    /// Runs the assigned node or clients, and exits the process if they ever finish.
     pub(super) fn carry_out<S: System<Client: Client<M>>, M: Spec>(
         &self,
         new_system: impl FnOnce() -> S,
     ) -> ! {
-        // A runtime would survive the panic of a task.
+        // Exit on any panic, since the runtime would otherwise swallow panics in tasks.
         let print = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
             print(info);
@@ -142,9 +143,9 @@ impl Assignment {
                 Role::Node { boot } => {
                     squall_libc_shim::interrupt_allocations(|| RandomState::new().hash_one(()));
                     match system.serve(NodeContext { node, index, nodes, boot, key: self.key }).await {
-                        // Its tasks go on.
+                        // Keep the tasks that `serve` spawned running.
                         Ok(()) => std::future::pending().await,
-                        Err(error) => drop(writeln!(io::stderr(), "serve has ended with an error: {error}")),
+                        Err(error) => drop(writeln!(io::stderr(), "serve returned an error: {error}")),
                     }
                 }
             }
@@ -152,10 +153,11 @@ impl Assignment {
         process::exit(1)
     }
 
-    /// Creates the system, which is equal in all processes of the run.
+    /// Constructs the system, identically in every process of the run.
     ///
-    /// A temporary directory that the constructor creates must have the same name after a crash, and the files of the node. So
-    /// every later constructor gets an empty directory, and the paths that it keeps then lead to those of the first one.
+    /// A temporary directory that the constructor creates must keep its name and contents across crashes. On later
+    /// boots the constructor therefore runs against an empty directory, after which its paths are redirected to the
+    /// directories from the first boot.
     fn construct<S>(&self, new_system: impl FnOnce() -> S) -> io::Result<S> {
         let create = || {
             let run = squall_libc_shim::Run::enter(self.key);
@@ -191,7 +193,7 @@ fn link_temporary_directory(target: &Path) -> io::Result<()> {
     fs::soft_link(target, TEMPORARY_LINK)
 }
 
-/// Makes a directory durable, with everything in it.
+/// Recursively fsyncs a directory and its contents.
 fn sync_all_below(directory: &Path) -> io::Result<()> {
     let mut paths = vec![directory.to_owned()];
     while let Some(path) = paths.pop() {
@@ -203,7 +205,7 @@ fn sync_all_below(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Carries out the operations on standard input. A process of the history keeps its connection until an error.
+/// Executes the operations read from standard input. Each history process reuses its connection until an error occurs.
 async fn serve_requests<S: System<Client: Client<M>>, M: Spec>(
     system: Rc<S>,
     node: NodeName,

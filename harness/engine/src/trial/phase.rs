@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 )]
 #[serde(rename_all = "lowercase")]
 pub enum RunPhase {
-    /// The system starts, until it answers for the first time.
+    /// The system is starting up. This phase ends with its first response.
     #[default]
     Start,
     /// Clients issue the operations of their scripts while faults occur.

@@ -1,19 +1,19 @@
-//! The least activity with which a run counts, and the released types of plans.
+//! The minimum activity that a run needs, and re-exports of the stable plan types.
 
 use serde::{Deserialize, Serialize};
 
 pub use crate::compat::plan::{Plan, PlanSettings, SCHEMA};
 
-/// The least activity with which a run counts. A valid run with less is vacuous.
+/// The minimum activity that a run needs. A run without violations that falls short is vacuous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Minima {
-    /// The least number of successful operations.
+    /// The minimum number of successful operations.
     pub ok: u64,
-    /// The least share of successful operations, in percent.
+    /// The minimum percentage of successful operations.
     pub ok_percent: u64,
-    /// The least share of completed operations that overlap another one on the same key, in percent.
+    /// The minimum percentage of completed operations that overlap another on the same key.
     pub concurrent_percent: u64,
-    /// The least number of faults that had an effect.
+    /// The minimum number of faults that had an effect.
     pub effective_faults: u64,
 }

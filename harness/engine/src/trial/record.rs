@@ -1,25 +1,25 @@
-//! The JSON of a run: the line that `--json` prints, and the file `run.json` in a results directory.
+//! A run's JSON output: the line that `--json` prints, and `run.json` in a results directory.
 //!
-//! Users' scripts read these files. The names and the order of the fields do not change.
+//! Users' scripts read this output, so field names and order are stable.
 
 use serde::{Deserialize, Serialize};
 use squall_checker::{Cycle, LegalStep, OpId, Verdict, Violation};
 
 use crate::trial::{OperationCounts, RunConfig, RunResult, RunSettings, Story};
 
-/// The number of the format in which runs are printed and stored as JSON.
+/// The schema version of a run's JSON output.
 pub const SCHEMA: u32 = 1;
 
 /// The summary of a run, which `--json` prints on one line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunLine {
-    /// The number of the format, [`SCHEMA`].
+    /// The schema version, [`SCHEMA`].
     pub schema: u32,
     /// The verdict of the run: valid, vacuous, unknown or invalid.
     pub verdict: Verdict,
     /// The seed that generated the plan.
     pub seed: u64,
-    /// The digest of all events in the run. Equal runs have equal digests.
+    /// The digest of all events in the run. Identical runs have the same digest.
     pub digest: String,
     /// The mode of the built-in cluster; `own` for a user's system.
     pub mode: String,
@@ -27,7 +27,7 @@ pub struct RunLine {
     pub workload: String,
     /// The number of operations that succeeded, failed, and ended with an unknown outcome.
     pub operations: OperationCounts,
-    /// The number of faults that began, and of those that had an effect.
+    /// How many faults were injected, and how many had an effect.
     pub faults: FaultCounts,
     /// The duration of the run in simulated time, in milliseconds.
     pub simulated_ms: u64,
@@ -37,14 +37,14 @@ pub struct RunLine {
     pub violations: Vec<ViolationLine>,
     /// The results directory of the run, if it was stored.
     pub results: Option<String>,
-    /// The command that repeats the run.
+    /// The command that replays the run.
     pub replay: String,
 }
 
-/// The number of faults that began in a run, and of those that had an effect.
+/// How many faults were injected in a run, and how many had an effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultCounts {
-    /// The number of faults that began.
+    /// The number of injected faults.
     pub injected: u64,
     /// The number of faults that had an effect.
     pub effective: u64,
@@ -66,7 +66,7 @@ pub struct ViolationLine {
     /// The cycle of operations, if the anomaly is a contradiction in their order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cycle: Option<Cycle>,
-    /// The longest legal order of the operations, if that is the argument.
+    /// The longest legal order of the operations, if the proof of the violation is based on one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub longest_order: Vec<LegalStep>,
 }
@@ -80,7 +80,7 @@ impl From<&Violation> for ViolationLine {
 }
 
 impl RunLine {
-    /// Creates the summary of a run, which has not been stored.
+    /// Creates the summary of a run that has not been stored.
     #[doc(hidden)]
     pub fn from_result(
         config: &RunSettings,
@@ -113,7 +113,7 @@ impl RunLine {
 /// The content of `run.json`, which describes a stored run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RunRecord {
-    /// The number of the format, [`SCHEMA`].
+    /// The schema version, [`SCHEMA`].
     pub schema: u32,
     /// The version of Squall that executed the run.
     pub build: String,
@@ -125,9 +125,9 @@ pub struct RunRecord {
     pub config: RunConfig,
     /// True if a fault occurred that the system is not expected to survive.
     pub outside_model: bool,
-    /// The reasons for an unknown or vacuous verdict, and the bounds that the run reached.
+    /// The reasons for an unknown or vacuous verdict, and any limits that the run reached.
     pub remarks: Vec<String>,
-    /// The explanation of the failure: how it came about.
+    /// The explanation of how the failure happened.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub story: Option<Story>,
     /// The explanation of each violation, in steps.
@@ -135,7 +135,7 @@ pub struct RunRecord {
     /// The times from the end of the faults to the first successful operation and to the last required one, in
     /// simulated microseconds.
     pub recovery_us: Option<(u64, u64)>,
-    /// The number of entries of the trace that did not fit `trace.jsonl.zst`.
+    /// The number of trace entries that did not fit in `trace.jsonl.zst`.
     pub trace_omitted: u64,
 }
 

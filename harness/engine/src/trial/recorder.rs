@@ -1,6 +1,6 @@
 //! Records the history of a run: the invocations and completions of operations, and the faults.
 //!
-//! Events have the order in which they happened, which their times do not show: many events happen in one millisecond.
+//! Events are stored in the order they happened. Timestamps alone cannot order them, because many share a millisecond.
 
 use std::fmt::Write as _;
 use std::rc::Rc;
@@ -26,7 +26,7 @@ pub enum Actor {
     Nemesis(&'static str),
 }
 
-/// An event of the history, and its line in `history.jsonl`.
+/// A history event, stored as one line of `history.jsonl`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct HistoryLine {
     /// The index of the event in the history.
@@ -81,7 +81,7 @@ fn escape_control(text: &str) -> String {
     if text.chars().any(char::is_control) { text.escape_debug().to_string() } else { text.into() }
 }
 
-/// The time, process and server of an operation's event.
+/// The time, process and server of an invocation or completion.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EventOrigin<'a> {
     pub(crate) time: Micros,
@@ -89,22 +89,22 @@ pub(crate) struct EventOrigin<'a> {
     pub(crate) node: &'a str,
 }
 
-/// Collects the events of one run, from which its history is made.
+/// Collects a run's events into a history.
 pub(crate) struct Recorder<W: Workload> {
     workload: Rc<W>,
-    /// The events of operations, for the checker.
+    /// The operation events, for the checker.
     events: Vec<Event<OpOf<W>, RetOf<W>>>,
-    /// All events, of operations and faults, in the form that people and files get.
+    /// All operation and fault events, in the form used for display and storage.
     lines: Vec<HistoryLine>,
 }
 
-/// The type of the operations of a workload.
+/// A workload's operation type.
 pub type OpOf<W> = <<W as Workload>::Spec as Spec>::Op;
-/// The type of the results that operations of a workload return.
+/// A workload's operation result type.
 pub type RetOf<W> = <<W as Workload>::Spec as Spec>::Ret;
 
 impl<W: Workload> Recorder<W> {
-    /// Creates an empty recorder with memory for this number of operations.
+    /// Creates an empty recorder with capacity for `operations` operations.
     pub(crate) fn new(workload: Rc<W>, operations: usize) -> Self {
         let events = (2 * operations).min(EVENTS_MAX);
         Self { workload, events: Vec::with_capacity(events), lines: Vec::with_capacity(events) }
@@ -118,7 +118,7 @@ impl<W: Workload> Recorder<W> {
         })
     }
 
-    /// Returns true if the history has reached its bound, so that clients stop.
+    /// Returns true if the history has reached its size limit, in which case clients stop.
     pub(crate) fn is_full(&self) -> bool {
         self.lines.len() + ROOM_AT_END > EVENTS_MAX
     }
@@ -155,7 +155,7 @@ impl<W: Workload> Recorder<W> {
         self.event(process, EventKind::Complete(completion));
     }
 
-    /// Records an event of a fault. `what` is `begin`, `end` or `withheld`.
+    /// Records a fault event. `what` is `begin`, `end` or `withheld`.
     pub(crate) fn nemesis(&mut self, time: Micros, what: &str, description: String, target: Option<String>) {
         let encoded = Encoded {
             function: what.to_owned().into(),
@@ -179,7 +179,7 @@ impl<W: Workload> Recorder<W> {
         self.lines.push(HistoryLine { index, time, process, kind, f, key, value, node, error });
     }
 
-    /// Adds the event of the last line to the history for the checker.
+    /// Adds the checker event that corresponds to the most recent history line.
     fn event(&mut self, process: ProcessId, kind: EventKind<OpOf<W>, RetOf<W>>) {
         self.events.push(Event { process, kind, place: self.lines.len() as u64 - 1 });
     }

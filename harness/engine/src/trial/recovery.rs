@@ -1,9 +1,8 @@
 //! Measures the recovery of a system: the time from the end of faults until operations succeed again.
 //!
-//! A system has healed when its last active fault ends. Its service is back with the first successful operation,
-//! and fully back when every process that begins operations has had a success. Clients pause between operations,
-//! which is up to a few hundred milliseconds of the second time. A recovery that the next fault interrupts has no
-//! time.
+//! Measurement starts when the last active fault ends. Service is restored at the first successful operation, and fully
+//! restored once every process that issues operations has had a success. Client think time adds up to a few hundred
+//! milliseconds to the second figure. No time is reported if the next fault interrupts the recovery.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +14,7 @@ use super::phase::RunPhase;
 use super::recorder::Actor;
 use super::result::{FaultEpisode, RunResult};
 
-/// The time that a system needed to work again after a group of overlapping faults.
+/// A system's recovery time after a group of overlapping faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
     /// The families to which the faults of the group belong.
@@ -30,7 +29,7 @@ pub struct Recovery {
 }
 
 impl RunResult {
-    /// Measures how long the system needed to recover from each group of overlapping faults, in order of time.
+    /// Returns the recovery time after each group of overlapping faults, in chronological order.
     pub fn recoveries(&self) -> Vec<Recovery> {
         let over_us =
             self.phases.iter().find(|(phase, _)| *phase == RunPhase::Quiet).map(|(_, at_us)| *at_us);
@@ -79,7 +78,7 @@ fn overlapping_faults(faults: &[FaultEpisode]) -> Vec<FaultGroup> {
     groups
 }
 
-/// The times of operations by process, in simulated microseconds and in order.
+/// Sorted operation timestamps per process, in simulated microseconds.
 struct OperationTimes {
     successes: BTreeMap<u64, Vec<u64>>,
     invocations: BTreeMap<u64, Vec<u64>>,

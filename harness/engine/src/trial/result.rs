@@ -19,11 +19,11 @@ use super::undoing::Undoing;
 /// The result of a run. Its history and its trace are stored in files of their own, and its coverage is not stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RunResult {
-    /// Everything from which the verdict follows.
+    /// The findings that determine the verdict.
     pub findings: Findings,
     /// The result of each check of the history.
     pub checks: Vec<CheckOutcome>,
-    /// The digest of all events, in hexadecimal. Equal runs have equal digests.
+    /// The digest of all events, in hexadecimal. Identical runs have the same digest.
     pub digest: String,
     /// The number of operations that succeeded, failed, and ended with an unknown outcome.
     pub operations: OperationCounts,
@@ -45,81 +45,82 @@ pub struct RunResult {
     pub node_events: Vec<ServerEvent>,
     /// The names of the servers.
     pub nodes: Vec<String>,
-    /// The counts of messages, by kind of message.
+    /// Message counts by message kind.
     pub messages: Vec<(String, MessageCounts)>,
-    /// A line about the state of each server at the end of the run.
+    /// A one-line description of each server's final state.
     pub node_states: Vec<String>,
-    /// The events and states that occurred; empty for a user's own system.
+    /// The events and states that the run covered. Empty for a user's system.
     #[serde(skip)]
     pub coverage: Coverage,
     /// Every message and event of the run, if it recorded a trace.
     #[serde(skip)]
     pub trace: Vec<TraceEvent>,
-    /// The CPU time of the run on threads and in programs of its own.
+    /// The CPU time used by the threads and programs that the run spawned.
     #[serde(skip)]
     pub processor_time: Duration,
-    /// True if the run has resumed a snapshot, or has tried to take one. A run from the boot must then confirm it.
+    /// True if the run restored a snapshot or tried to take one. Its result must then be confirmed by a run from boot.
     #[serde(skip)]
     pub uses_snapshots: bool,
-    /// The number of system calls at which programs have stopped, counted from their boot.
+    /// The number of syscall stops in traced programs since they booted.
     #[serde(skip)]
     pub stops: u64,
-    /// False if the run may differ when it is repeated: its programs had real time, or one was interrupted while it computed.
+    /// False if the run may not be reproducible, because its programs ran in real time or one was preempted while
+    /// computing.
     pub is_repeatable: bool,
-    /// The digest of the system calls of all programs; 0 if the run had none. It is no part of `digest`, because a runtime may
-    /// read other files on another machine, or once its caches are filled.
+    /// The digest of all programs' system calls, or 0 if the run had no programs. It is separate from `digest` because
+    /// a language runtime may read different files on another machine or once its caches are warm.
     pub calls_digest: u64,
     /// The number of datagrams that turmoil has carried for the simulated world; 0 in every other simulator.
     pub turmoil_datagrams: u64,
-    /// The files of the host that programs have read or executed.
+    /// The host files that programs read or executed.
     #[serde(skip)]
     pub files_read: BTreeSet<PathBuf>,
-    /// The things that the run has put servers through; `None` for other systems.
+    /// Counts of the crashes, leader changes and other events that real servers went through. `None` for other systems.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub activity: Option<ServerActivity>,
-    /// The undoing with which the plan of this failure has passed, if further runs have found one.
+    /// The counterfactual change that made this failing plan pass, if follow-up runs found one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<Undoing>,
-    /// The moments of this failure from which other futures were tried, in their order.
+    /// The results of branching off this failing run at several checkpoints, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub futures: Vec<Futures>,
 }
 
-/// The runs that are a failing one up to a moment, and go on with new random decisions and without further faults.
+/// The results of runs that replay a failure up to a checkpoint, then continue with new randomness and no new faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Futures {
-    /// The moment, in milliseconds from the start of the run.
+    /// The checkpoint time, in milliseconds since the start of the run.
     pub from_ms: u64,
-    /// The number of these runs.
+    /// The number of runs that branched off at the checkpoint.
     pub runs: u8,
-    /// The number of those that fail in the same way.
+    /// The number of branched runs that failed in the same way as the original.
     pub failing: u8,
 }
 
-/// The number of times that servers have gone through each of the things in which bugs hide.
+/// Counts of bug-prone events that servers went through, such as crashes and leader changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ServerActivity {
-    /// `None` if there is one server, or if the cluster file does not say which one leads.
+    /// The number of leader changes. `None` for a single server, or if the cluster file does not identify the leader.
     pub leader_changes: Option<u64>,
-    /// The crashes of single servers.
+    /// The number of individual server crashes.
     pub crashes: u64,
-    /// The faults that a rare call has triggered, and that had an effect.
+    /// The number of faults that fired at a crash point and had an effect.
     pub faults_at_rare_calls: u64,
-    /// The commands of maintenance that have begun.
+    /// The number of maintenance commands that started.
     pub maintenance_begun: u64,
-    /// Those of them that have succeeded.
+    /// The number of maintenance commands that succeeded.
     pub maintenance_done: u64,
-    /// True if the run has resumed a snapshot.
+    /// True if the run resumed from a snapshot.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_resumed: bool,
-    /// True if it has booted because the servers can have no snapshot. A note has the reason.
+    /// True if the run booted from scratch because the servers cannot be snapshotted. A note reports the reason.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lacks_snapshot: bool,
-    /// The kinds of rare calls that were seen. Only a run that waits for such a call looks at them.
+    /// The crash point kinds that were seen. Tracked only in runs with a crash point trigger.
     #[serde(skip_serializing_if = "CallKinds::is_empty")]
     pub calls_seen: CallKinds,
-    /// Those of them at which a server has crashed.
+    /// The crash point kinds at which a server was crashed.
     #[serde(skip_serializing_if = "CallKinds::is_empty")]
     pub calls_crashed: CallKinds,
 }
@@ -140,29 +141,30 @@ pub struct OperationCounts {
 pub struct FaultEpisode {
     /// The id of the fault in the plan.
     pub id: u32,
-    /// The fault with its actual targets, or as it was planned if it was withheld. `None` if an old record does not show it.
+    /// The fault with its resolved targets, or as planned if it was withheld. `None` if an old record does not include
+    /// it.
     pub fault: Option<Disturbance>,
     /// The family to which the fault belongs.
     pub family: Family,
     /// A description with the actual targets, such as the server that was leader when the fault began.
     pub description: String,
-    /// The names of the servers and clients at which the fault was aimed. Empty: the whole network.
+    /// The names of the servers and clients that the fault targeted. Empty if it affected the whole network.
     pub targets: Vec<String>,
     /// The time at which the fault began, in simulated microseconds.
     pub start_us: u64,
     /// The time at which the fault ended, in simulated microseconds; `None` if it lasted until the end of the run.
     pub end_us: Option<u64>,
-    /// The number of messages, inputs and operations that the fault changed.
+    /// The number of messages, inputs and operations that the fault affected.
     pub effective: u64,
-    /// The reason for which the fault was not carried out, if it was not.
+    /// Why the fault was withheld, or `None` if it was injected.
     pub withheld: Option<String>,
-    /// The event at which the fault was to begin; `None` for a fault at a time.
+    /// The fault's trigger event, or `None` for a fault with a fixed start time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cue: Option<CueEvent>,
 }
 
 impl RunResult {
-    /// Returns the result of a valid run of these servers in which nothing has happened.
+    /// Returns an empty, valid result for a run with the given servers.
     pub fn empty(nodes: Vec<String>) -> Self {
         Self {
             findings: Findings::default(),
@@ -199,12 +201,12 @@ impl RunResult {
         self.findings.verdict()
     }
 
-    /// Returns the violation that explanations and shrinking are about.
+    /// Returns the first violation, which explanations and shrinking focus on.
     pub fn first_violation(&self) -> Option<&Violation> {
         self.findings.violations().next()
     }
 
-    /// Returns the checks that count, and one for each assertion. It is vacuous if the assertion was not met.
+    /// Returns the checks that affect the verdict, plus one per assertion. An unmet assertion's check is vacuous.
     pub fn all_checks(&self) -> Vec<CheckOutcome> {
         let of_assertion = |assertion: &Assertion| CheckOutcome {
             check: assertion.name(),
@@ -228,7 +230,7 @@ impl RunResult {
         self.lines.iter().map(json).collect()
     }
 
-    /// Returns the number of faults that changed at least one message, input or operation.
+    /// Returns the number of faults that affected at least one message, input or operation.
     pub fn faults_effective(&self) -> usize {
         self.faults.iter().filter(|fault| fault.effective > 0).count()
     }

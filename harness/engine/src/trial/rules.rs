@@ -1,4 +1,4 @@
-//! The settings of a trial that concern the machine on which it runs: bounds of real time, and allowed escapes.
+//! Trial settings that concern the host machine: wall-clock limits and allowed simulation escapes.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -7,30 +7,30 @@ use std::time::Duration;
 use super::settings::SystemRules;
 use squall_checker::verdict::Progress;
 
-/// The settings of a trial beside its plans. Only `SystemUnderTest::run_by` reads the rules of disks and the simulated times here,
-/// because a released `Plan` has no fields for them.
+/// Trial settings that are not part of a plan. The disk setting and simulated time limits are here only for
+/// `SystemUnderTest::run_by`, because the stable `Plan` type has no fields for them.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct TrialRules {
-    /// The names of the escapes that are allowed.
+    /// The names of the simulation escapes that nodes are allowed to make.
     pub allowed_escapes: Vec<String>,
     /// True if nodes, clients and checks run on one thread, so that they share thread-local variables.
     pub has_one_thread: bool,
-    /// True if disks keep only what POSIX promises.
+    /// True if disks provide only the durability that POSIX guarantees.
     pub has_strict_disks: bool,
-    /// The simulated time in which the system must answer for the first time, in milliseconds.
+    /// The time limit for the system's first response, in simulated milliseconds.
     pub start_ms: u64,
-    /// The simulated time in which the final reads must end, in milliseconds.
+    /// The time limit for the final reads, in simulated milliseconds.
     pub final_reads_ms: u64,
-    /// The wall time that one simulated millisecond may take.
+    /// The maximum wall-clock time that one simulated millisecond may take.
     pub stall_max: Duration,
-    /// The CPU time that the checker has for one history; `None` for its own bounds.
+    /// The checker's CPU time limit per history, or `None` for its default limits.
     pub check_max: Option<Duration>,
-    /// The work of the trial's runs, for reports of progress.
+    /// Counters that the trial's runs update for progress reporting.
     pub activity: Arc<Activity>,
 }
 
-/// The work of the checker in all runs of a trial.
+/// The checker's progress across all runs of a trial.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Activity {

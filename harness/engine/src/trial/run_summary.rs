@@ -1,4 +1,4 @@
-//! The summary of a run in a few lines, which commands print, tests panic with, and reports show at the top.
+//! The short run summary used in command output, test panic messages and report headers.
 //!
 //! Snapshot tests check the format. Scripts should read the JSON of a run instead.
 
@@ -20,7 +20,7 @@ pub use crate::compat::runs::{RunSummary, complaint};
 /// The maximum number of sentences in a summary. Further ones are only counted.
 const SENTENCES_MAX: usize = 3;
 
-/// A run, to be formatted as a summary of a few lines.
+/// Formats a run as a short summary.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct ResultSummary<'a> {
@@ -32,9 +32,9 @@ pub struct ResultSummary<'a> {
     pub outcome: &'a RunResult,
     /// The directory with the report and the plan, if the run was stored.
     pub results: Option<&'a str>,
-    /// The size of the shrunk plan in words, if the plan was shrunk.
+    /// A description of the shrunk plan's size, if the plan was shrunk.
     pub shrunk: Option<&'a str>,
-    /// The explanation of the failure. It takes the place of the violations.
+    /// The failure explanation. If present, it is shown instead of the violations.
     pub story: Option<&'a Story>,
 }
 
@@ -53,17 +53,17 @@ pub fn shell_quote(word: &str) -> String {
     }
 }
 
-/// A system under test that squall knows only from its user.
+/// A user's system under test, described by how to run Squall commands against it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OwnSystem {
-    /// The shell command of the test that creates the system.
+    /// The shell command that runs the test which defines the system.
     Test(String),
-    /// The options of squall that name the programs, as words of a shell command.
+    /// The `squall` options that specify the programs, in shell syntax.
     Programs(String),
 }
 
 impl OwnSystem {
-    /// Returns the shell command that executes a command of squall on this system, such as `run --seed 7`.
+    /// Returns the shell command that runs a `squall` subcommand, such as `run --seed 7`, against this system.
     pub fn command(&self, words: &str) -> String {
         match self {
             Self::Test(test) => format!("SQUALL_COMMAND={} {test}", shell_quote(words)),
@@ -72,12 +72,12 @@ impl OwnSystem {
     }
 }
 
-/// Returns the shell command that executes a command of squall, such as `run --seed 7`.
+/// Returns the shell command that runs a `squall` subcommand, such as `run --seed 7`.
 pub fn squall_command(words: &str) -> String {
     offered_system().map_or_else(|| format!("squall {words}"), |system| system.command(words))
 }
 
-/// Returns the command that repeats a stored run. `path` is its results directory or its plan.
+/// Returns the command that replays a stored run. `path` is its results directory or plan file.
 pub fn replay_command(path: &str) -> String {
     squall_command(&format!("replay {}", shell_quote(path)))
 }
@@ -111,7 +111,7 @@ impl ResultSummary<'_> {
         )
     }
 
-    /// Returns one sentence for each violation, or for each reason of an unknown or vacuous verdict.
+    /// Returns one sentence per violation, or per reason for an unknown or vacuous verdict.
     pub fn sentences(&self) -> Vec<String> {
         let all: Vec<String> = match self.outcome.verdict() {
             Verdict::Invalid => self.outcome.findings.violations().map(|one| one.message.clone()).collect(),
@@ -127,7 +127,7 @@ impl ResultSummary<'_> {
     }
 }
 
-/// Says that a check has failed, as the words that follow the name of the workload.
+/// Describes a failed check, as the phrase that follows the workload name in a summary.
 #[doc(hidden)]
 pub fn failed_check(workload: &WorkloadChoice, violation: &squall_checker::Violation) -> String {
     let check: &str = &violation.check;
@@ -142,7 +142,7 @@ pub fn failed_check(workload: &WorkloadChoice, violation: &squall_checker::Viola
         "monitor" if workload.name == "health" => " is lost".into(),
         "monitor" if violation.kind == "exit" => " makes a program exit".into(),
         "monitor" => " breaks an invariant".into(),
-        "recovery" | "availability" | "start" => " gets no answer".into(),
+        "recovery" | "availability" | "start" => " has a liveness violation".into(),
         "health" => " does not return".into(),
         "settled" => " leaves the replicas different".into(),
         "panic" if violation.kind == "exit" => " makes a node exit".into(),

@@ -1,4 +1,4 @@
-//! A cluster of state machines in a run. It connects the simulated world of the cluster with a simulator.
+//! Connects a state machine cluster's simulated world to a simulator.
 //!
 //! Under turmoil every server has a host with a UDP socket, and all clients share one. The task of a host passes
 //! datagrams from the socket to the world, and due datagrams from the world to the socket. It wakes only for a
@@ -27,23 +27,23 @@ use super::options::Simulator;
 
 const PORT: u16 = 7_000;
 
-/// The size of a datagram under turmoil, which carries only the number of each datagram.
+/// The payload size of a turmoil datagram, which carries only the id of the simulated datagram.
 const DATAGRAM_BYTES: usize = 8;
 
-/// A cluster in a run, independent of the type of its servers and of the workload. Its clients are nodes of the type `C`.
+/// A running cluster with its server and workload types erased. Its clients are nodes of type `C`.
 pub(crate) struct RunningCluster<C: Node> {
     world: Rc<RefCell<dyn SimulatedWorld>>,
-    /// The same world, as its clients use it.
+    /// The same object as `world`, through its client interface.
     clients: Rc<RefCell<dyn ClientsOfWorld<C>>>,
     names: Vec<NodeName>,
     transport: Transport,
-    /// The number of datagrams that sockets of turmoil have delivered.
+    /// The number of datagrams that turmoil's sockets have delivered.
     carried: Cell<u64>,
 }
 
 /// The simulator that carries datagrams between the servers and the clients.
 enum Transport {
-    /// Turmoil, with a waker for the host of each server. The socket of the clients opens with the first connection.
+    /// Turmoil, with one waker per server host. The clients' socket is opened on the first connection.
     Turmoil { wakers: Vec<Rc<Notify>>, client_socket: RefCell<Option<Box<HostSocket>>> },
     /// The event loop, which needs no sockets.
     EventLoop(Box<dyn AnyEventLoop>),
@@ -83,7 +83,7 @@ impl<C: ClientOfServers> RunningCluster<C> {
         NodeId(u32::try_from(index + 1).expect("few servers"))
     }
 
-    /// Returns true unless a server has crashed and has not started again.
+    /// Returns true unless the server has crashed and not restarted yet.
     pub(crate) fn is_up(&self, server: NodeId) -> bool {
         self.world.borrow().is_up(server.0 as usize - 1)
     }
@@ -108,7 +108,7 @@ impl<C: ClientOfServers> RunningCluster<C> {
         Ok(())
     }
 
-    /// Lets a client issue an operation. The answer arrives on the returned channel.
+    /// Issues an operation from a client. The response arrives on the returned channel.
     pub(crate) fn invoke(&self, client: usize, invocation: C::Invocation) -> oneshot::Receiver<C::Answer> {
         self.clients.borrow_mut().invoke(client, invocation)
     }

@@ -1,6 +1,6 @@
-//! The settings of a run: its system, its workload, and its sizes, times and switches.
+//! A run's settings: its system, workload, sizes, durations and flags.
 //!
-//! People write and edit these values in plans and on the command line, so each one is checked before a run.
+//! These values come from editable plan files and the command line, so each is validated before a run.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -42,20 +42,20 @@ pub struct RunSettings {
     pub duration_ms: u64,
     /// The time after which a client gives up on an operation, in simulated milliseconds.
     pub timeout_ms: u64,
-    /// The time in which operations must succeed again after faults have ended, in simulated milliseconds.
+    /// How soon operations must succeed again after the faults end, in simulated milliseconds.
     pub recovery_ms: u64,
     /// The longest allowed time without a successful operation during chaos; 0 for no limit. It is meant for faults
     /// that leave a majority working.
     pub gap_max_ms: u64,
-    /// The shortest latency of a message, in simulated milliseconds.
+    /// The minimum message latency, in simulated milliseconds.
     pub latency_min_ms: u64,
-    /// The longest latency of a message without faults, in simulated milliseconds.
+    /// The maximum message latency in the absence of faults, in simulated milliseconds.
     pub latency_max_ms: u64,
-    /// The shortest duration of a disk sync, in simulated milliseconds.
+    /// The minimum fsync latency, in simulated milliseconds.
     pub sync_min_ms: u64,
-    /// The longest duration of a disk sync without faults, in simulated milliseconds.
+    /// The maximum fsync latency in the absence of faults, in simulated milliseconds.
     pub sync_max_ms: u64,
-    /// The way in which the cluster serves reads. Only mode paxos has a choice.
+    /// How the cluster serves reads. Configurable only in mode `paxos`.
     #[serde(default)]
     pub reads: ReadPath,
     /// The number of slots after which a replica takes a snapshot.
@@ -67,92 +67,93 @@ pub struct RunSettings {
     /// The maximum number of proposals that a leader has in flight. It drops further requests.
     #[serde(default = "default_in_flight")]
     pub in_flight: u64,
-    /// True if each group of mode sharded has one replica instead of three. Shrinking tries this.
+    /// True if each group in mode `sharded` has one replica instead of three. The shrinker tries this simplification.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unreplicated: bool,
-    /// The damage to disks that a user's system promises to survive.
+    /// The kinds of disk corruption that the user's system guarantees to survive.
     #[serde(default, skip_serializing_if = "SurvivedDamage::is_none")]
     pub survives: SurvivedDamage,
-    /// The planted bugs that are switched on.
+    /// The enabled planted bugs.
     pub bugs: Vec<SwitchedBug>,
-    /// The rules of the disks, and the times for the start and the end.
+    /// Options for disk, thread and client behavior, and the time limits for startup and the final reads.
     #[serde(default, skip_serializing_if = "SystemRules::is_usual")]
     pub rules: SystemRules,
-    /// The suspected cause of a failure, which this run leaves out.
+    /// For a counterfactual run, the suspected cause of the failure, which this run omits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undone: Option<Undoing>,
 }
 
-/// The rules of a system's disks, threads and clients, and the times that it has for its start and its end. `None` stands for the usual time.
+/// Options for a system's disks, threads and clients, and its time limits for startup and the final reads. `None`
+/// selects the default limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct SystemRules {
-    /// True if the disks of a Rust system keep only what POSIX promises.
+    /// True if a Rust system's disks provide only the durability that POSIX guarantees.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub strict_disks: bool,
-    /// The simulated time in which the system must answer for the first time, in milliseconds.
+    /// The time limit for the system's first response, in simulated milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start_ms: Option<u64>,
-    /// The simulated time in which the final reads must end, in milliseconds.
+    /// The time limit for the final reads, in simulated milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_reads_ms: Option<u64>,
     /// True if faults and clients begin while servers boot for the first time.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub from_boot: bool,
-    /// The key of all random decisions until the servers and a client of each are up. Plans with the same one begin alike, so their
-    /// runs can resume one snapshot.
+    /// The randomness key used until the servers and one client per server are up. Plans with the same key boot
+    /// identically, so their runs can share a snapshot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shared_boot: Option<u64>,
-    /// True if the programs of clients outlive the crash of their server.
+    /// True if client programs outlive a crash of their server.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lasting_clients: bool,
-    /// True if servers in Java start with an archive of their classes.
+    /// True if Java servers start from a class data sharing archive.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub class_archive: bool,
-    /// True if the schedulers of servers in Erlang leave all polling to the poll thread.
+    /// True if the schedulers of Erlang servers leave all polling to the poll thread.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub erlang_poll_thread: bool,
-    /// True if the disks of servers are written back when the cluster first serves, as if it had booted long ago.
+    /// True if server disks are flushed when the cluster first becomes available, as if it had booted long ago.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub durable_boot: bool,
-    /// True if a fault may stall the threads of servers at calls of every kind.
+    /// True if a fault may stall server threads at any kind of system call.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub stalls_anywhere: bool,
-    /// True if the programs of clients stall between their calls, so that their transactions overlap.
+    /// True if client programs stall between system calls, so that their transactions overlap.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub slow_clients: bool,
-    /// The number of keys that follow each other in a slot in one second; `None` for one.
+    /// How many times per second each active key is replaced by a new one. `None` means once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys_per_second: Option<std::num::NonZeroU8>,
-    /// True if a plan of a user's nodes has a schema before 3. Their clocks then start up to 10 s apart, clients begin when a read
-    /// succeeds, the faults of disks have only their oldest form, and threads run until they wait. The file of the plan shows this
-    /// by its schema alone.
+    /// True if a plan for a user's nodes predates schema 3. Clocks then start up to 10 s apart, clients start once a
+    /// read succeeds, disk faults have only their original form, and threads run until they block. In a plan file, this
+    /// is implied by the schema version.
     #[serde(skip)]
     pub has_old_meaning: bool,
 }
 
 impl SystemRules {
-    /// The usual time for the first answer, in milliseconds.
+    /// The default time limit for the first response, in milliseconds.
     pub const START_MS: u64 = 10_000;
-    /// The usual time for the final reads, in milliseconds.
+    /// The default time limit for the final reads, in milliseconds.
     pub const FINAL_READS_MS: u64 = 20_000;
 
-    /// Returns true if no rule is set.
+    /// Returns true if all rules have their default values.
     pub fn is_usual(&self) -> bool {
         Self { has_old_meaning: false, ..*self } == Self::default()
     }
 
-    /// Returns the time for the first answer, in milliseconds.
+    /// Returns the time limit for the first response, in milliseconds.
     pub fn start_ms(&self) -> u64 {
         self.start_ms.unwrap_or(Self::START_MS)
     }
 
-    /// Returns the time for the final reads, in milliseconds.
+    /// Returns the time limit for the final reads, in milliseconds.
     pub fn final_reads_ms(&self) -> u64 {
         self.final_reads_ms.unwrap_or(Self::FINAL_READS_MS)
     }
 
-    /// Returns these rules, with those of `other` where they are the usual ones.
+    /// Returns these rules, falling back to `other` for those left at their defaults.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         Self {
@@ -163,13 +164,13 @@ impl SystemRules {
         }
     }
 
-    /// Returns the key of the shared boot. A run whose faults begin during the boot shares none.
+    /// Returns the shared boot's randomness key. Always `None` if faults start during boot.
     pub fn boot_key(&self) -> Option<u64> {
         self.shared_boot.filter(|_| !self.from_boot)
     }
 }
 
-/// A planted bug that is switched on. Without the bug on one node, the same plan shows whether that node caused the failure.
+/// An enabled planted bug. Exempting one node and rerunning the plan shows whether that node caused the failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "WrittenBug", into = "WrittenBug")]
 pub struct SwitchedBug {
@@ -179,7 +180,7 @@ pub struct SwitchedBug {
     pub except: Option<NodeId>,
 }
 
-/// A planted bug in the file of a plan.
+/// The representation of a planted bug in a plan file.
 #[derive(Serialize, Deserialize)]
 #[serde(
     untagged,
@@ -192,7 +193,7 @@ enum WrittenBug {
 }
 
 impl SwitchedBug {
-    /// Switches a bug on for all nodes.
+    /// Enables a bug on all nodes.
     pub fn everywhere(name: &str) -> Self {
         Self { name: name.into(), except: None }
     }
@@ -236,7 +237,7 @@ fn default_in_flight() -> u64 {
 }
 
 impl Default for RunSettings {
-    /// Returns a run of five replicas, ten clients and faults of every kind for ten simulated seconds.
+    /// Returns a configuration with five replicas, ten clients and all faults, for ten simulated seconds.
     fn default() -> Self {
         Self {
             mode: SystemMode::Cluster(Mode::Paxos),
@@ -280,11 +281,11 @@ impl RunSettings {
         Self { workload: choice.name, workload_settings: choice.settings, ..self }
     }
 
-    /// Checks that every size and time is within its bounds, and that the values fit the mode.
+    /// Checks that every size and duration is in range and compatible with the mode.
     ///
     /// # Errors
     ///
-    /// The first value that is out of its bounds or contradicts the mode.
+    /// Returns an error for the first value that is out of range or incompatible with the mode.
     pub fn check(&self) -> Result<(), InvalidPlan> {
         let ModeTraits { nodes_max, clients_min, clients_max, .. } = self.mode.traits();
         let bounds = [
@@ -309,7 +310,7 @@ impl RunSettings {
         self.mode_contradiction().map_or(Ok(()), |reason| Err(InvalidPlan::Contradiction(reason)))
     }
 
-    /// Describes the first value that contradicts the mode of the cluster; `None` if all values fit.
+    /// Describes the first setting that is incompatible with the mode, if any.
     fn mode_contradiction(&self) -> Option<String> {
         let (mode, nodes) = (&self.mode, self.nodes);
         let is = |other: Mode| mode.protocol() == Some(other);
@@ -319,7 +320,7 @@ impl RunSettings {
                 "mode {mode} has no choice of reads: use --mode paxos for {reads}, or --reads log"
             ));
         }
-        // The workload config names the replicas of groups, and a group without replicas is unavailable during a fault.
+        // The `config` workload lists each group's replicas, and an unreplicated group is unavailable during a fault.
         if self.unreplicated && (!is(Mode::Sharded) || self.workload == "config" || self.gap_max_ms > 0) {
             return Some(
                 "unreplicated is for mode sharded, without the workload config and gap_max_ms: remove it"
@@ -370,7 +371,7 @@ impl RunSettings {
         None
     }
 
-    /// Returns the data of the run on which a plan of faults depends: mode, sizes and duration.
+    /// Returns the run parameters that fault plans depend on: mode, sizes and duration.
     pub fn topology(&self) -> Topology {
         Topology {
             mode: self.fault_model(),
@@ -384,18 +385,18 @@ impl RunSettings {
         }
     }
 
-    /// Returns the largest error of a clock's rate that the cluster tolerates. Only leases depend on clocks.
+    /// Returns the maximum clock drift that the cluster tolerates, in parts per million. Only leases depend on clocks.
     pub(super) fn clock_error_ppm_max(&self) -> Option<u32> {
         (self.reads == ReadPath::Lease).then_some(protocols::CLOCK_ERROR_PPM)
     }
 
-    /// Returns the mode whose fault model applies. A user's own system is treated like a replicated one.
+    /// Returns the mode whose fault model applies. A user's system is treated as replicated.
     pub fn fault_model(&self) -> Mode {
         self.mode.protocol().unwrap_or(Mode::Paxos)
     }
 
-    /// Returns the time after which a client gives up a request before the chaos phase. Plans with short timeouts can share a boot with
-    /// the usual ones.
+    /// Returns the client timeout before the chaos phase. With a shared boot it is at least the default, so that plans
+    /// with short timeouts can share the boot too.
     pub fn boot_timeout_ms(&self) -> u64 {
         self.rules.boot_key().map_or(self.timeout_ms, |_| self.timeout_ms.max(Self::default().timeout_ms))
     }

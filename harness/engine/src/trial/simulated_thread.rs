@@ -1,4 +1,5 @@
-//! The thread on which a user's system runs. Its clocks and random numbers are simulated, and its nodes are confined.
+//! The thread that runs a user's system, with simulated clocks and randomness and with nodes confined to the
+//! simulation.
 
 use std::panic::resume_unwind;
 use std::thread;
@@ -16,10 +17,10 @@ use super::result::RunResult;
 use super::rules::TrialRules;
 use super::settings::RunSettings;
 
-/// The size of the stack on which a user's system runs, as large as that of a main thread.
+/// The stack size for a user's system, matching that of a main thread.
 const STACK_BYTES: usize = 8 << 20;
 
-/// The settings of the thread of one run.
+/// The settings for a run's thread.
 pub(crate) struct SimulatedThread<'a> {
     pub(crate) key: u64,
     pub(crate) config: &'a RunSettings,
@@ -31,7 +32,7 @@ pub(crate) struct SimulatedThread<'a> {
 impl SimulatedThread<'_> {
     /// Calls `run` on a new thread, and adds its log and its CPU time to the outcome.
     ///
-    /// `HashMap` and `rand` draw random numbers once per thread, so each run needs a new thread.
+    /// `HashMap` and `rand` seed themselves once per thread, so each run needs a fresh thread.
     pub(crate) fn run(self, run: Box<dyn FnOnce() -> RunResult + Send + '_>) -> RunResult {
         let Self { key, config, context: RunContext { options, rules, .. }, nodes } = self;
         let run_simulated = || {
@@ -49,7 +50,7 @@ impl SimulatedThread<'_> {
             outcome.processor_time += ThreadTime::try_now().map(|now| now.as_duration()).unwrap_or_default();
             outcome
         };
-        // The nodes that stand for programs are Squall's own, and need the real machine.
+        // Nodes that wrap programs are Squall's own code and need access to the real machine.
         if !config.mode.traits().is_of_a_test {
             return thread::scope(|scope| {
                 let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, run_here);
@@ -69,8 +70,8 @@ impl SimulatedThread<'_> {
     }
 }
 
-/// Returns a function that lets a new thread of a node belong to the run of the current thread. It is called before the
-/// standard library knows that thread, so it must not ask for the thread's handle.
+/// Returns a function that attaches a node's new thread to the current thread's run. It runs before the standard
+/// library has initialized the new thread, so it must not request the thread's handle.
 fn inherit() -> Box<dyn FnOnce()> {
     let (log, panics, bugs) = (NodeLog::share(), PanicRecorder::share(), share_bugs());
     Box::new(move || {
@@ -80,7 +81,7 @@ fn inherit() -> Box<dyn FnOnce()> {
     })
 }
 
-/// Returns the outcome of a run that was given up.
+/// Returns the result of a run that was abandoned because it stopped making progress.
 fn stalled(stall: &Stall, nodes: Vec<String>, rules: &TrialRules) -> RunResult {
     let node = stall.node.and_then(|node| nodes.get(node)).map_or(
         if stall.termination.is_some() { "the software" } else { "a client or a check" },

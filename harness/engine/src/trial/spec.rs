@@ -1,4 +1,4 @@
-//! The plan of a run: everything that decides what happens. The same plan gives the same run, to the last event.
+//! A run's plan: everything that determines what happens. The same plan always produces exactly the same run.
 //!
 //! A seed only generates a plan. Replays, reports and shrinking use the plan and never the seed. Plans are JSON files that people can
 //! edit, so every part of them is checked.
@@ -15,55 +15,55 @@ use super::config::{InvalidPlan, check_bounds, limits};
 use super::plan::Minima;
 use super::settings::RunSettings;
 
-/// The number of the newest format of plans.
+/// The latest plan schema version.
 pub const SCHEMA_LATEST: u32 = 3;
 
-/// Everything that decides a run: its configuration, faults and operations.
+/// Everything that determines a run: its configuration, faults and operations.
 ///
-/// `T` is the type of one step in the scripts of the clients. With JSON values, the plans of all workloads have one type.
+/// `T` is the step type of the client scripts. The default, JSON values, lets plans of all workloads share one type.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RunSpec<T = Value> {
     /// The seed that generated the plan. It has no effect on the run.
     pub seed: u64,
-    /// The key of all random decisions in the run, such as the latency of a message.
+    /// The hash key from which all random decisions in the run, such as message latencies, are derived.
     pub key: u64,
-    /// The sizes, times and switches of the run.
+    /// The run configuration: sizes, durations and flags.
     pub config: RunSettings,
-    /// The least activity with which the run counts; `None` for a plan that was shrunk or written by hand.
+    /// The minimum activity below which the run is vacuous. `None` for a shrunk or handwritten plan.
     pub minima: Option<Minima>,
-    /// The fault model, and whether faults may leave it.
+    /// The fault model, and whether faults outside it are allowed.
     pub limits: Limits,
     /// The faults of the run, with their times.
     pub faults: Vec<PlannedDisturbance>,
-    /// The order of messages and timers in a part of the chaos phase, if the plan prescribes one.
+    /// An explicit message and timer schedule for part of the chaos phase, if any.
     pub schedule: Option<PlannedSchedule>,
-    /// Single messages that are lost, in addition to those that faults lose.
+    /// Individual messages to drop, in addition to those that faults drop.
     pub lost_messages: Vec<LostMessage>,
     /// The operations that each client issues, with pauses between them.
     pub script: Vec<ClientScript<T>>,
 }
 
-/// The settings from which a seed generates a plan.
+/// The settings for generating a plan from a seed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SeedSettings {
-    /// The sizes, times and switches of the run.
+    /// The run configuration: sizes, durations and flags.
     pub config: RunSettings,
     /// The faults that the plan may contain.
     pub nemesis: Selection,
     /// The number of operations per client; `None` for as many as fit the duration.
     pub steps_per_client: Option<u32>,
-    /// True if the seed also varies latencies, pauses and the sizes inside the cluster.
+    /// True if the seed also varies latencies, pauses and the cluster's internal size limits (swarm testing).
     pub swarm: bool,
-    /// The sizes that a seed may choose, because the user has not.
+    /// The run sizes that the user left unspecified, which the seed may choose.
     pub open: OpenSizes,
 }
 
-/// The sizes of a run that a seed may choose. By default there are none.
+/// Which run sizes the seed may choose. None by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OpenSizes {
-    /// True if it may choose the number of clients.
+    /// True if the seed may choose the number of clients.
     pub clients: bool,
-    /// True if it may choose the length of the chaos phase.
+    /// True if the seed may choose the duration of the chaos phase.
     pub duration: bool,
 }
 
@@ -72,7 +72,7 @@ impl<T> RunSpec<T> {
     ///
     /// # Errors
     ///
-    /// The first part of the plan that is invalid.
+    /// Returns an error for the first invalid part of the plan.
     pub fn check(&self) -> Result<(), InvalidPlan> {
         self.config.check()?;
         let scripts = self.script.len() as u64;
@@ -116,11 +116,11 @@ impl<T> RunSpec<T> {
         Ok(())
     }
 
-    /// Converts every step of the scripts. `convert` gets the index of the client, the index of the step, and the step.
+    /// Converts every script step. `convert` receives the client index, the step index and the step.
     ///
     /// # Errors
     ///
-    /// The first error of `convert`.
+    /// Returns the first error from `convert`.
     pub fn try_map<U, E>(
         &self,
         mut convert: impl FnMut(usize, usize, &T) -> Result<U, E>,
@@ -154,19 +154,19 @@ impl<T> RunSpec<T> {
         self.schedule.as_ref().is_some_and(|schedule| schedule.from_ms == 0)
     }
 
-    /// Returns a copy of the plan without the operations of the clients.
+    /// Returns a copy of the plan without the client scripts.
     pub fn without_script(&self) -> RunSpec<()> {
         self.with_script(Vec::new())
     }
 
-    /// Returns the key and the times with which the run begins.
+    /// Returns the randomness key and latencies that the run starts with, which are the shared boot's if there is one.
     pub fn first_timing(&self) -> Timing {
-        // The latency of a message also depends on the number of clients, unless it is fixed.
+        // Use a fixed latency, because a random one would also depend on the number of clients.
         let of_boot = |key| Timing { key, latency_ms: (1, 1), sync_ms: (1, 2) };
         self.config.rules.boot_key().map_or(self.timing(), of_boot)
     }
 
-    /// Returns the plan's own key and times.
+    /// Returns the plan's own randomness key and latencies.
     pub fn timing(&self) -> Timing {
         let RunSettings { latency_min_ms, latency_max_ms, sync_min_ms, sync_max_ms, .. } = self.config;
         Timing {
@@ -190,7 +190,7 @@ impl<T> RunSpec<T> {
         }
     }
 
-    /// Generates the plan of a run from a seed. The same arguments give the same plan.
+    /// Deterministically generates a plan from a seed.
     pub fn generate<W: Workload<Step = T>>(settings: &SeedSettings, workload: &W, seed: u64) -> Self {
         let decide = Decide::new(seed);
         let mut config = settings.config.clone();
@@ -233,11 +233,10 @@ impl<T> RunSpec<T> {
     }
 }
 
-/// Varies the latencies and the sizes inside the cluster with the seed. Returns the mean pause between two
-/// operations of a client, in milliseconds.
+/// Randomizes the latencies and the cluster's internal size limits. Returns the mean client think time in milliseconds.
 ///
-/// Small sizes make rare events common: snapshots, promises in several messages, dropped requests. Production sizes
-/// would need long runs to show them.
+/// Small limits make rare events common: snapshots, multi-message Paxos promises and dropped requests. Production
+/// limits would need long runs to reach them.
 fn vary(config: &mut RunSettings, decide: &Decide) -> u32 {
     let mut swarm = decide.at("swarm", &[]);
     config.latency_min_ms = 1;
@@ -245,26 +244,26 @@ fn vary(config: &mut RunSettings, decide: &Decide) -> u32 {
     config.sync_min_ms = 1;
     config.sync_max_ms = *swarm.pick(&[1, 2, 4]);
     if matches!(config.mode.protocol(), Some(Mode::Paxos | Mode::Sharded)) {
-        // A run of ten seconds applies some thousand slots.
+        // A ten-second run applies a few thousand slots.
         config.compaction_slots = *decide.at("compaction", &[]).pick(&[10, 30, 100, 300]);
         config.batch_entries = *decide.at("batch", &[]).pick(&[4, 256, 256, 256]);
         let few = (u64::from(config.clients) * 2 / 5).max(4);
         config.in_flight = *decide.at("in-flight", &[]).pick(&[few, 128, 128, 128]);
     }
-    // A single server answers so fast that operations overlap only after short pauses.
+    // A single server responds so quickly that operations overlap only if think times are short.
     let pauses: &[u32] = if config.nodes == 1 { &[20, 30, 40] } else { &[60, 90, 120, 160] };
     *swarm.pick(pauses)
 }
 
-/// The error for a step of a script that a workload cannot run.
+/// The error for a script step that the workload cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("in the plan file, operation {step} of client {client} under \"script\" cannot be run: {problem}")]
 pub struct InvalidStep {
-    /// The index of the client whose step is invalid, from 0.
+    /// The zero-based index of the client whose step is invalid.
     pub client: usize,
-    /// The index of the invalid step in the client's script, from 0.
+    /// The zero-based index of the invalid step in the client's script.
     pub step: usize,
-    /// The problem of the step, with a remedy if there is one.
+    /// What is wrong with the step, with a suggested fix if there is one.
     pub problem: String,
 }
 
@@ -273,7 +272,7 @@ impl RunSpec {
     ///
     /// # Errors
     ///
-    /// The first step that does not belong to the workload.
+    /// Returns an error for the first step that does not belong to the workload.
     pub fn with_steps_of<W: Workload>(&self, workload: &W) -> Result<RunSpec<W::Step>, InvalidStep> {
         self.try_map(|client, step_index, value| {
             let step = W::Step::deserialize(value).map_err(|error| error.to_string());

@@ -1,4 +1,5 @@
-//! The file of a plan. It has the oldest schema in which it has the same meaning, so that as many releases as possible read it.
+//! The plan file format. A plan is written in the oldest schema that preserves its meaning, so that as many releases as
+//! possible can read it.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -11,8 +12,8 @@ use super::spec::{RunSpec, SCHEMA_LATEST};
 use crate::nemesis::{CueEvent, Disturbance, Limits, PlannedDisturbance};
 use crate::sim::{LostMessage, PlannedSchedule};
 
-/// A plan as its file has it. Schema 2 adds fields and kinds of faults to schema 1, and schema 3 only changes their meaning. So
-/// one type reads all.
+/// The serialized form of a plan, for all schemas. Schema 2 adds fields and fault kinds to schema 1, and schema 3
+/// changes only the semantics.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename = "Plan")]
 pub(crate) struct SpecFile<T> {
@@ -31,7 +32,7 @@ pub(crate) struct SpecFile<T> {
 }
 
 impl<T> SpecFile<T> {
-    /// Returns the fields of the file as they are.
+    /// Converts the file's fields to a plan without migrating them.
     pub(crate) fn into_fields(self) -> RunSpec<T> {
         let Self { schema, seed, key, config, minima, limits, faults, schedule, lost_messages, script } =
             self;
@@ -41,19 +42,19 @@ impl<T> SpecFile<T> {
 }
 
 impl<T> RunSpec<T> {
-    /// Returns this plan with the meaning that it has in a schema.
+    /// Returns this plan with the semantics of the given schema version.
     pub(crate) fn of_schema(mut self, schema: u32) -> Self {
         self.config.rules.has_old_meaning = schema < 3 && self.config.mode.traits().has_schema_3;
         self
     }
 
-    /// Returns the fields of this plan as a file of a schema.
+    /// Converts this plan to its file form, tagged with `schema`.
     pub(crate) fn into_file(self, schema: u32) -> SpecFile<T> {
         let Self { seed, key, config, minima, limits, faults, schedule, lost_messages, script } = self;
         SpecFile { schema, seed, key, config, minima, limits, faults, schedule, lost_messages, script }
     }
 
-    /// Returns the number of the oldest format that has a field for everything in this plan, and gives it the same meaning.
+    /// Returns the oldest schema version that can represent this plan without changing its meaning.
     pub fn schema(&self) -> u32 {
         if self.config.mode.traits().has_schema_3 && !self.config.rules.has_old_meaning {
             return 3;

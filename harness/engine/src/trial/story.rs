@@ -1,7 +1,7 @@
-//! The explanation of a failure, as text: what clients saw, the act that explains it, and the steps that led there.
+//! Failure explanations: what clients observed, the root cause, and the steps that led to it.
 //!
-//! The rules that find an explanation are elsewhere; this file only knows how it reads. The command, tests, reports and `run.json` have
-//! the same text.
+//! This module only formats explanations; they are derived in `squall-pipeline`. The CLI, tests, reports and `run.json`
+//! all use the same text.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -15,12 +15,12 @@ pub struct Story {
     /// The name of the cause, such as `missed-write` or `accepted-below-promise`. A soak groups its failures by it.
     #[serde(default)]
     pub name: String,
-    /// One sentence that says what clients or invariants show to be wrong.
+    /// A one-sentence description of the violation that clients or invariant checks observed.
     pub headline: String,
-    /// The act that explains it, in one sentence; absent if no rule finds one.
+    /// A one-sentence description of the root cause, if one was identified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
-    /// The server or client that acted wrongly, such as `n2` or `client 5`; absent if no rule finds it.
+    /// The responsible server or client, such as `n2` or `client 5`, if one was identified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub party: Option<String>,
     /// The steps that led to the failure, the earliest first.
@@ -38,7 +38,7 @@ pub struct Story {
 pub struct StoryStep {
     /// The simulated time of the step, in microseconds.
     pub at_us: u64,
-    /// The description of the step. It has no full stop.
+    /// A description of the step, without a trailing period.
     pub text: String,
 }
 

@@ -1,4 +1,4 @@
-//! The systems that a trial can test: the built-in cluster, and every user's own system or sans-IO nodes.
+//! The systems that a trial can test: the built-in cluster, a user's system, or sans-IO nodes.
 
 use std::rc::Rc;
 
@@ -19,10 +19,10 @@ use super::{Outcome, Plan};
 
 /// A system that can run plans, any number of times and on any thread.
 ///
-/// Every closure that returns a [`System`] is one: each run calls the closure and gets a new instance. The functions
-/// [`paxos`](crate::built_in::paxos), [`single`](crate::built_in::single), [`primary_backup`](crate::built_in::primary_backup) and
-/// [`sharded`](crate::built_in::sharded) return the built-in cluster, and [`driven`](crate::driven::driven) a system of nodes
-/// without tasks.
+/// Implemented for every closure that returns a [`System`]; each run calls the closure for a new instance.
+/// [`paxos`](crate::built_in::paxos), [`single`](crate::built_in::single),
+/// [`primary_backup`](crate::built_in::primary_backup) and [`sharded`](crate::built_in::sharded) return the built-in
+/// cluster, and [`driven`](crate::driven::driven) returns a system of sans-IO nodes.
 pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
     /// Returns the name of the mode in plans; `own-hosts` for a user's system.
     fn mode(&self) -> String;
@@ -39,10 +39,10 @@ pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
     ///
     /// # Panics
     ///
-    /// If the options select the event loop and the system has tasks of its own.
+    /// Panics if `options` selects the event loop for a system that spawns tasks.
     fn run(&self, workload: &W, plan: &Plan<W::Step>, options: RunOptions) -> Outcome;
 
-    /// Runs a plan like [`run`](Self::run), by the rules of a trial.
+    /// Like [`run`](Self::run), but applies a trial's rules.
     #[doc(hidden)]
     fn run_by(
         &self,
@@ -54,30 +54,31 @@ pub trait SystemUnderTest<W: Workload>: Send + Sync + 'static {
         self.run(workload, plan, options)
     }
 
-    /// Runs a plan with all its facts as fields. Squall's own systems implement this, and their other functions call it.
+    /// Runs a plan using the internal types. Squall's own systems implement this and delegate their other methods to
+    /// it.
     #[doc(hidden)]
     fn run_spec(&self, workload: &W, spec: &RunSpec<W::Step>, context: &RunContext) -> RunResult {
         crate::compat::runs::run_spec(self, workload, spec, context)
     }
 
-    /// Describes a system whose nodes can be processes of their own; `None` for all others.
+    /// Describes the system if its nodes can run as separate processes, and returns `None` otherwise.
     #[doc(hidden)]
     fn outline(&self) -> Option<SystemOutline> {
         None
     }
 
-    /// Lets the current process be a node or the clients of a system that has an [outline](Self::outline).
+    /// Runs a node or its clients in the current process. Only for systems that have an [outline](Self::outline).
     #[doc(hidden)]
     fn carry_out(&self, _assignment: &Assignment) -> ! {
         unreachable!("only a system with an outline gets an assignment")
     }
 
-    /// Returns the simulator in which trials run the system if they do not select one.
+    /// Returns the simulator to use if a trial does not select one.
     fn default_simulator(&self) -> Simulator {
         Simulator::Turmoil
     }
 
-    /// Returns true for the built-in cluster, whose runs the command `squall replay` can repeat.
+    /// Returns true for the built-in cluster, whose runs `squall replay` can reproduce.
     fn is_built_in(&self) -> bool {
         false
     }

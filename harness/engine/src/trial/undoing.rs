@@ -1,6 +1,6 @@
-//! The one thing that a plan of programs can undo, to test whether it is the cause of a failure.
+//! Counterfactual runs of programs, which omit one suspected cause to test whether a failure depends on it.
 //!
-//! An undoing has no effect before its time. Up to there, the run is the failing one.
+//! The change has no effect before its start time. Until then, the run is identical to the failing one.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,49 +9,49 @@ use crate::nemesis::{FaultId, Interpreter};
 
 use super::limits::DURATION_MS_MAX;
 
-/// A thing that does not happen in a run. Times count from the start of the run.
+/// The change that a counterfactual run makes to a failing run. Times are relative to the start of the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Undoing {
-    /// Power losses take less, on every server.
+    /// Power losses on all servers preserve some changes that they would normally discard.
     Loss {
         /// The changes that survive.
         spared: Spared,
-        /// The time of the first such power loss.
+        /// The time from which power losses preserve the changes.
         from_ms: u64,
     },
-    /// A thread does not stall.
+    /// One thread stall is omitted.
     Stall {
-        /// The index of its server.
+        /// The index of the server whose thread would stall.
         server: usize,
         /// The time at which the stall would begin.
         at_ms: u64,
-        /// The time after which no thread of any server stalls, so that the same bug does not show again.
+        /// All stalls on all servers are omitted after this time, so that the same bug does not recur.
         last_ms: u64,
     },
-    /// A fault does not begin. It stays in the plan, because its trigger may make programs halt at their rare calls.
+    /// A fault is not injected. It stays in the plan because its trigger may make programs halt at crash points.
     Fault {
         /// The id of the fault.
         id: FaultId,
     },
-    /// A fault misses the moment of its trigger.
+    /// A fault is delayed, so that it misses the point at which its trigger fired.
     Moment {
         /// The id of the fault.
         id: FaultId,
-        /// The time from the trigger to its beginning.
+        /// The delay between the trigger firing and the fault starting.
         later_ms: u64,
     },
-    /// The rest of the run is another one: no further fault begins, and all random decisions are new.
+    /// The run branches off: no further fault starts, and all later random decisions use a new key.
     Future {
-        /// The time at which that begins, which lies in the chaos phase.
+        /// The time at which the run branches off, within the chaos phase.
         from_ms: u64,
-        /// The key of the new decisions.
+        /// The hash key for the new random decisions.
         key: u64,
     },
 }
 
 impl Undoing {
-    /// Returns the nemesis with the change of its faults, if this is one.
+    /// Applies this change to the nemesis if it omits or delays a fault. Otherwise returns the nemesis unchanged.
     pub(crate) fn applied_to(&self, nemesis: Interpreter) -> Interpreter {
         match *self {
             Self::Fault { id } => nemesis.without(id),
@@ -60,7 +60,7 @@ impl Undoing {
         }
     }
 
-    /// Returns the changes that a power loss spares at this time.
+    /// Returns the changes that a power loss at `now_ms` must preserve.
     pub fn spared(&self, now_ms: u64) -> Option<&Spared> {
         match self {
             Self::Loss { spared, from_ms } if now_ms >= *from_ms => Some(spared),
@@ -68,7 +68,7 @@ impl Undoing {
         }
     }
 
-    /// Returns true if the server with this index begins no stall at this time.
+    /// Returns true if stalls that would start on server `index` at `now_ms` are omitted.
     pub fn skips_stalls(&self, index: usize, now_ms: u64) -> bool {
         let Self::Stall { server, at_ms, last_ms } = *self else { return false };
         (index, now_ms) == (server, at_ms) || now_ms > last_ms

@@ -1,66 +1,66 @@
-//! The results of running a failing plan again with one thing changed, and their text.
+//! The results of rerunning a failing plan with one change at a time, and their formatting.
 //!
-//! Every claim names the file of a plan that shows it. These files lie beside the plan of the run.
+//! Each result refers to a plan file that reproduces it. These files are stored next to the run's plan.
 
 use std::fmt::{self, Display, Formatter};
 
 use serde::{Deserialize, Serialize};
 
-/// The number of different events that the text of the nearest run shows.
+/// The maximum number of differing events to show for the nearest passing run.
 const LINES_MAX: usize = 10;
 
-/// A fault, an operation or a message that the failure needs: without it, the same plan passes.
+/// A fault, operation or message that the failure depends on: the same plan passes without it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Need {
-    /// The fault, the operation or the message in words.
+    /// A description of the fault, operation or message.
     pub text: String,
-    /// The file of the plan without it.
+    /// The plan file that omits the fault, operation or message.
     #[serde(default)]
     pub plan: String,
 }
 
-/// The results of losing single messages and of moving single times.
+/// The results of dropping individual messages and shifting individual event times.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Variations {
     /// The number of changed plans that were run.
     pub runs: u64,
     /// The number of messages that were sent between the start of the faults and the failure.
     pub messages_sent: u64,
-    /// The number of those that were lost, each in a run of its own. It is smaller if a limit was reached.
+    /// The number of messages that were dropped, one per run. Less than `messages_sent` if a limit was reached.
     pub messages_tried: u64,
-    /// The messages without which the plan passes, in the order of time.
+    /// The messages without which the plan passes, in chronological order.
     pub messages: Vec<Need>,
-    /// The times in the plan, each with the values for which the plan fails.
+    /// For each timed event in the plan, the window within which the plan still fails.
     pub windows: Vec<Window>,
-    /// The passing run with the fewest different events.
+    /// The passing run that differs from the failing run in the fewest events.
     pub nearest: Option<NearestRun>,
 }
 
-/// The values of one time in a plan for which the plan still fails in the same way. Every millisecond in it was tried.
+/// The range over which one event's time can shift while the plan fails in the same way. Every millisecond was tested.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Window {
     /// The event whose time is moved: `the pause of n5 begins`.
     pub event: String,
-    /// The time in the failing run, in milliseconds from its start.
+    /// The event's time in the failing run, in milliseconds since the run started.
     pub at_ms: u64,
     /// The earliest time for which the plan failed.
     pub from_ms: u64,
     /// The latest time for which the plan failed.
     pub to_ms: u64,
-    /// The file of the plan with the time just before the window, which does not fail in this way. Absent if it was not tried.
+    /// The plan file with the event just before the window, which does not fail in this way. `None` if not tested.
     pub earlier: Option<String>,
-    /// The file of the plan with the time just after the window. Absent if it was not tried.
+    /// The plan file with the event just after the window. `None` if not tested.
     pub later: Option<String>,
 }
 
 /// A run that passes, compared with the failing one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NearestRun {
-    /// The change of the plan in words: `read k0 of client 1 begins 2 ms later`.
+    /// A description of the change to the plan: `read k0 of client 1 begins 2 ms later`.
     pub change: String,
-    /// The file of the changed plan.
+    /// The modified plan's file name.
     pub plan: String,
-    /// The difference from the failing run, which is the first one, to the passing run.
+    /// The difference from the failing run (first) to the passing run (second).
     pub difference: RunDifference,
 }
 
@@ -69,26 +69,26 @@ pub struct NearestRun {
 pub struct RunDifference {
     /// The time of the first different event, in microseconds.
     pub at_us: u64,
-    /// The number of events that both runs have.
+    /// The number of events common to both runs.
     pub common: u64,
-    /// The number of events that only one of the runs has.
+    /// The number of events that occur in only one run.
     pub different: u64,
-    /// The first of these events, in the order of time.
+    /// The earliest differing events, in chronological order.
     pub events: Vec<DifferentEvent>,
 }
 
-/// An event that only one of two runs has.
+/// An event that occurs in only one of two runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DifferentEvent {
-    /// True if the second run has the event, false if the first one has it.
+    /// True if the event occurs in the second run, false if it occurs in the first.
     pub is_added: bool,
     /// The time of the event, in microseconds.
     pub at_us: u64,
     /// The server or client that had the event; empty for a fault.
     pub node: String,
-    /// The event in words.
+    /// A description of the event.
     pub text: String,
-    /// The receiver and the time of arrival, if the event is the sending of a message that arrives.
+    /// The receiver and arrival time, if the event sends a message that is delivered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub arrival: Option<(String, u64)>,
 }

@@ -1,4 +1,4 @@
-//! A client of an exploration. As in a trial, it sends a request once, and follows a redirection.
+//! The client used in model checking. As in a trial, it sends each request once and follows redirects.
 
 use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
@@ -16,14 +16,14 @@ use super::message::{Content, Digested, Message};
 /// The time after which a client gives up on an operation.
 const TIMEOUT: Micros = Micros::from_millis(1_000);
 
-/// The only timer of a client.
+/// The operation timeout, which is a client's only timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct GiveUp;
 
 /// The settings of a client's connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CallerConfig {
-    /// A number that no other connection has. The client first asks the server with this index, modulo their number.
+    /// A unique connection number. Modulo the server count, it is the index of the server that the client tries first.
     pub(super) process: u32,
     pub(super) servers: u32,
 }
@@ -31,9 +31,9 @@ pub(super) struct CallerConfig {
 #[derive(Clone)]
 pub(super) struct Caller<N: Explorable> {
     requests: u64,
-    /// The index of the server that the client asks.
+    /// The index of the server that the client sends requests to.
     server: u32,
-    /// The operation without an answer, and the number of its redirections.
+    /// The pending operation and its redirect count.
     open: Option<(Digested<OperationOf<N>>, u32)>,
 }
 

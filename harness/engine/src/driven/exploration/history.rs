@@ -1,4 +1,5 @@
-//! The history of an exploration's few operations. It keeps only which ones precede which, so that many schedules have the same.
+//! The operation history used in model checking. It records only the precedence order between operations, so that many
+//! schedules share the same history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Debug};
@@ -8,7 +9,7 @@ use squall_checker::Spec;
 
 use super::message::Digested;
 
-/// The end of an operation.
+/// The outcome of an operation.
 #[derive(Clone)]
 pub(super) enum Ending<R> {
     Returned(Digested<R>),
@@ -46,16 +47,16 @@ impl<R: Debug> Debug for Ending<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Returned(result) => result.fmt(f),
-            Self::Failed => f.write_str("a refusal"),
-            Self::Unknown => f.write_str("no answer"),
+            Self::Failed => f.write_str("a rejection"),
+            Self::Unknown => f.write_str("no response"),
         }
     }
 }
 
-/// The client of an operation, and the number of the operation there.
+/// Identifies an operation by its client and its per-client sequence number.
 type OperationId = (u32, usize);
 
-/// An operation, its end so far, and the operations that had returned before it began.
+/// An operation, its outcome so far, and the operations that returned before it was invoked.
 pub(super) type Entry<O, R> = (Digested<O>, Ending<R>, BTreeSet<OperationId>);
 
 pub(super) type History<O, R> = BTreeMap<OperationId, Entry<O, R>>;
@@ -70,7 +71,7 @@ pub(super) fn invoke<O, R>(history: &mut History<O, R>, client: u32, operation: 
     history.insert((client, operations_of(history, client)), (operation, Ending::Unknown, returned));
 }
 
-/// Ends the latest operation of a client. Returns false if the history is then not linearizable.
+/// Completes a client's latest operation. Returns false if this makes the history non-linearizable.
 pub(super) fn complete<S: Spec>(
     spec: &S,
     history: &mut History<S::Op, S::Ret>,
@@ -84,10 +85,10 @@ pub(super) fn complete<S: Spec>(
     partitions.values().all(|left| has_order(spec, &spec.init_for(&left[0].1.0.value), left))
 }
 
-/// An operation of a history, with its identity.
+/// A history entry with its id.
 type Named<'a, S> = (&'a OperationId, &'a Entry<<S as Spec>::Op, <S as Spec>::Ret>);
 
-/// Returns true if the operations that are left have a legal order after a state. Those without a result may be left out.
+/// Returns true if the remaining operations can be linearized from `state`. Those without a result may be omitted.
 fn has_order<S: Spec>(spec: &S, state: &S::State, left: &[Named<'_, S>]) -> bool {
     let can_be_next = |(next, (_, (operation, ending, earlier))): (usize, &Named<'_, S>)| {
         let result = ending.key().ok().map(|result| &result.value);

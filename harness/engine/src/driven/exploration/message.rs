@@ -1,4 +1,4 @@
-//! Messages and other values of a sans-IO node in a form that can be compared and ordered.
+//! Wrappers that make a sans-IO node's messages and other values comparable and orderable.
 
 use std::cmp::Ordering;
 use std::fmt::{self, Debug};
@@ -9,7 +9,7 @@ use siphasher::sip128::{Hasher128, SipHasher13};
 use crate::driven::DrivenNode;
 use crate::driven::message::DrivenMessage;
 
-/// A value that is compared by a digest of 128 bits, so that its type needs no order.
+/// A value that is compared by its 128-bit digest, so that its type need not implement `Ord`.
 #[derive(Clone)]
 pub(super) struct Digested<T> {
     digest: u128,
@@ -17,7 +17,7 @@ pub(super) struct Digested<T> {
 }
 
 impl<T> Digested<T> {
-    /// Wraps a value. Equal values must have equal keys, and different ones different keys.
+    /// Wraps a value. Two values must have equal keys if and only if they are equal.
     pub(super) fn new(key: &impl Hash, value: T) -> Self {
         let mut hasher = SipHasher13::new();
         key.hash(&mut hasher);
@@ -68,10 +68,10 @@ impl<T: Debug> Debug for Digested<T> {
     }
 }
 
-/// A message of an exploration.
+/// A message that the model checker can deliver.
 pub(super) enum Content<N: DrivenNode> {
     Driven(DrivenMessage<N>),
-    /// The disk has ended a sync: the start of the node, and the number of the sync since then.
+    /// An fsync completed. Holds the node's incarnation and the fsync's sequence number within that incarnation.
     Synced(u64, u64),
 }
 
@@ -108,7 +108,7 @@ impl<N: DrivenNode> Debug for Content<N> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Driven(message) => message.fmt(f),
-            Self::Synced(..) => f.write_str("the end of its sync"),
+            Self::Synced(..) => f.write_str("its fsync completion"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Model checking of sans-IO nodes: every interleaving of a few operations, in place of one per seed.
+//! Model checking for sans-IO nodes: explores every interleaving of a few operations instead of one per seed.
 
 mod caller;
 mod history;
@@ -20,18 +20,18 @@ use history::{Ending, History};
 use message::{Content, Digested, Message};
 use server::Server;
 
-/// The largest number of operations of all clients.
+/// The maximum total number of operations across all clients.
 const OPERATIONS_MAX: usize = 10;
 
-/// A sans-IO node whose states can be compared. Every such node has this trait.
+/// A sans-IO node whose state can be cloned, compared and hashed. Implemented automatically.
 pub trait Explorable: DrivenNode<Message: Eq + Hash, Record: Eq + Hash> + Clone + Eq + Hash {}
 
 impl<N: DrivenNode<Message: Eq + Hash, Record: Eq + Hash> + Clone + Eq + Hash> Explorable for N {}
 
-/// A condition on all nodes. One that has panicked is absent.
+/// A predicate over all nodes. A node that has panicked is `None`.
 type Condition<N> = Box<dyn Fn(&[Option<&N>]) -> bool>;
 
-/// Sans-IO nodes with their clients and rules.
+/// The system to model-check: sans-IO nodes, their clients, and the properties to check.
 struct Cluster<N: Explorable> {
     spec: N::Spec,
     servers: Vec<HostConfig<N>>,
@@ -41,7 +41,7 @@ struct Cluster<N: Explorable> {
     begins: Condition<N>,
 }
 
-/// An exploration of sans-IO nodes that is being set up. [`Driven::explore`](super::Driven::explore) creates it.
+/// A builder for model checking sans-IO nodes, created by [`Driven::explore`](super::Driven::explore).
 #[non_exhaustive]
 pub struct DrivenExploration<N: Explorable> {
     cluster: Cluster<N>,
@@ -62,11 +62,11 @@ impl<N: Explorable> DrivenExploration<N> {
         }
     }
 
-    /// Adds a client that requests these operations, one after the other. The first client asks node 1, the second node 2.
+    /// Adds a client that issues `operations` sequentially. The first client connects to node 1, the second to node 2.
     ///
     /// # Panics
     ///
-    /// If the clients have more than 10 operations in all.
+    /// Panics if the clients have more than 10 operations in total.
     #[must_use]
     pub fn client(mut self, operations: impl IntoIterator<Item = OperationOf<N>>) -> Self {
         self.cluster.scripts.push(operations.into_iter().map(Digested::from_data).collect());
@@ -78,40 +78,41 @@ impl<N: Explorable> DrivenExploration<N> {
         self
     }
 
-    /// Sets the largest number of faults in a schedule: ticks, repeated messages, crashes, clients that give up. The default is 1.
+    /// Sets the maximum number of faults per schedule. Ticks, duplicate messages, crashes and client timeouts count as
+    /// faults. The default is 1.
     #[must_use]
     pub fn faults(self, faults: u8) -> Self {
         Self { faults, ..self }
     }
 
-    /// Sets the largest number of different states of the whole system; 5,000,000 by default.
+    /// Sets the maximum number of distinct system states to explore. The default is 5,000,000.
     #[must_use]
     pub fn states_max(self, states: usize) -> Self {
         Self { worlds_max: states, ..self }
     }
 
-    /// Lets no node crash.
+    /// Disables node crashes.
     #[must_use]
     pub fn without_crashes(mut self) -> Self {
         self.kinds.crashes = false;
         self
     }
 
-    /// Begins all schedules when the condition holds for the first time, such as that there is a leader.
+    /// Starts all schedules from the first state in which `condition` holds, for example once there is a leader.
     #[must_use]
     pub fn begin_when(mut self, condition: impl Fn(&[Option<&N>]) -> bool + 'static) -> Self {
         self.cluster.begins = Box::new(condition);
         self
     }
 
-    /// Requires a condition in every state.
+    /// Adds an invariant that must hold in every state.
     #[must_use]
     pub fn always(mut self, rule: &str, condition: impl Fn(&[Option<&N>]) -> bool + 'static) -> Self {
         self.cluster.always.push((rule.into(), Box::new(condition)));
         self
     }
 
-    /// Requires that some schedule makes a condition true. Without such goals, nodes that do nothing are correct.
+    /// Requires that `condition` becomes true in some schedule. Without such a goal, nodes that do nothing would pass.
     #[must_use]
     pub fn sometimes(mut self, goal: &str, condition: impl Fn(&[Option<&N>]) -> bool + 'static) -> Self {
         self.cluster.sometimes.push((goal.into(), Box::new(condition), Cell::new(false)));
@@ -122,7 +123,7 @@ impl<N: Explorable> DrivenExploration<N> {
     ///
     /// # Errors
     ///
-    /// A text that says what is wrong, with the steps that lead to it; or that a bound was reached.
+    /// Returns a message that describes the violation and the steps leading to it, or the limit that was reached.
     pub fn check(self) -> Result<Search, String> {
         let Self { cluster, faults, kinds, worlds_max } = self;
         assert!(!cluster.scripts.is_empty(), "an exploration needs a client; add one with `client`");
@@ -145,7 +146,7 @@ impl<N: Explorable> DrivenExploration<N> {
     ///
     /// # Panics
     ///
-    /// The message has the steps that break the rule.
+    /// Panics on a violation. The message lists the steps leading to it.
     #[track_caller]
     pub fn assert_correct(self) {
         if let Err(problem) = self.check() {
@@ -180,7 +181,7 @@ impl<N: Explorable> System for Cluster<N> {
     }
 
     fn client(&self, client: usize, connection: u32) -> CallerConfig {
-        let number = |count: usize| u32::try_from(count).expect("few parties");
+        let number = |count: usize| u32::try_from(count).expect("few clients and servers");
         CallerConfig {
             process: number(client) + connection * number(self.scripts.len()),
             servers: number(self.servers.len()),
@@ -233,7 +234,8 @@ impl<N: Explorable> System for Cluster<N> {
         (self.begins)(&nodes(servers))
     }
 
-    /// Returns true: a client sends a request only once, so no answer is due after a loss. Trials check liveness.
+    /// Always returns true. Clients never retry, so no response is expected after a message loss. Trials check
+    /// liveness.
     fn is_beyond_repair(&self, _: &[Option<&Server<N>>]) -> bool {
         true
     }

@@ -1,7 +1,7 @@
-//! A sans-IO node as a server of an exploration, with the disk and the connections that a trial gives it.
+//! Adapts a sans-IO node to the model checker, with the same disk and connection semantics as in a trial.
 //!
-//! The explorer keeps every record that a step writes. So this server holds records back until their sync has ended, which is a
-//! step of its own. A crash loses all that it holds back.
+//! The explorer treats every written record as durable. This adapter therefore buffers records until their fsync
+//! completes, which is a separate step. A crash loses all buffered records.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::{self, Debug};
@@ -21,19 +21,19 @@ use super::message::{Content, Message};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Record<R> {
     Own(R),
-    /// A request has arrived. Its connection does not deliver it again, not even after a crash.
+    /// Marks a request as received, so that it is never delivered again, even after a crash.
     Request(RequestId),
 }
 
-/// The only timer of a server.
+/// The tick timer, which is a server's only timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Tick;
 
-/// A sync that has not ended.
+/// An in-flight fsync.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct PendingSync<R, M> {
     records: Vec<R>,
-    /// The messages that wait for it; `None` if later ones do not.
+    /// The messages held until the fsync completes, or `None` if the fsync does not block later messages.
     held: Option<Vec<(NodeId, M)>>,
     flushed: Option<DrivenTimer>,
 }
@@ -44,7 +44,7 @@ pub(super) struct Server<N: Explorable> {
     requests: BTreeSet<RequestId>,
     unsynced: Vec<N::Record>,
     syncs: VecDeque<PendingSync<N::Record, Message<N>>>,
-    /// The number of the start, and of the syncs that have ended since.
+    /// The incarnation, and the number of fsyncs completed in it.
     synced: (u64, u64),
 }
 
@@ -53,7 +53,7 @@ impl<N: Explorable> Server<N> {
         (&self.host, &self.requests, &self.unsynced, &self.syncs, self.synced)
     }
 
-    /// Lets the node take an input, and carries out what it requests.
+    /// Passes an input to the node and applies the resulting effects.
     fn step(
         &mut self,
         config: &HostConfig<N>,
@@ -93,7 +93,7 @@ impl<N: Explorable> Server<N> {
                 Output::Answer(never) => match never {},
             }
         }
-        // If nothing can be seen before the end of the sync, it need not be a step of its own.
+        // If nothing is observable before the fsync completes, its completion need not be a separate step.
         let is_hidden = early.is_empty() && then.is_none() && self.syncs.is_empty();
         self.send(early, effects);
         let Some(records) = covered else { return };
@@ -132,7 +132,7 @@ impl<N: Explorable> Node for Server<N> {
     type Record = Record<N::Record>;
     type Invocation = Never;
     type Answer = Never;
-    /// The words of a call of `Io::fail`.
+    /// The message passed to `Io::fail`.
     type Event = String;
 
     fn boot(

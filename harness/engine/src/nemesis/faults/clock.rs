@@ -1,4 +1,4 @@
-//! Faults of clocks: a server's clock that jumps, drifts, or jumps to and fro. They matter to protocols that rely on clocks.
+//! Clock faults: jumps, drift and strobing. They matter for protocols that rely on clocks.
 
 use std::ops::RangeInclusive;
 
@@ -17,47 +17,47 @@ use crate::nemesis::target::Target;
 use crate::nemesis::validate::{CLOCK_MS_MAX, DRIFT_PPM_MAX, FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
 
-/// A wrong clock of one server. The end of the fault undoes a jump, but not the error that a wrong rate has built up.
+/// Clock skew on one server. When the fault ends, a jump is reverted but accumulated drift remains.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
 pub enum ClockFault {
-    /// A server's clock is wrong by a fixed amount.
+    /// A server's clock is offset by a fixed amount.
     ClockJump {
-        /// The server whose clock is wrong.
+        /// The server whose clock is skewed.
         target: Target,
-        /// The time by which the clock is ahead, in milliseconds. Negative: behind.
+        /// The clock offset in milliseconds. Positive is ahead, negative is behind.
         by_ms: i64,
     },
     /// A server's clock runs too fast or too slowly.
     ClockDrift {
-        /// The server whose clock is wrong.
+        /// The server whose clock is skewed.
         target: Target,
-        /// The error of the clock's rate, in parts per million. Negative: too slow.
+        /// The drift rate in parts per million. Negative values slow the clock down.
         ppm: i32,
     },
-    /// A server's clock jumps away from the true time and back, over and over.
+    /// A server's clock repeatedly jumps away from the true time and back.
     ClockStrobe {
-        /// The server whose clock is wrong.
+        /// The server whose clock is skewed.
         target: Target,
-        /// The length of each jump, in milliseconds. Negative: into the past.
+        /// The size of each jump in milliseconds. Negative values jump backwards.
         by_ms: i64,
         /// The time between two jumps, in milliseconds.
         period_ms: u64,
     },
 }
 
-/// The reason why a cluster that relies on clocks does not survive these faults.
+/// Why clock faults are outside the fault model of a cluster that uses leases.
 const LEASES: &str = "leases rest on clocks that are right within a bound and never jump";
-/// The shortest and longest time for which a generated fault makes a clock wrong, in milliseconds.
+/// The duration range of a generated clock fault, in milliseconds.
 const CLOCK_FAULT_MS: RangeInclusive<u64> = 200..=4_000;
-/// The largest error of a clock's rate that is drawn, in parts per million.
+/// The maximum generated clock drift, in parts per million.
 const DRAWN_DRIFT_PPM_MAX: u64 = 100_000;
-/// The longest jump of a clock that is drawn, in milliseconds.
+/// The maximum generated clock jump, in milliseconds.
 const DRAWN_JUMP_MS_MAX: u64 = 20_000;
 
 impl ClockFault {
-    /// Draws a large error of the same kind for the clock of this server. `None` if the error cannot last for a whole run.
+    /// Generates a large skew of the same kind for `server`. Returns `None` if this kind cannot last for a whole run.
     pub(in crate::nemesis) fn draw_lasting(&self, server: u32, random: &mut Draw) -> Option<Self> {
         let (target, sign) = (Target::Server(server), draw_sign(random));
         match self {
@@ -82,7 +82,7 @@ impl FaultDefinition for ClockFault {
         let kind = |name, summary, draw| FaultKind::new(self, name, 1, summary, draw);
         vec![match self {
             Self::ClockJump { .. } => {
-                kind("clock-jump", "one server's clock is wrong by a fixed amount", |draw| {
+                kind("clock-jump", "one server's clock is offset by a fixed amount", |draw| {
                     let (target, sign) = draw_target_and_sign(draw);
                     let by_ms = sign * draw_size(draw.random, 10..=DRAWN_JUMP_MS_MAX);
                     draw.lasting(Self::ClockJump { target, by_ms }, CLOCK_FAULT_MS)
@@ -145,8 +145,8 @@ impl FaultDefinition for ClockFault {
         }
     }
 
-    /// Clocks decide how long a server waits, which clients do not observe. Only leases rely on them, and not every run has
-    /// leases.
+    /// Always false. Clock skew changes timeouts, which clients do not observe. Only leases rely on clocks, and not
+    /// every run uses them.
     fn can_act(&self, _mode: Mode) -> bool {
         false
     }
@@ -175,7 +175,7 @@ impl FaultDefinition for ClockFault {
     }
 }
 
-/// Draws a server and the direction in which its clock is wrong: 1 or -1.
+/// Chooses a random server and skew direction (1 or -1).
 fn draw_target_and_sign(draw: &mut FaultDraw<'_>) -> (Target, i64) {
     (draw.target(), draw_sign(draw.random))
 }
@@ -184,7 +184,7 @@ fn draw_sign(random: &mut Draw) -> i64 {
     if random.chance(500_000) { -1 } else { 1 }
 }
 
-/// Draws the size of a clock's error. Each octave of the range is equally likely.
+/// Samples the size of a clock skew. Each power-of-two bucket of the range is equally likely.
 fn draw_size(random: &mut Draw, sizes: RangeInclusive<u64>) -> i64 {
     i64::try_from(length_ms(random, sizes)).expect("clocks are off by little")
 }

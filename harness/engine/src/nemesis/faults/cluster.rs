@@ -1,4 +1,4 @@
-//! Changes of a sharded cluster, as an operator makes them: groups that join or leave, and shards that move.
+//! Reconfigurations of a sharded cluster: adding groups, removing groups and moving shards.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -14,7 +14,7 @@ use crate::nemesis::steps::{Endpoints, FaultStep, SurfaceCall};
 use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
 
-/// A change of the configuration of a sharded cluster. Groups are numbered from 1, shards from 0.
+/// A configuration change in a sharded cluster. Groups are numbered from 1, shards from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ClusterChange {
@@ -47,20 +47,20 @@ impl Display for ClusterChange {
     }
 }
 
-/// Changes of the configuration of a sharded cluster. The cluster refuses changes that make no sense at the moment, such
-/// as a group that joins twice; they have no effect.
+/// A reconfiguration of a sharded cluster. Invalid changes, such as a group joining twice, are rejected by the cluster
+/// and have no effect.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
 pub enum ClusterFault {
     /// The operator changes the configuration once: a group joins or leaves, or a shard moves.
     Reconfigure {
-        /// The change of the configuration.
+        /// The configuration change to apply.
         change: ClusterChange,
     },
-    /// The operator changes the configuration several times, spread evenly over the length of the fault.
+    /// The operator changes the configuration several times, evenly spaced over the fault's duration.
     Storm {
-        /// The changes of the configuration, in order; never empty.
+        /// The configuration changes, in order. Never empty.
         changes: Vec<ClusterChange>,
     },
 }
@@ -79,7 +79,7 @@ impl FaultDefinition for ClusterFault {
                 kind("move", "one shard goes to another group", |draw| draw_reconfigure(draw, MOVE)),
             ],
             Self::Storm { .. } => {
-                let summary = "groups come and go and shards move, one change after the other";
+                let summary = "a rapid series of group joins, group leaves and shard moves";
                 vec![kind("storm", summary, draw_storm)]
             }
         }
@@ -130,10 +130,10 @@ impl FaultDefinition for ClusterFault {
     }
 }
 
-/// The most changes of a storm that is drawn. A run has time for a few of them beside other faults.
+/// The maximum number of changes in a generated storm. A run has time for only a few alongside other faults.
 const STORM_CHANGES_MAX: u64 = 6;
 
-/// Creates a change of a configuration from a group and a shard.
+/// Builds a configuration change from a group and a shard.
 type MakeChange = fn(u32, u32) -> ClusterChange;
 
 const JOIN: MakeChange = |group, _| ClusterChange::Join(group);

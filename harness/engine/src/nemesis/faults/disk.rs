@@ -1,6 +1,6 @@
-//! Faults of disks: writes that are lost, torn, damaged or slow.
+//! Disk faults: lost, torn, corrupt or slow writes.
 //!
-//! Most of them show only when the server boots again, so these faults crash the server, too.
+//! Most of them become visible only after a reboot, so they also crash the server.
 
 use std::ops::RangeInclusive;
 
@@ -19,68 +19,71 @@ use crate::nemesis::target::Target;
 use crate::nemesis::validate::{FaultCheck, PlanError, RECORDS_MAX};
 use crate::nemesis::words::FaultField;
 
-/// A fault of one server's disk.
+/// A disk fault on one server.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
 pub enum DiskFault {
-    /// Syncs are slow. Half-way through the fault the server crashes and loses what was not synced.
+    /// Slows down fsyncs. Halfway through the fault, the server crashes and loses its unsynced writes.
     LoseUnsynced {
         /// The server whose disk is slow.
         target: Target,
-        /// The extra time of each sync before the crash, in milliseconds.
+        /// The extra latency of each fsync before the crash, in milliseconds.
         sync_ms: u64,
     },
-    /// As [`LoseUnsynced`](Self::LoseUnsynced), and the last write is torn: only its beginning is on the disk.
+    /// Like [`LoseUnsynced`](Self::LoseUnsynced), but the last write is torn: only a prefix reaches the disk.
     TornWrite {
         /// The server whose disk is slow.
         target: Target,
-        /// The extra time of each sync before the crash, in milliseconds.
+        /// The extra latency of each fsync before the crash, in milliseconds.
         sync_ms: u64,
     },
-    /// Syncs report success and keep nothing. Half-way through the fault the server crashes and loses what they covered.
+    /// Fsyncs report success without making data durable. Halfway through the fault, the server crashes and loses that
+    /// data.
     LyingSync {
-        /// The server whose syncs keep nothing.
+        /// The server whose fsyncs have no effect.
         target: Target,
     },
-    /// The next sync fails, which stops the server. It starts again when the fault ends.
+    /// An fsync fails. Software that uses files gets an I/O error (`EIO`). Built-in servers and sans-IO nodes stop
+    /// instead, and restart when the fault ends.
     FailedSync {
-        /// The server whose sync fails.
+        /// The server whose fsync fails.
         target: Target,
     },
-    /// Every sync of the disk takes longer.
+    /// Every fsync takes longer.
     SlowSync {
         /// The server whose disk is slow.
         target: Target,
-        /// The extra time of each sync, in milliseconds.
+        /// The extra latency of each fsync, in milliseconds.
         sync_ms: u64,
     },
     /// The server crashes, and one bit of a synced record flips. The server starts again when the fault ends.
     BitFlip {
-        /// The server whose disk is damaged.
+        /// The server whose disk is corrupted.
         target: Target,
     },
     /// The server crashes, and its last synced records are lost. The server starts again when the fault ends.
     Truncate {
-        /// The server whose disk is damaged.
+        /// The server whose disk is corrupted.
         target: Target,
-        /// The greatest number of records that are lost.
+        /// The maximum number of records to lose.
         records: u32,
     },
-    /// The disk is full, which stops the server at its next write. It starts again when the fault ends.
+    /// The disk is full. Software that uses files gets `ENOSPC`. Built-in servers and sans-IO nodes stop at their next
+    /// write instead, and restart when the fault ends.
     DiskFull {
         /// The server whose disk is full.
         target: Target,
     },
-    /// The server crashes, and its disk is emptied. The server starts again when the fault ends.
+    /// The server crashes and its disk is wiped. The server restarts when the fault ends.
     Wipe {
-        /// The server whose disk is emptied.
+        /// The server whose disk is wiped.
         target: Target,
     },
 }
 
 impl DiskFault {
-    /// Returns the server on whose disk the fault acts.
+    /// Returns the server whose disk the fault affects.
     fn target(&self) -> Target {
         match self {
             Self::LoseUnsynced { target, .. }
@@ -106,7 +109,7 @@ impl FaultDefinition for DiskFault {
                 |draw| draw_disk(draw, 100..=1_200, |target, sync_ms| Self::LoseUnsynced { target, sync_ms }),
             ),
             Self::TornWrite { .. } => {
-                kind("torn-write", "as lose-unsynced, and the last write is torn", |draw| {
+                kind("torn-write", "like lose-unsynced, but the last write is torn", |draw| {
                     draw_disk(draw, 100..=1_200, |target, sync_ms| Self::TornWrite { target, sync_ms })
                 })
             }
@@ -116,7 +119,7 @@ impl FaultDefinition for DiskFault {
                 |draw| draw_disk(draw, 200..=1_500, |target, _| Self::LyingSync { target }),
             ),
             Self::FailedSync { .. } => {
-                kind("failed-sync", "an fsync fails, which stops the server", |draw| {
+                kind("failed-sync", "fsync fails with EIO; built-in and sans-IO nodes stop instead", |draw| {
                     draw_disk(draw, SHORTEST_MS..=800, |target, _| Self::FailedSync { target })
                 })
             }
@@ -129,14 +132,14 @@ impl FaultDefinition for DiskFault {
                 })
             }
             Self::Truncate { .. } => {
-                kind("truncate", "the last durable records on the disk are gone", draw_truncate)
+                kind("truncate", "the last durable records on the disk are lost", draw_truncate)
             }
             Self::DiskFull { .. } => {
-                kind("disk-full", "the disk is full, which stops the server at its next write", |draw| {
+                kind("disk-full", "writes fail with ENOSPC; built-in and sans-IO nodes stop instead", |draw| {
                     draw_disk(draw, SHORTEST_MS..=600, |target, _| Self::DiskFull { target })
                 })
             }
-            Self::Wipe { .. } => kind("wipe", "everything on the disk is gone", draw_wipe),
+            Self::Wipe { .. } => kind("wipe", "all data on the disk is lost", draw_wipe),
         }]
     }
 
@@ -180,7 +183,7 @@ impl FaultDefinition for DiskFault {
             // The proofs of the built-in protocols assume that synced records are kept.
             (Self::LyingSync { .. } | Self::Truncate { .. }, _)
             | (Self::Wipe { .. } | Self::BitFlip { .. }, Mode::Single)
-            // Only the view service has a disk that can be damaged.
+            // Only the view service has a disk that can be corrupted.
             | (Self::BitFlip { .. }, Mode::PrimaryBackup) => Tolerance::Never(NOT_PROMISED),
             // A replica that boots with an empty disk or a corrupt record never votes again.
             (Self::Wipe { .. } | Self::BitFlip { .. }, Mode::Paxos | Mode::Sharded) => Tolerance::Minority,
@@ -197,7 +200,7 @@ impl FaultDefinition for DiskFault {
     }
 
     fn can_act(&self, mode: Mode) -> bool {
-        // These show at the next write, and a view service writes only after another fault.
+        // These faults take effect at the next write, and the view service writes only after another fault.
         let shows_at_write =
             matches!(self, Self::SlowSync { .. } | Self::FailedSync { .. } | Self::DiskFull { .. });
         mode != Mode::PrimaryBackup || !shows_at_write
@@ -273,7 +276,7 @@ impl FaultDefinition for DiskFault {
     }
 }
 
-/// Draws a fault that needs at most a server and the extra time of a sync.
+/// Generates a disk fault whose only parameters are a server and, optionally, an extra fsync latency.
 fn draw_disk(
     draw: &mut FaultDraw<'_>,
     range_ms: RangeInclusive<u64>,
@@ -283,9 +286,9 @@ fn draw_disk(
     draw.lasting(fault(target, sync_ms), range_ms)
 }
 
-/// Draws the server whose disk has a fault, and the extra time of a sync in milliseconds, used or not.
+/// Samples a target server and an extra fsync latency in milliseconds, even if the fault does not use them.
 fn draw_target_and_sync(draw: &mut FaultDraw<'_>) -> (Target, u64) {
-    // In primary and backup, only the view service has a disk.
+    // In primary-backup mode, only the view service has a disk.
     let target = if draw.topology.mode == Mode::PrimaryBackup { Target::Server(0) } else { draw.target() };
     (target, draw.length_ms(5..=60) << draw.style.doublings)
 }
@@ -300,7 +303,7 @@ fn draw_wipe(draw: &mut FaultDraw<'_>) -> DrawnFault {
     if draw.topology.mode != Mode::PrimaryBackup {
         return draw_disk(draw, SHORTEST_MS..=600, |target, _| DiskFault::Wipe { target });
     }
-    // The primary and the backup have no disk: a wipe takes their memory.
+    // The primary and the backup have no disk, so a wipe clears their memory.
     let target = Target::Server(1 + small(draw.random.below(u64::from(draw.topology.servers - 1))));
     draw.length_ms(5..=60);
     draw.lasting(DiskFault::Wipe { target }, SHORTEST_MS..=600)

@@ -1,4 +1,4 @@
-//! Faults of messages: lost, duplicated, reordered, late and corrupted ones. All but `swizzle` act on single messages.
+//! Link faults: message loss, duplication, reordering, delay and corruption. All except `swizzle` act per message.
 
 use std::ops::RangeInclusive;
 
@@ -18,8 +18,8 @@ use crate::nemesis::target::{ClientSide, Links, Target};
 use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
 
-/// A fault of the messages on some links. `ppm` is a probability in parts per million. `kinds` restricts a fault to
-/// messages of these kinds; empty means all kinds.
+/// A fault that affects the messages on a set of links. `ppm` is a probability in parts per million. `kinds` restricts
+/// the fault to those message kinds; empty means all.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
@@ -30,7 +30,7 @@ pub enum LinkFault {
         links: Links,
         /// The probability that a message is lost, in parts per million.
         ppm: u32,
-        /// The kinds of messages that are lost; empty: all.
+        /// The message kinds to drop. Empty means all.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         kinds: Vec<String>,
     },
@@ -40,7 +40,7 @@ pub enum LinkFault {
         links: Links,
         /// The probability that a message arrives twice, in parts per million.
         ppm: u32,
-        /// The kinds of messages that are duplicated; empty: all.
+        /// The message kinds to duplicate. Empty means all.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         kinds: Vec<String>,
     },
@@ -50,29 +50,29 @@ pub enum LinkFault {
         links: Links,
         /// The probability that a message is held back, in parts per million.
         ppm: u32,
-        /// The kinds of messages that are held back; empty: all.
+        /// The message kinds to reorder. Empty means all.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         kinds: Vec<String>,
     },
     /// Messages arrive later. Each message gets its own random extra delay.
     Delay {
-        /// The links on which messages are late.
+        /// The links on which messages are delayed.
         links: Links,
-        /// The least extra delay, in milliseconds.
+        /// The minimum extra delay, in milliseconds.
         min_ms: u64,
-        /// The greatest extra delay, in milliseconds.
+        /// The maximum extra delay, in milliseconds.
         max_ms: u64,
-        /// The kinds of messages that are late; empty: all.
+        /// The message kinds to delay. Empty means all.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         kinds: Vec<String>,
     },
-    /// Some messages are corrupted in flight. The receiver notices by their checksum and drops them.
+    /// Some messages are corrupted in flight. The receiver detects the checksum mismatch and drops them.
     Corruption {
         /// The links on which messages are corrupted.
         links: Links,
         /// The probability that a message is corrupted, in parts per million.
         ppm: u32,
-        /// The kinds of messages that are corrupted; empty: all.
+        /// The message kinds to corrupt. Empty means all.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         kinds: Vec<String>,
     },
@@ -80,23 +80,23 @@ pub enum LinkFault {
     Filter {
         /// The links on which messages of these kinds are lost.
         links: Links,
-        /// The kinds of messages that are lost; never empty.
+        /// The message kinds to drop. Never empty.
         kinds: Vec<String>,
     },
-    /// Servers are cut off one after the other, then connected again in another order.
+    /// Servers are isolated one by one, then reconnected in a different order.
     Swizzle {
-        /// The servers, by index from 0, in the order in which they are cut off during the first half of the fault.
+        /// Zero-based server indices, in the order in which they are isolated during the first half of the fault.
         cut: Vec<u32>,
-        /// The same servers, in the order in which they are connected again during the second half.
+        /// The same servers, in the order in which they are reconnected during the second half.
         restore: Vec<u32>,
-        /// The side on which the clients of these servers are.
+        /// Whether clients are isolated along with their servers.
         clients: ClientSide,
     },
 }
 
-/// The loss of messages at which hardly any operation completes, in parts per million.
+/// The message loss rate at which almost no operation completes, in parts per million.
 const HOPELESS_PPM: u32 = 400_000;
-/// The extra delay of messages at which elections fail, on average, in milliseconds.
+/// The average extra message delay at which elections fail, in milliseconds.
 const HOPELESS_MS: u64 = 150;
 
 impl FaultDefinition for LinkFault {
@@ -109,12 +109,12 @@ impl FaultDefinition for LinkFault {
             Self::Duplication { .. } => vec![kind("duplication", 1, "messages arrive twice", |draw| {
                 draw_share(draw, 3, |links, ppm, kinds| Self::Duplication { links, ppm, kinds })
             })],
-            Self::Reordering { .. } => vec![kind("reordering", 1, "messages overtake each other", |draw| {
+            Self::Reordering { .. } => vec![kind("reordering", 1, "messages arrive out of order", |draw| {
                 draw_share(draw, 2, |links, ppm, kinds| Self::Reordering { links, ppm, kinds })
             })],
             Self::Delay { .. } => vec![
-                kind("delay", 1, "messages take longer", draw_delay),
-                kind("slow-direction", 2, "messages take longer in one direction only", draw_slow_direction),
+                kind("delay", 1, "messages are delayed", draw_delay),
+                kind("slow-direction", 2, "messages are delayed in one direction only", draw_slow_direction),
             ],
             Self::Corruption { .. } => {
                 vec![kind("corruption", 1, "messages are corrupted in flight", |draw| {
@@ -125,7 +125,7 @@ impl FaultDefinition for LinkFault {
                 vec![kind("filter", 1, "messages of some kinds never arrive", draw_filter)]
             }
             Self::Swizzle { .. } => {
-                let summary = "servers are cut off one by one, and connected in another order";
+                let summary = "servers are isolated one by one, then reconnected in a different order";
                 vec![kind("swizzle", 2, summary, draw_swizzle)]
             }
         }
@@ -191,7 +191,7 @@ impl FaultDefinition for LinkFault {
     }
 
     fn impact(&self, for_ms: u64, topology: &Topology) -> ServiceImpact {
-        // A link of one server affects only some of the operations, unless that server leads.
+        // A fault on one server's links affects only some operations, unless that server is the leader.
         let share = |links: &Links| {
             let is_of_leader = matches!(links, Links::From(Target::Leader) | Links::To(Target::Leader));
             if links.is_of_one_server() && !is_of_leader { u64::from(topology.servers.min(3)) } else { 1 }
@@ -207,7 +207,7 @@ impl FaultDefinition for LinkFault {
         };
         match self {
             Self::Loss { links, ppm, .. } | Self::Corruption { links, ppm, .. } => {
-                // An operation takes several messages, and each that is lost is sent again.
+                // An operation takes several messages, and each lost message is retransmitted.
                 let slowed_ppm = (u64::from(*ppm) * 3 / share(links)).min(u64::from(PPM_ALWAYS));
                 impact(*ppm >= HOPELESS_PPM, links, for_ms * slowed_ppm / u64::from(PPM_ALWAYS))
             }
@@ -218,7 +218,7 @@ impl FaultDefinition for LinkFault {
             }
             Self::Reordering { .. } => ServiceImpact::slows(for_ms / 10),
             Self::Duplication { .. } => ServiceImpact::NONE,
-            // It ends with all of its servers cut off.
+            // At its peak, a swizzle has isolated all of its servers.
             Self::Swizzle { .. } => ServiceImpact::total(for_ms * 3 / 4),
         }
     }
@@ -258,7 +258,7 @@ impl FaultDefinition for LinkFault {
         let mut fault = self.clone();
         match &mut fault {
             Self::Loss { links, ppm, kinds } | Self::Corruption { links, ppm, kinds } => {
-                // A link of one server may be worse than the whole network.
+                // One server's links may have a higher loss rate than the whole network.
                 *ppm = (*ppm).min(if links.is_of_one_server() { 100_000 } else { 50_000 });
                 kinds.clear();
             }
@@ -279,7 +279,7 @@ impl FaultDefinition for LinkFault {
     }
 }
 
-/// Returns the servers and clients at both ends of some links: first the senders, then the receivers.
+/// Returns the senders and receivers of a set of links.
 fn ends(links: Links, endpoints: &Endpoints) -> (Vec<Endpoint>, Vec<Endpoint>) {
     let (servers, clients) = (|| endpoints.servers().collect(), || endpoints.clients().collect());
     let all = || endpoints.servers().chain(endpoints.clients()).collect();
@@ -314,21 +314,21 @@ fn swizzle(
     }
     for (nth, position) in (0..).zip(1..=restore.len()) {
         let at_ms = half_ms + (for_ms - half_ms) * nth / count;
-        // The link between two servers stays cut while either is cut off: lift all cuts, then make the remaining ones.
+        // A link stays down while either end is isolated, so heal everything and re-isolate the remaining servers.
         steps.push((at_ms, SurfaceCall::Lift));
         steps.extend(restore[position..].iter().flat_map(|server| isolate(server, at_ms)));
     }
     steps
 }
 
-/// The shortest and longest time for which most generated faults disturb messages, in milliseconds.
+/// The duration range of most generated link faults, in milliseconds.
 const LINK_FAULT_MS: RangeInclusive<u64> = 200..=4_000;
 
-/// Draws links and, rarely, some kinds of messages. Every fault of links begins with these draws, used or not.
+/// Samples a set of links and, rarely, message kinds. Every link fault samples these first, even if unused.
 fn draw_links(draw: &mut FaultDraw<'_>) -> (Links, Vec<String>) {
     let target = draw.target();
     let is_outward = draw.random.chance(500_000);
-    // Lost and late replies are frequent: they make clients repeat operations that took effect.
+    // Favour lost and delayed replies, because they make clients retry operations that already took effect.
     let links = match draw.random.below(if draw.topology.servers > 1 { 7 } else { 5 }) {
         0 | 1 => Links::All,
         2 => Links::Requests,
@@ -340,7 +340,8 @@ fn draw_links(draw: &mut FaultDraw<'_>) -> (Links, Vec<String>) {
     (links, draw_message_kinds(draw, 150_000, links))
 }
 
-/// With this probability, draws one or two kinds of messages that are sent on these links; otherwise none: all kinds.
+/// With probability `ppm`, picks one or two message kinds sent on `links`. Otherwise returns an empty list, which means
+/// all kinds.
 fn draw_message_kinds(draw: &mut FaultDraw<'_>, ppm: u32, links: Links) -> Vec<String> {
     let is_sent = |kind: &&str| match links {
         Links::Requests => *kind == "request",
@@ -361,7 +362,7 @@ fn draw_message_kinds(draw: &mut FaultDraw<'_>, ppm: u32, links: Links) -> Vec<S
     if is_some && draw.topology.system.traits().is_protocol_known { kinds } else { Vec::new() }
 }
 
-/// Draws a fault of 1 to 8 % of the messages, times `factor` and, in some seeds, times 2 or 4.
+/// Generates a fault that affects 1 to 8 % of messages, multiplied by `factor` and, for some seeds, by 2 or 4.
 fn draw_share(
     draw: &mut FaultDraw<'_>,
     factor: u64,

@@ -1,7 +1,7 @@
-//! All faults, one file per family, which defines everything about its faults.
+//! Fault definitions, one module per family.
 //!
-//! To add a fault, add a variant to the enum of its family. The code compiles again when the family's functions cover the
-//! variant: no `match` on a fault has a wildcard arm. Then add the fault to `one_of_each` in the tests of the nemesis.
+//! To add a fault, add a variant to its family's enum and fix the compile errors; no `match` on a fault has a wildcard
+//! arm. Then add the fault to `one_of_each` in the nemesis tests.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -38,22 +38,22 @@ use process::ProcessFault;
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
 pub enum Family {
-    /// Cuts between servers, or between clients and servers.
+    /// Network partitions between servers, or between clients and servers.
     Partition,
-    /// Lost, late, repeated, reordered and corrupted messages.
+    /// Lost, delayed, duplicated, reordered and corrupted messages.
     Link,
     /// Crashes, pauses and slow servers.
     Process,
-    /// Clocks that jump, drift, or jump to and fro.
+    /// Clocks that jump, drift or strobe.
     Clock,
-    /// Lost, damaged and slow writes to disk.
+    /// Lost, corrupted and slow disk writes.
     Disk,
-    /// Changes of the groups and shards of a sharded cluster.
+    /// Reconfigurations of a sharded cluster.
     Cluster,
 }
 
 impl Family {
-    /// All families of faults, in the order in which `squall list faults` prints them.
+    /// All fault families, in the order that `squall list faults` prints them.
     pub const ALL: [Self; 6] =
         [Self::Partition, Self::Link, Self::Process, Self::Clock, Self::Disk, Self::Cluster];
 
@@ -79,39 +79,38 @@ impl Family {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(untagged)]
 pub enum Fault {
-    /// A cut between servers, or between clients and servers.
+    /// A network partition between servers, or between clients and servers.
     Partition(PartitionFault),
-    /// A fault of the messages on some links.
+    /// A fault that affects the messages on a set of links.
     Link(LinkFault),
     /// A crash, a pause or a slow server.
     Process(ProcessFault),
-    /// A wrong clock.
+    /// Clock skew on one server.
     Clock(ClockFault),
-    /// A fault of a server's disk.
+    /// A disk fault on one server.
     Disk(DiskFault),
-    /// A change of the groups and shards of a sharded cluster.
+    /// A reconfiguration of a sharded cluster.
     Cluster(ClusterFault),
 }
 
-/// Defines a fault: everything that the common code of the nemesis needs to know about it. A function with a body here has
-/// the answer for most faults.
+/// Everything that the nemesis needs to know about a fault. The default methods suit most faults.
 pub(super) trait FaultDefinition {
-    /// The names under which the fault can be selected, each with a way to draw it. At least one.
+    /// Returns the names that select this fault, each with a random generator. Never empty.
     fn kinds(&self) -> Vec<FaultKind>;
 
-    /// The words and values that follow the fault's name in a plan, in order.
+    /// Returns the keywords and parameters that follow the fault's name in plan syntax, in order.
     fn fields(&mut self) -> Vec<FaultField<'_>>;
 
-    /// Checks that the values of the fault make sense on the cluster of the plan.
+    /// Checks that the fault's parameters are valid for the plan's cluster.
     fn check(&self, check: &FaultCheck<'_>) -> Result<(), PlanError>;
 
-    /// Estimates how much the fault disturbs the service in `for_ms` milliseconds.
+    /// Estimates the fault's impact on the service over `for_ms` milliseconds.
     fn impact(&self, for_ms: u64, topology: &Topology) -> ServiceImpact;
 
-    /// Lists the steps that carry out the fault over `for_ms` milliseconds. Its targets are servers, not roles.
+    /// Returns the steps that inject the fault over `for_ms` milliseconds. Roles must already be resolved to servers.
     fn steps(&self, for_ms: u64, endpoints: &Endpoints) -> Vec<FaultStep>;
 
-    /// Returns how far a cluster promises to survive the fault.
+    /// Returns whether, and to what extent, a cluster is guaranteed to tolerate the fault.
     fn tolerance(&self, _promises: Promises) -> Tolerance {
         Tolerance::Always
     }
@@ -126,33 +125,33 @@ pub(super) trait FaultDefinition {
         None
     }
 
-    /// Returns true if partitions, crashes, and delays of all messages suffice to carry out the fault. Systems that are
-    /// not made of the project's own nodes support only such faults.
+    /// Returns true if the fault needs only partitions, crashes and network-wide delays. A user's system under turmoil
+    /// supports only these faults.
     fn is_basic(&self) -> bool {
         false
     }
 
-    /// The fault, mild enough to last for the whole run. `None` if it is never mild enough.
+    /// Returns a version of the fault that is mild enough to last for the whole run, if there is one.
     fn for_whole_run(&self) -> Option<Fault> {
         None
     }
 
-    /// Milder faults that shrinking tries in place of this one, the mildest first.
+    /// Returns milder faults for the shrinker to try instead of this one, mildest first.
     fn milder(&self) -> Vec<Fault> {
         Vec::new()
     }
 }
 
-/// How a fault takes down the one server at which it is aimed.
+/// How a fault takes down its target server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Downtime {
     /// The process is suspended and keeps its state.
     Paused,
-    /// The fault stops the server's process for a part of its duration.
+    /// The server is down for part of the fault's duration.
     Partial,
-    /// The fault stops the server's process from its beginning to its end.
+    /// The server is down for the fault's whole duration.
     Full,
-    /// As [`Full`](Self::Full), and its disk loses records that were synced.
+    /// Like [`Full`](Self::Full), but the server's disk also loses synced records.
     FullAndDamaged,
 }
 
@@ -165,7 +164,7 @@ macro_rules! families {
         })*
 
         impl Fault {
-            /// One fault of each name, with default values, in the order in which they are listed.
+            /// Returns one instance of every fault, with default parameters, in listing order.
             pub(super) fn one_of_each() -> Vec<Self> {
                 let mut faults = Vec::new();
                 $(faults.extend($fault::iter().map(Self::from));)*
@@ -186,14 +185,14 @@ macro_rules! families {
                 }
             }
 
-            /// The definition of the fault in its family's file.
+            /// Returns the fault's family-specific definition.
             pub(super) fn definition(&self) -> &dyn FaultDefinition {
                 match self {
                     $(Self::$family(fault) => fault,)*
                 }
             }
 
-            /// The words and values that follow the fault's name in a plan, in order.
+            /// Returns the keywords and parameters that follow the fault's name in plan syntax, in order.
             pub(super) fn fields(&mut self) -> Vec<FaultField<'_>> {
                 match self {
                     $(Self::$family(fault) => fault.fields(),)*
@@ -216,30 +215,30 @@ families! {
 }
 
 impl Fault {
-    /// Returns the fault that has this name in plans, with default values; `None` if the name is unknown.
+    /// Looks up a fault by its plan name and returns it with default parameters, or `None` if the name is unknown.
     pub(super) fn from_name(name: &str) -> Option<Self> {
         Self::one_of_each().into_iter().find(|fault| fault.name() == name)
     }
 
-    /// All servers that the fault names by role or by index, in the order of its words.
+    /// Returns the fault's target servers, by role or index, in plan syntax order.
     pub fn targets(&self) -> Vec<Target> {
         self.clone().targets_mut().into_iter().map(|target| *target).collect()
     }
 
-    /// All servers that the fault names by role or by index, to be replaced.
+    /// Returns mutable references to the fault's target servers.
     pub(super) fn targets_mut(&mut self) -> Vec<&mut Target> {
         self.fields().into_iter().flat_map(FaultField::into_targets).collect()
     }
 
-    /// Returns true if a system that is not made of the project's own nodes supports the fault: partitions, crashes, and
-    /// delays of all messages suffice to carry it out.
+    /// Returns true if the fault needs only partitions, crashes and network-wide delays, so that a user's system under
+    /// turmoil supports it.
     pub fn is_basic(&self) -> bool {
         self.definition().is_basic()
     }
 
     /// Returns true if the fault alone can change what clients observe on this cluster.
     pub(super) fn can_act(&self, topology: &Topology) -> bool {
-        // Other software may write no files, and use only TCP, which hides duplicates and damage.
+        // A user's software may write no files and use only TCP, which masks duplication and corruption.
         let is_hidden = matches!(
             self,
             Self::Disk(_) | Self::Link(LinkFault::Duplication { .. } | LinkFault::Corruption { .. })
@@ -251,7 +250,7 @@ impl Fault {
             && !(is_of_disk && traits.has_machines)
     }
 
-    /// Returns true if the fault ends the process of a server, which then starts again without its memory.
+    /// Returns true if the fault kills a server, which then restarts without its in-memory state.
     pub(super) fn restarts_servers(&self) -> bool {
         matches!(
             self,
@@ -264,8 +263,7 @@ impl Fault {
         )
     }
 
-    /// Returns true if the fault can strike software whose protocol Squall does not know: it names no kinds of messages, no
-    /// records and no groups.
+    /// Returns true if the fault is protocol-independent: it does not refer to message kinds, records or groups.
     pub fn suits_any_software(&self) -> bool {
         !matches!(
             self,
@@ -278,13 +276,13 @@ impl Fault {
         self.definition().tolerance(Limits::inside(Mode::Sharded).promises()) == Tolerance::Minority
     }
 
-    /// Milder faults that shrinking tries in place of this one, the mildest first.
+    /// Returns milder faults for the shrinker to try instead of this one, mildest first.
     pub fn milder(&self) -> Vec<Self> {
         self.definition().milder()
     }
 }
 
-/// Returns the serialized fields of a fault with its name, which has been read before them.
+/// Returns a deserializer that recombines a fault's already consumed name with its remaining fields.
 pub(super) fn named_fields<'de, V: VariantAccess<'de>>(
     name: String,
     fields: V,
@@ -292,7 +290,7 @@ pub(super) fn named_fields<'de, V: VariantAccess<'de>>(
     EnumAccessDeserializer::new(NamedFields { name, fields })
 }
 
-/// The serialized fields of a fault, and its name, which has been read before them.
+/// A fault's already consumed name, and its fields that remain to be deserialized.
 struct NamedFields<V> {
     name: String,
     fields: V,

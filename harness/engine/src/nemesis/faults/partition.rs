@@ -1,4 +1,4 @@
-//! Partitions: cuts between servers, or between clients and servers. No message passes a cut.
+//! Network partitions between servers, or between clients and servers. No message crosses a partition.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
@@ -16,71 +16,72 @@ use crate::nemesis::target::{ClientSide, Target};
 use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
 
-/// A cut between servers, or between clients and servers.
+/// A network partition between servers, or between clients and servers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
 pub enum PartitionFault {
-    /// One server is cut off from all others, in both directions.
+    /// One server is isolated from all others, in both directions.
     Isolate {
-        /// The server that is cut off.
+        /// The server to isolate.
         target: Target,
-        /// The side on which the server's clients are.
+        /// Whether the server's clients are isolated along with it.
         clients: ClientSide,
     },
-    /// Two groups of servers are cut apart, in both directions. A server in neither group reaches both.
+    /// Two groups of servers are partitioned from each other, in both directions. A server in neither group reaches
+    /// both.
     Split {
         /// The servers of one group; never empty.
         left: Vec<Target>,
-        /// The servers of the other group. Empty: all servers that are not in `left`.
+        /// The servers of the other group. Empty means all servers that are not in `left`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         right: Vec<Target>,
-        /// The side on which clients are.
+        /// Whether clients are partitioned along with their servers.
         clients: ClientSide,
     },
-    /// Every server reaches a majority, and no two servers reach the same one.
+    /// Every server reaches a majority, but no two servers reach the same majority.
     Ring {
-        /// The side on which clients are: with `Follow` they reach the servers that their own server reaches.
+        /// How clients are affected. With `Follow`, they reach only the servers that their own server reaches.
         clients: ClientSide,
     },
-    /// Two halves of the servers reach each other only through one server.
+    /// Two halves of the cluster cannot reach each other, but both reach one bridge server.
     Bridge {
         /// The server that reaches both halves.
         over: Target,
-        /// The side on which clients are.
+        /// Whether clients are partitioned along with their servers.
         clients: ClientSide,
     },
     /// One server receives nothing from the others, but they receive what it sends.
     Deaf {
         /// The server that receives nothing.
         target: Target,
-        /// The side on which clients are: with `Follow` the server does not hear the clients of other servers either.
+        /// How clients are affected. With `Follow`, the target also receives nothing from other servers' clients.
         clients: ClientSide,
     },
     /// One server receives everything from the others, but they receive nothing from it.
     Mute {
-        /// The server from which nothing is received.
+        /// The server whose outgoing messages are dropped.
         target: Target,
-        /// The side on which clients are: with `Follow` the clients of other servers do not hear it either.
+        /// How clients are affected. With `Follow`, other servers' clients also receive nothing from the target.
         clients: ClientSide,
     },
-    /// One server is cut off and connected again, over and over.
+    /// One server is repeatedly isolated and reconnected.
     Flapping {
-        /// The server that is cut off.
+        /// The server to isolate.
         target: Target,
-        /// The length of each cut, in milliseconds.
+        /// The duration of each partition, in milliseconds.
         cut_ms: u64,
-        /// The time between two cuts, in milliseconds.
+        /// The time between two partitions, in milliseconds.
         connected_ms: u64,
-        /// The side on which the server's clients are.
+        /// Whether the server's clients are isolated along with it.
         clients: ClientSide,
     },
-    /// Some clients are cut off from one server, or from all servers.
+    /// Some clients are partitioned from one server or from all servers.
     ClientCut {
-        /// The clients that are cut off, by index from 0. Empty: all clients.
+        /// The zero-based indices of the partitioned clients. Empty means all clients.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         clients: Vec<u32>,
-        /// The server that the clients do not reach. `None`: they reach no server.
+        /// The server that the clients cannot reach, or `None` for all servers.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         server: Option<Target>,
     },
@@ -91,46 +92,46 @@ impl FaultDefinition for PartitionFault {
         let kind = |name, servers_min, summary, draw| FaultKind::new(self, name, servers_min, summary, draw);
         match self {
             Self::Isolate { .. } => vec![
-                kind("isolate", 2, "one server is cut off from the others", |draw| {
+                kind("isolate", 2, "one server is isolated from the others", |draw| {
                     draw_cut(draw, |target, clients| Self::Isolate { target, clients })
                 }),
-                kind("leader-alone", 2, "the leader is cut off, its clients with it", |draw| {
+                kind("leader-alone", 2, "the leader is isolated along with its clients", |draw| {
                     draw_cut(draw, |_, clients| Self::Isolate { target: Target::Leader, clients })
                 }),
             ],
             Self::Split { .. } => vec![
-                kind("halves", 2, "servers are cut into two halves, by position", draw_halves),
-                kind("random-halves", 2, "servers are cut into two random groups", draw_random_halves),
-                kind("majority-minority", 3, "a minority, often with the leader, is cut off", draw_minority),
+                kind("halves", 2, "servers are partitioned into two halves, by position", draw_halves),
+                kind("random-halves", 2, "servers are partitioned into two random groups", draw_random_halves),
+                kind("majority-minority", 3, "a minority, often including the leader, is partitioned from the rest", draw_minority),
             ],
             Self::Ring { .. } => {
-                vec![kind("ring", 4, "each server sees a majority, and no two the same one", |draw| {
+                vec![kind("ring", 4, "each server reaches a different majority", |draw| {
                     draw_cut(draw, |_, clients| Self::Ring { clients })
                 })]
             }
             Self::Bridge { .. } => {
-                vec![kind("bridge", 3, "two halves that see each other only through one server", |draw| {
+                vec![kind("bridge", 3, "two halves cannot reach each other, but both reach one server", |draw| {
                     draw_cut(draw, |over, clients| Self::Bridge { over, clients })
                 })]
             }
             Self::Deaf { .. } => {
-                vec![kind("deaf", 2, "one server does not hear the others, but is heard", |draw| {
+                vec![kind("deaf", 2, "one server can send to the others, but receives nothing from them", |draw| {
                     draw_cut(draw, |target, clients| Self::Deaf { target, clients })
                 })]
             }
             Self::Mute { .. } => {
-                vec![kind("mute", 2, "one server is not heard by the others, but hears them", |draw| {
+                vec![kind("mute", 2, "one server receives from the others, but cannot send to them", |draw| {
                     draw_cut(draw, |target, clients| Self::Mute { target, clients })
                 })]
             }
             Self::Flapping { .. } => {
-                vec![kind("flapping", 2, "one server is cut off and connected, over and over", draw_flapping)]
+                vec![kind("flapping", 2, "one server is repeatedly isolated and reconnected", draw_flapping)]
             }
             Self::ClientCut { .. } => {
                 vec![kind(
                     "client-cut",
                     1,
-                    "clients are cut off from one server or from all",
+                    "clients cannot reach one server, or any server",
                     draw_client_cut,
                 )]
             }
@@ -178,7 +179,7 @@ impl FaultDefinition for PartitionFault {
                 }
                 Ok(())
             }
-            // With three servers, each reaches a majority through its two neighbours: nothing would be cut.
+            // In a ring of three, every server is adjacent to both others, so no link would be blocked.
             Self::Ring { .. } => check.servers_min(4),
             Self::Bridge { .. } => check.servers_min(3),
             Self::Flapping { cut_ms, connected_ms, .. } => {
@@ -309,7 +310,7 @@ impl FaultDefinition for PartitionFault {
     }
 }
 
-/// Cuts the links over which each server would reach more than its nearest neighbours, which make a majority with it.
+/// Blocks links so that each server reaches only enough of its nearest neighbours to form a majority.
 fn ring(clients: ClientSide, endpoints: &Endpoints) -> Vec<SurfaceCall> {
     let count = endpoints.servers;
     // A majority is `count / 2 + 1` servers, itself included: half of the others on each side, rounded up.
@@ -330,27 +331,27 @@ fn ring(clients: ClientSide, endpoints: &Endpoints) -> Vec<SurfaceCall> {
     calls
 }
 
-/// The shortest and longest time for which a generated fault cuts links, in milliseconds.
+/// The duration range of a generated partition, in milliseconds.
 const CUT_MS: std::ops::RangeInclusive<u64> = SHORTEST_MS..=2_500;
 
-/// Draws the side on which clients are, and a server. Every partition begins with these draws, used or not.
+/// Samples the clients' side and a target server. Every partition samples these first, even if unused.
 fn draw_side_and_target(draw: &mut FaultDraw<'_>) -> (ClientSide, Target) {
     (draw.client_side(), draw.target())
 }
 
-/// Draws a partition that is defined by one server at most, and by the side on which clients are.
+/// Generates a partition whose only parameters are the clients' side and at most one server.
 fn draw_cut(draw: &mut FaultDraw<'_>, fault: fn(Target, ClientSide) -> PartitionFault) -> DrawnFault {
     let (clients, target) = draw_side_and_target(draw);
     draw.lasting(fault(target, clients), CUT_MS)
 }
 
-/// Creates a cut between these servers and all others, with both sides written out.
+/// Creates a partition between `left` and all other servers, listing both sides explicitly.
 fn split(left: Vec<Target>, clients: ClientSide, topology: &Topology) -> PartitionFault {
     let right = (0..topology.servers).map(Target::Server).filter(|target| !left.contains(target)).collect();
     PartitionFault::Split { left, right, clients }
 }
 
-/// Draws `count` different servers, which are never all, and returns them in order of index.
+/// Picks `count` distinct random servers, sorted by index. `count` must be less than the cluster size.
 fn draw_servers(draw: &mut FaultDraw<'_>, count: u32) -> Vec<Target> {
     assert!(count < draw.topology.servers, "some server is left");
     let mut servers: Vec<u32> = (0..draw.topology.servers).collect();
@@ -393,7 +394,7 @@ fn draw_flapping(draw: &mut FaultDraw<'_>) -> DrawnFault {
 fn draw_client_cut(draw: &mut FaultDraw<'_>) -> DrawnFault {
     draw_side_and_target(draw);
     if draw.random.chance(200_000) {
-        // A cut of all clients stops the service, so it is short.
+        // Partitioning all clients stops the service, so keep it short.
         let all = PartitionFault::ClientCut { clients: Vec::new(), server: None };
         return draw.lasting(all, SHORTEST_MS..=400);
     }

@@ -1,4 +1,4 @@
-//! Faults of processes: servers and clients that crash, and servers that are paused or slow.
+//! Process faults: server and client crashes, pauses, and slow servers.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
@@ -13,19 +13,19 @@ use crate::nemesis::target::Target;
 use crate::nemesis::validate::{COST_US_MAX, FaultCheck, PlanError, SPAN_MS_MAX};
 use crate::nemesis::words::FaultField;
 
-/// The longest stalls of the threads of a slow program, in microseconds.
+/// The choices for the maximum thread stall in a slow program, in microseconds.
 const STALLS_US: [u64; 3] = [3_000, 30_000, 300_000];
 
 /// The records that a server's disk loses in a crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskLoss {
-    /// Nothing: the process died, but the machine did not, so that even writes without a sync are kept.
+    /// No records are lost. The process died but the machine did not, so even unsynced writes survive.
     #[default]
     Nothing,
-    /// Records that were not synced. Some of the first of them may be kept.
+    /// Unsynced records are lost, although a prefix of them may survive.
     Unsynced,
-    /// As [`Unsynced`](Self::Unsynced), and a torn beginning of the first lost record stays on the disk.
+    /// Like [`Unsynced`](Self::Unsynced), but a torn prefix of the first lost record remains on disk.
     Torn,
 }
 
@@ -41,12 +41,12 @@ pub enum ProcessFault {
         /// The records that the server's disk loses in the crash.
         loss: DiskLoss,
     },
-    /// One client crashes and starts again at once, without its memory.
+    /// One client crashes and restarts immediately, losing its state.
     ClientCrash {
-        /// The client that crashes, by index from 0.
+        /// The zero-based index of the client that crashes.
         client: u32,
     },
-    /// One server crashes and starts again, over and over.
+    /// One server crashes and restarts repeatedly.
     CrashLoop {
         /// The server that crashes.
         target: Target,
@@ -62,19 +62,20 @@ pub enum ProcessFault {
         /// The records that each disk loses in the crash.
         loss: DiskLoss,
     },
-    /// The servers crash and start again one after the other, spread evenly over the fault.
+    /// The servers crash and restart one at a time, evenly spaced over the fault's duration.
     RollingRestart {
         /// The time from each crash to the next start, in milliseconds.
         down_ms: u64,
         /// The records that the server's disk loses in each crash.
         loss: DiskLoss,
     },
-    /// One server does nothing for a while. Messages and timers wait until it goes on.
+    /// One server is suspended. Its messages and timers are queued until it resumes.
     Pause {
         /// The server that is paused.
         target: Target,
     },
-    /// One server takes longer to handle each message and timer. The threads of a program stall at random calls instead.
+    /// One server takes longer to handle each message and timer. In a program, threads stall at random syscalls
+    /// instead.
     Slow {
         /// The server that is slow.
         target: Target,
@@ -87,24 +88,24 @@ impl FaultDefinition for ProcessFault {
     fn kinds(&self) -> Vec<FaultKind> {
         let kind = |name, servers_min, summary, draw| FaultKind::new(self, name, servers_min, summary, draw);
         vec![match self {
-            Self::Crash { .. } => kind("crash", 1, "one server crashes and starts again", |draw| {
+            Self::Crash { .. } => kind("crash", 1, "one server crashes and restarts", |draw| {
                 let (target, loss) = draw_target_and_loss(draw);
                 draw.lasting(Self::Crash { target, loss }, SHORTEST_MS..=1_500)
             }),
             Self::ClientCrash { .. } => {
-                kind("client-crash", 1, "one client crashes and forgets its open operation", |draw| {
+                kind("client-crash", 1, "one client crashes and abandons its pending operation", |draw| {
                     draw_target_and_loss(draw);
                     let client = small(draw.random.below(u64::from(draw.topology.clients)));
                     draw.lasting(Self::ClientCrash { client }, SHORTEST_MS..=SHORTEST_MS)
                 })
             }
-            Self::CrashLoop { .. } => kind("crash-loop", 1, "one server crashes again and again", |draw| {
+            Self::CrashLoop { .. } => kind("crash-loop", 1, "one server crashes repeatedly", |draw| {
                 let (target, loss) = draw_target_and_loss(draw);
                 let (down_ms, up_ms) = (draw.length_ms(20..=150), draw.length_ms(50..=400));
                 draw.lasting(Self::CrashLoop { target, down_ms, up_ms, loss }, 300..=1_200)
             }),
             Self::CrashAll { .. } => {
-                kind("crash-all", 1, "all servers crash at once and start again", |draw| {
+                kind("crash-all", 1, "all servers crash at once and restart", |draw| {
                     let (_, loss) = draw_target_and_loss(draw);
                     draw.lasting(Self::CrashAll { loss }, SHORTEST_MS..=400)
                 })
@@ -112,11 +113,11 @@ impl FaultDefinition for ProcessFault {
             Self::RollingRestart { .. } => kind(
                 "rolling-restart",
                 2,
-                "each server in turn crashes and starts again",
+                "servers crash and restart one at a time",
                 draw_rolling_restart,
             ),
             Self::Pause { .. } => {
-                kind("pause", 1, "one server is paused, as by SIGSTOP; its messages wait", |draw| {
+                kind("pause", 1, "one server is paused, as with SIGSTOP; its messages are queued", |draw| {
                     let (target, _) = draw_target_and_loss(draw);
                     draw.lasting(Self::Pause { target }, SHORTEST_MS..=1_500)
                 })
@@ -190,7 +191,7 @@ impl FaultDefinition for ProcessFault {
             Self::RollingRestart { .. } => ServiceImpact::total(for_ms * 3 / 4),
             Self::Slow { cost_us, .. } => {
                 let servers = u64::from(topology.servers);
-                // Only one in many calls of a program stalls.
+                // Only a small fraction of a program's system calls stall.
                 let is_program = topology.system.traits().has_programs;
                 let cost_us = if is_program { cost_us / 100 } else { *cost_us };
                 ServiceImpact::slows(for_ms * (cost_us / 20).min(100) / 100 / servers.div_ceil(2))
@@ -272,7 +273,7 @@ fn rolling_restart(down_ms: u64, loss: DiskLoss, for_ms: u64, servers: usize) ->
     steps
 }
 
-/// Draws a server and a loss of its disk. Every fault of processes begins with these draws, used or not.
+/// Samples a target server and a disk loss mode. Every process fault samples these first, even if unused.
 fn draw_target_and_loss(draw: &mut FaultDraw<'_>) -> (Target, DiskLoss) {
     let losses = [DiskLoss::Nothing, DiskLoss::Unsynced, DiskLoss::Unsynced, DiskLoss::Torn];
     (draw.target(), *draw.random.pick(&losses))
@@ -283,7 +284,7 @@ fn draw_rolling_restart(draw: &mut FaultDraw<'_>) -> DrawnFault {
     let down_ms = draw.length_ms(30..=200);
     let servers = u64::from(draw.topology.servers);
     let for_ms = draw.fault_ms(servers * 60..=servers * 350);
-    // The turn of each server may be too short for the drawn time.
+    // Each server's share of the duration may be shorter than the sampled downtime.
     let down_ms = down_ms.min((for_ms / servers).max(1));
     (ProcessFault::RollingRestart { down_ms, loss }.into(), for_ms)
 }

@@ -1,7 +1,7 @@
-//! The faults that only users' servers have: the actions of their operator, as in `at 1s: stop n2 for 500ms`.
+//! Operator actions, such as `at 1s: stop n2 for 500ms`. These faults apply only to users' servers.
 //!
-//! The nemesis begins and ends such a fault on one server, and the machine of that server carries it out. To add one, add a
-//! variant. The code compiles again when the functions here cover it.
+//! The nemesis starts and ends the fault, and the target server's machine performs it. To add one, add a variant and
+//! fix the compile errors in this module.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoEnumIterator, IntoStaticStr};
@@ -15,47 +15,47 @@ use crate::nemesis::target::Target;
 use crate::nemesis::validate::{FaultCheck, PlanError};
 use crate::nemesis::words::FaultField;
 
-/// A fault of one of a user's servers.
+/// An operator action on one of the user's servers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, EnumIter, IntoStaticStr)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[strum(serialize_all = "kebab-case")]
 pub enum ServerFault {
-    /// The operator stops a server in order. It starts again when the fault ends.
+    /// The operator stops a server gracefully. It restarts when the fault ends.
     Stop {
-        /// The server.
+        /// The server to stop.
         target: Target,
     },
-    /// The operator lets a server hand the leadership to another one.
+    /// The operator transfers leadership away from a server.
     Transfer {
-        /// The server.
+        /// The server that gives up leadership.
         target: Target,
     },
     /// The operator removes a server from the cluster, and adds it again when the fault ends.
     Rejoin {
-        /// The server.
+        /// The server to remove and re-add.
         target: Target,
     },
     /// The operator stops a server. Another program starts in its place when the fault ends.
     Upgrade {
-        /// The server.
+        /// The server to upgrade.
         target: Target,
     },
-    /// The operator runs a command of the table `[maintenance]` on a server.
+    /// The operator runs a command from the cluster file's `[maintenance]` table on a server.
     Maintain {
-        /// The server.
+        /// The server to run the command on.
         target: Target,
-        /// The key of the command.
+        /// The command's key in the `[maintenance]` table.
         task: String,
     },
 }
 
-/// An action for which the file of a cluster has a command.
+/// An operator action whose command is defined in the cluster file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Action {
-    /// The server is asked to end, and starts again when the fault ends.
+    /// The server shuts down gracefully, and restarts when the fault ends.
     Stop,
-    /// The server hands the leadership to another one.
+    /// The server transfers leadership to another server.
     Transfer,
     /// The server is removed from the cluster and stopped. When the fault ends, it is added again.
     Rejoin,
@@ -72,7 +72,7 @@ impl Action {
         self.aimed_at(Target::Leader).name()
     }
 
-    /// Returns the fault that takes this action on a server.
+    /// Returns a fault that performs this action on `target`.
     pub fn aimed_at(self, target: Target) -> ServerFault {
         match self {
             Self::Stop => ServerFault::Stop { target },
@@ -84,7 +84,7 @@ impl Action {
 }
 
 impl ServerFault {
-    /// Returns one fault of each name, with default values.
+    /// Returns one instance of every operator fault, with default parameters.
     pub fn one_of_each() -> impl Iterator<Item = Self> {
         Self::iter()
     }
@@ -97,11 +97,11 @@ impl ServerFault {
     /// Describes the fault in one line, for `squall list faults`.
     pub fn summary(&self) -> &'static str {
         match self {
-            Self::Stop { .. } => "the operator stops a server in order, and starts it again",
-            Self::Transfer { .. } => "the operator hands the leadership to another server",
+            Self::Stop { .. } => "the operator stops a server gracefully and restarts it",
+            Self::Transfer { .. } => "the operator transfers leadership to another server",
             Self::Rejoin { .. } => "the operator removes a server from the cluster, and adds it again",
-            Self::Upgrade { .. } => "the operator replaces the program of one server after the other",
-            Self::Maintain { .. } => "the operator runs a command of maintenance, such as a compaction",
+            Self::Upgrade { .. } => "the operator upgrades the servers one at a time",
+            Self::Maintain { .. } => "the operator runs a maintenance command, such as a compaction",
         }
     }
 
@@ -109,14 +109,14 @@ impl ServerFault {
     pub fn in_words(&self, server: &str, time: &str) -> String {
         match self {
             Self::Stop { .. } => format!("the operator stops {server} {time}"),
-            Self::Transfer { .. } => format!("the operator takes the leadership from {server}"),
+            Self::Transfer { .. } => format!("the operator transfers leadership away from {server}"),
             Self::Rejoin { .. } => format!("the operator removes {server} from the cluster {time}"),
             Self::Upgrade { .. } => format!("the operator stops {server} {time}, and upgrades it"),
             Self::Maintain { task, .. } => format!("the operator runs {task} on {server}"),
         }
     }
 
-    /// Returns the server that the fault strikes.
+    /// Returns the fault's target server.
     pub fn target(&self) -> Target {
         match self {
             Self::Stop { target }
@@ -127,14 +127,15 @@ impl ServerFault {
         }
     }
 
-    /// Returns the action of the operator that carries the fault out, if it is one.
+    /// Returns the corresponding operator action, or `None` for a maintenance task.
     pub fn action(&self) -> Option<Action> {
         Action::ALL.into_iter().find(|action| action.aimed_at(self.target()) == *self)
     }
 }
 
 impl FaultDefinition for ServerFault {
-    /// Only the file of a cluster says which of these faults can happen, so the plans of servers draw them.
+    /// Returns no kinds. The available operator faults depend on the cluster file, so the server plan generator adds
+    /// them.
     fn kinds(&self) -> Vec<FaultKind> {
         Vec::new()
     }

@@ -35,7 +35,7 @@ fn ten_seconds() -> Topology {
     topology(Mode::Paxos, 5, 8, 10_000)
 }
 
-/// Returns true if the mode does not promise to survive the fault.
+/// Returns true if the fault is outside the mode's fault model.
 fn is_outside(fault: &Fault, topology: &Topology) -> bool {
     matches!(fault.definition().tolerance(topology.promises()), Tolerance::Never(_))
 }
@@ -62,7 +62,7 @@ fn plans_of_all_are_valid_effective_and_spare_the_service() {
 
 #[test]
 fn the_service_is_spared_also_by_the_naive_count() {
-    // The sweep over edges against one millisecond at a time, with the plainest reading of "stopped".
+    // Cross-check the interval sweep with a naive per-millisecond count, using the simplest definition of "stopped".
     let topology = ten_seconds();
     for seed in 0..SEEDS {
         let faults = plan("all", seed, &topology);
@@ -286,7 +286,7 @@ fn selections_are_read_written_and_explained() {
     let spaced: Selection = " wipe , partition,wipe, ".parse().expect("spaces and repetitions are fine");
     assert_eq!(spaced.to_string(), "partition,wipe");
     let error = |text: &str| text.parse::<Selection>().expect_err("it means nothing").to_string();
-    assert_eq!(error(""), "no fault is named: use none, all, or a list such as partition,crash");
+    assert_eq!(error(""), "no fault specified: use none, all, or a list such as partition,crash");
     assert_eq!(error("all,wipe"), "in --nemesis, all cannot be combined with other faults");
     assert_eq!(
         error("partitoin"),
@@ -359,7 +359,7 @@ fn most_seeds_leave_most_of_the_time_for_work() {
     assert!((1_000..=3_750).contains(&median_ms), "the median plan costs {median_ms} ms of 10,000");
 }
 
-/// Plans change the configuration of sharded clusters only, in every possible way.
+/// Only sharded clusters are reconfigured, and every kind of change occurs.
 #[test]
 fn groups_come_and_go_and_shards_move() {
     let sharded = Topology { mode: Mode::Sharded, servers: 7, ..ten_seconds() };

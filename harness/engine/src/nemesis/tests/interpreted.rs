@@ -1,4 +1,4 @@
-//! The interpreter over the mock: each fault begins, acts and is undone, alone and among others.
+//! Tests the interpreter against the mock: each fault starts, takes effect and is reverted, alone or with others.
 
 use super::mock::{LastingEffect, Mock};
 use super::*;
@@ -26,7 +26,7 @@ fn run(nemesis: &mut Nemesis, mock: &mut Mock, range_ms: std::ops::Range<u64>) -
     events
 }
 
-/// A mock of this size on which this fault has just begun.
+/// Returns a mock cluster in which `fault` has just started.
 fn struck(servers: usize, clients: usize, fault: impl Into<Fault>) -> Mock {
     let mut mock = Mock::new(servers, clients);
     run(&mut nemesis(vec![planned(1, 0, 10, fault)]), &mut mock, 0..1);
@@ -53,7 +53,7 @@ fn every_fault_begins_acts_and_is_undone() {
             "{events:?}"
         );
         let has_acted = !mock.calls.is_empty() || !mock.lasting_effects().is_empty();
-        // A strobe may be on the side of true time at the end of its window; it has acted all the same.
+        // A strobing clock may be correct at the end of its window even though the fault took effect.
         assert!(has_acted || mock.effective(fault.id) > 0, "{fault}");
         assert_eq!(nemesis.active().count(), 1);
         let events = run(&mut nemesis, &mut mock, fault.end_ms()..fault.end_ms() + 5);
@@ -166,7 +166,7 @@ fn a_swizzle_restores_in_its_own_order() {
         nemesis.tick(now_ms, &mut mock);
         assert_eq!(mock.is_cut_both_ways(N1, n4), now_ms < 300, "n1 at {now_ms}");
         assert_eq!(mock.is_cut_both_ways(N2, n4), (100..200).contains(&now_ms), "n2 at {now_ms}");
-        // Between two servers while either is cut off.
+        // The link between two servers is blocked while either is isolated.
         assert_eq!(mock.is_cut_both_ways(N1, N2), now_ms < 300, "both at {now_ms}");
     }
 }

@@ -1,4 +1,4 @@
-//! A surface that records its calls and the lasting effects of each fault.
+//! A mock `Surface` that records calls and each fault's ongoing effects.
 
 use std::collections::BTreeMap;
 
@@ -64,7 +64,7 @@ impl Mock {
         self.is_cut(left, right) && self.is_cut(right, left)
     }
 
-    /// Returns true if no effect lasts and every server runs.
+    /// Returns true if no effect is active and every server is up.
     pub(super) fn is_whole(&self) -> bool {
         self.lasting_effects().is_empty() && self.up.iter().all(|up| *up)
     }

@@ -1,4 +1,4 @@
-//! Tests of the nemesis as a whole, on a surface that only records its calls.
+//! Tests of the whole nemesis against a mock `Surface`.
 
 mod generated;
 mod interpreted;
@@ -10,7 +10,7 @@ mod written;
 
 use super::*;
 
-/// At least one fault of every name, on five servers and three clients, one after the other.
+/// Returns a sequential plan that contains every fault at least once, for five servers and three clients.
 pub(super) fn one_of_each() -> Vec<PlannedFault> {
     let (leader, n2) = (Target::Leader, Target::Server(1));
     let follow = ClientSide::Follow;

@@ -1,4 +1,4 @@
-//! Faults that wait for an event: armed, pulled, aimed at whose event it was, and let go.
+//! Tests of triggered faults: arming, firing, targeting the server that emitted the event, and resuming it.
 
 use super::mock::Mock;
 use super::*;

@@ -1,4 +1,4 @@
-//! Names and plans as people type them: aliases, letter case, spaces before units, and the line endings of any editor.
+//! Tests of lenient parsing: aliases, letter case, spaces before units, and line endings.
 
 use proptest::prelude::*;
 

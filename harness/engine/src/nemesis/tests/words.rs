@@ -1,4 +1,4 @@
-//! Plans in words: printed and read back the same, and what is said about hostile ones.
+//! Tests of the plan text format: round trips, and error messages for malformed input.
 
 use proptest::prelude::*;
 use squall_model::protocols::EVENT_KINDS;
@@ -31,7 +31,7 @@ fn trigger() -> impl Strategy<Value = Option<Trigger>> {
     proptest::option::of(some)
 }
 
-/// Any fault that the generator could draw or a person could write, with its targets changed at will.
+/// Generates any fault that a generated or handwritten plan could contain, with arbitrary targets.
 fn planned() -> impl Strategy<Value = PlannedFault> {
     let ids = prop_oneof![1..40_u32, any::<u32>().prop_map(|id| id / 2)];
     (ids, 0..10_000_000_u64, 1..10_000_000_u64, trigger(), 0..37_usize, any::<u64>(), target()).prop_map(
@@ -175,7 +175,7 @@ fn plans_that_do_not_fit_are_refused_with_their_line() {
         })
         .collect();
     insta::assert_snapshot!("unfit_words", errors.join("\n"));
-    // Overlaps that mean something are fine: effects add up, and a server starts when the last lets go.
+    // Meaningful overlaps are allowed: effects add up, and a server restarts when the last fault ends.
     for text in [
         "at 1s: crash n1 for 1s\nat 1.5s: pause n1 for 1s",
         "at 1s: isolate n1 for 1s\nat 1s: crash n1 for 1s",

@@ -1,4 +1,4 @@
-//! Plans as text: JSON to and fro, one line each, and what is said about hostile ones.
+//! Tests of plan serialization: JSON round trips, one-line formatting, and error messages for invalid plans.
 
 use super::*;
 
@@ -72,7 +72,7 @@ fn hostile_windows_are_refused() {
     let twice = PlannedFault { id: 3, at_ms: 0, for_ms: 1, on: None, fault: pause.into() };
     assert_eq!(
         validate(&[twice.clone(), twice.clone()], &five()).expect_err("ids clash").to_string(),
-        "id 3 is used by more than one fault: give each fault an id of its own"
+        "id 3 is used by more than one fault: give each fault a unique id"
     );
     let many: Vec<PlannedFault> = (0..1_001).map(|id| PlannedFault { id, ..twice.clone() }).collect();
     assert_eq!(validate(&many, &five()), Err(PlanError::TooMany { count: 1_001 }));

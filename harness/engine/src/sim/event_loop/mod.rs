@@ -1,8 +1,8 @@
 //! The event loop: a simulator for pure state machines, without turmoil, tokio and sockets.
 //!
-//! A datagram that is sent in one step arrives in the next one. In each step the servers act in their order, then
-//! the clients. Each host first receives its datagrams, sorted by the sender's host and the order of sending, and
-//! then takes its due actions. Turmoil has the same order, so that both simulators give the same run.
+//! A datagram sent in one step arrives in the next. In each step, the servers run in order, followed by the clients.
+//! Each host first receives its datagrams, sorted by sending host and send order, and then executes its due actions.
+//! Turmoil uses the same order, so both simulators produce the same run.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use super::world::frame::Datagram;
 use super::world::server::Server;
 use super::world::{SimulatedWorld, World};
 
-/// The interface of an [`EventLoop`], independent of the type of its servers.
+/// A type-erased [`EventLoop`].
 pub(crate) trait AnyEventLoop {
     /// Begins a step, in which the datagrams of the previous step arrive.
     fn begin_step(&self);
@@ -21,7 +21,7 @@ pub(crate) trait AnyEventLoop {
     /// Executes one simulated millisecond of every server.
     fn run_servers(&self);
 
-    /// Lets a host receive its datagrams and take its due actions.
+    /// Delivers a host's datagrams and executes its due actions.
     fn advance(&self, host: usize);
 }
 

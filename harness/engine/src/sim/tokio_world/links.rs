@@ -1,4 +1,4 @@
-//! The network below simulated sockets: the network of the built-in cluster decides about every message.
+//! The network behind simulated sockets. It uses the same delivery model as the built-in cluster.
 
 use std::cell::RefCell;
 use std::hash::Hasher;
@@ -18,7 +18,7 @@ use crate::sim::network::Network;
 /// The number of bytes of a message that the trace shows.
 const SHOWN_BYTES_MAX: usize = 200;
 
-/// The network between the hosts of a run, and the records of its messages.
+/// The network between a run's hosts, with its message trace and counters.
 pub(super) struct SimulatedLinks {
     pub(super) network: Network,
     decide: Decide,
@@ -29,7 +29,7 @@ pub(super) struct SimulatedLinks {
     pub(super) digest: SipHasher13,
     /// The trace, if the run records one.
     pub(super) trace: Option<Vec<TraceEvent>>,
-    /// The number of messages that each fault has changed.
+    /// The number of messages that each fault has affected.
     pub(super) effects: VecMap<FaultId, u64>,
 }
 
@@ -108,14 +108,14 @@ impl SimulatedLinks {
     }
 }
 
-/// Returns the beginning of a message's content, as a text.
+/// Returns a prefix of a message's payload as an escaped string.
 fn shown(message: Message<'_>) -> String {
     let beginning = &message.bytes[..message.bytes.len().min(SHOWN_BYTES_MAX)];
     let rest = if message.bytes.len() > SHOWN_BYTES_MAX { " …" } else { "" };
     format!("{}{rest}", beginning.escape_ascii())
 }
 
-/// The network, which the sockets share with the faults.
+/// A network handle shared between the sockets and fault injection.
 pub(super) struct SharedLinks(pub(super) Rc<RefCell<SimulatedLinks>>);
 
 impl Links for SharedLinks {
@@ -140,7 +140,7 @@ impl Links for SharedLinks {
         counts.dropped += u64::from(arrivals.is_empty());
         counts.delayed += u64::from(delivery.delayed);
         counts.duplicated += u64::from(arrivals.len() > 1);
-        // TCP hides duplicates and damage.
+        // TCP masks duplication and corruption.
         if is_datagram || delivery.delayed || arrivals.is_empty() {
             for fault in &delivery.causes {
                 *links.effects.entry(*fault).or_default() += 1;

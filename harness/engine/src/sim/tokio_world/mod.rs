@@ -1,7 +1,7 @@
-//! The simulated world of a user's own system: hosts with tokio runtimes, the network between them, and their clocks.
+//! The simulated world for a user's tokio-based system: hosts with tokio runtimes, their network and their clocks.
 //!
-//! In every step, messages arrive first. Then each server runs for one millisecond, in the order of the servers, and at
-//! last the clients. The network is that of the built-in cluster, and every random decision has a key.
+//! Each step first delivers messages, then runs each server in order for one millisecond, and finally runs the clients.
+//! The network model is the same as for the built-in cluster, and every random decision is keyed.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -33,52 +33,52 @@ mod surface;
 use links::{SharedLinks, SimulatedLinks};
 pub(crate) use process::open_static_descriptors;
 
-/// The time from the failure of a disk to the restart of the server that it stopped.
+/// The delay before restarting a server that exited on a disk error.
 const RESTART_AFTER: Micros = Micros::from_millis(700);
 /// The number of steps between two samples of the cluster's state, for coverage.
 const SAMPLE_STEPS: u64 = 10;
 
-/// Returns the current role of a server, if the system names one.
+/// Returns a server's current role, if the system reports one.
 type RoleOfServer = Box<dyn Fn(usize) -> Option<Cow<'static, str>>>;
 
-/// The settings of a simulated world, and what it must know of the system and the clients.
+/// The settings for a `TokioWorld`, including its hooks into the system and the clients.
 pub(crate) struct TokioWorldConfig {
-    /// The names of the servers, in their order.
+    /// The server names, in index order.
     pub(crate) servers: Vec<String>,
     pub(crate) latency: Latency,
-    /// The shortest and longest duration of a disk sync without faults, in milliseconds.
+    /// The minimum and maximum fsync latency in the absence of faults, in milliseconds.
     pub(crate) sync_ms: (u64, u64),
     pub(crate) decide: Decide,
     /// True if the run records every message in a trace.
     pub(crate) trace: bool,
-    /// True if disks keep only what POSIX promises.
+    /// True if disks provide only the durability that POSIX guarantees.
     pub(crate) has_strict_disks: bool,
-    /// True if the software of all hosts runs on the thread of the run.
+    /// True if all hosts execute on the run's own thread.
     pub(crate) has_one_thread: bool,
     pub(crate) role: RoleOfServer,
-    /// A notification for each client, which crashes it.
+    /// One signal per client. Notifying it crashes the client.
     pub(crate) crash_signals: Vec<Rc<Notify>>,
 }
 
-/// The role of one server, and the faults that act on it.
+/// One server's role and active faults.
 #[derive(Debug, Default)]
 struct ServerState {
-    /// The last role in the trace.
+    /// The role most recently recorded in the trace.
     role: Option<Cow<'static, str>>,
     clock: Clock,
     paused_by: Vec<FaultId>,
-    /// The faults that make the server slow. It runs in one of so many steps.
+    /// The faults that slow the server down, each with a factor n: the server runs only every nth step.
     slowed_by: Vec<(FaultId, u64)>,
     disk_faults: Vec<(FaultId, DiskEffect)>,
-    /// The time at which the server starts again after an error of its disk has stopped it.
+    /// When to restart the server after it exited on a disk error.
     restart_at: Option<Micros>,
-    /// True if a fault may have taken synced data from the disk.
+    /// True if a fault may have destroyed synced data on the disk.
     is_damaged: bool,
     /// True if the server was the leader at the last sample.
     was_leader: bool,
 }
 
-/// The simulated world of a user's own system.
+/// The simulated world for a user's tokio-based system.
 pub(crate) struct TokioWorld {
     hosts: Hosts,
     links: Rc<RefCell<SimulatedLinks>>,
@@ -89,12 +89,12 @@ pub(crate) struct TokioWorld {
     crash_signals: Vec<Rc<Notify>>,
     node_events: Vec<ServerEvent>,
     coverage: CoverageRecorder,
-    /// The number of times that each fault has changed something beside messages.
+    /// The number of effects that each fault has had, other than on messages.
     effects: VecMap<FaultId, u64>,
 }
 
 impl TokioWorld {
-    /// Creates a world and starts its servers. `start` returns the software of a server at every start.
+    /// Creates a world and starts its servers. `start` provides the future that a server runs on each boot.
     pub(crate) fn new(
         config: TokioWorldConfig,
         mut start: impl FnMut(usize) -> Box<dyn FnMut() -> HostFuture>,
@@ -155,7 +155,7 @@ impl TokioWorld {
     ///
     /// # Errors
     ///
-    /// The error with which the software of a server has ended.
+    /// Returns the error that a server terminated with.
     pub(crate) fn step(&mut self, now: Micros) -> Result<(), String> {
         self.now = now;
         self.links.borrow_mut().begin_step(now);
@@ -190,13 +190,13 @@ impl TokioWorld {
         self.hosts.run(self.servers.len(), step + 1)
     }
 
-    /// Returns true if a server runs and the system names it as a leader. The system may still name the role that a server had
-    /// before its crash.
+    /// Returns true if the server is up and reported as leader. A crashed server may still be reported with its old
+    /// role.
     fn is_leader(&self, index: usize) -> bool {
         self.hosts.is_up(index) && (self.role)(index).is_some_and(|role| role == "leader")
     }
 
-    /// Adds the state of the cluster and its changes of leaders to the coverage.
+    /// Records the cluster state and any leader changes in the coverage.
     fn sample_state(&mut self) {
         let servers = self.servers.len();
         let snapshot = |index| {
@@ -226,7 +226,7 @@ impl TokioWorld {
         self.servers[index].role = role;
     }
 
-    /// Ends the software of a server. Its last logs and panics do not count. Returns true if a power loss has hit a disk with data.
+    /// Stops a server, ignoring logs and panics during its teardown. Returns true if a power loss hit a non-empty disk.
     fn stop(&mut self, index: usize, loss: Option<Loss>) -> bool {
         let panics = PanicRecorder::count();
         NodeLog::select(None);
@@ -237,7 +237,7 @@ impl TokioWorld {
 
     /// Runs a server until its clock shows `until_ms`.
     ///
-    /// Software may end after an error of its disk, and then starts again later. It may also end if its data is damaged, and then
+    /// A server may exit after a disk error, and is restarted later. It may also exit if its data is corrupt, and then
     /// stays down.
     fn run_server(&mut self, index: usize, until_ms: u64) -> Result<(), String> {
         let panics = PanicRecorder::count();
@@ -258,7 +258,7 @@ impl TokioWorld {
             self.servers[index].restart_at = Some(Micros(self.now.0 + RESTART_AFTER.0));
             "a disk error stopped the server"
         } else if self.servers[index].is_damaged {
-            "the server ends, and its disk was damaged"
+            "the server exited after its disk was corrupted"
         } else {
             return result;
         };

@@ -1,6 +1,7 @@
-//! The software of a host on threads of its own, which take turns with those of other hosts.
+//! Runs a host's software on dedicated threads, which are time-sliced with those of other hosts.
 //!
-//! Its runtime is an ordinary one with sockets and a running clock. It waits in the simulated system, so an idle host costs nothing.
+//! The host uses an ordinary tokio runtime with sockets and a running clock. It blocks in the simulated OS, so an idle
+//! host costs nothing.
 
 use std::cell::Cell;
 use std::hash::{BuildHasher, RandomState};
@@ -15,13 +16,13 @@ use tokio::task::{LocalSet, spawn_local};
 use crate::sim::panics::PanicRecorder;
 
 struct ThreadedProcess {
-    /// Ends the software when it is dropped, which is before the threads have their last turns.
+    /// Stops the software when dropped, which happens before the threads get their final time slices.
     _alive: oneshot::Sender<()>,
     threads: squall_libc_shim::Process,
     ending: Rc<Cell<Option<Ending>>>,
 }
 
-/// Opens the real descriptors that libraries keep in static variables. Call this outside a run, in which they would be simulated.
+/// Opens the real file descriptors that libraries keep in statics. Call this outside a run, or they would be simulated.
 pub(crate) fn open_static_descriptors() {
     static OPENED: Once = Once::new();
     OPENED.call_once(|| {
@@ -32,7 +33,7 @@ pub(crate) fn open_static_descriptors() {
     });
 }
 
-/// Seeds the generator of the current thread from the run. By itself, it takes its seed from the number of the thread.
+/// Seeds this thread's `fastrand` generator from the run. By default it would be seeded from the thread id.
 fn seed_fastrand() {
     fastrand::seed(RandomState::new().hash_one(()));
 }

@@ -1,4 +1,4 @@
-//! Carries out the faults of the nemesis on the hosts of a user's own system, and describes what happened to them.
+//! Injects faults into the hosts of a user's system, and exposes what the hosts recorded.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
@@ -20,11 +20,11 @@ use crate::sim::recorded_world::RecordedWorld;
 
 use super::TokioWorld;
 
-/// The cost of an input that makes a server run in one step less, in microseconds.
+/// The per-input delay, in microseconds, that makes a slow server skip one more step between runs.
 const COST_OF_A_STEP_US: u64 = 100;
-/// The most steps of which a slow server runs in one.
+/// The maximum slowdown factor. A slow server runs at least once in this many steps.
 const SLOWNESS_MAX: u64 = 20;
-/// The time from which a wait for a lock is shown.
+/// The minimum duration of a lock wait that is reported.
 const LASTING_WAIT: Micros = Micros::from_millis(1_000);
 
 impl TokioWorld {
@@ -32,7 +32,7 @@ impl TokioWorld {
         *self.effects.entry(fault).or_default() += 1;
     }
 
-    /// Sets the faults of a server's disk to the sum of those that are active.
+    /// Applies the combined effect of all active disk faults to a server's disk.
     fn apply_disk_faults(&mut self, server: usize) {
         let mut faults = DiskFaults::default();
         for (_, effect) in &self.servers[server].disk_faults {
@@ -55,7 +55,7 @@ impl TokioWorld {
         self.list_node_event(server, self.now, what);
     }
 
-    /// Returns an event for each place at which threads have long waited for a lock.
+    /// Returns an event for each source location where threads have been blocked on a lock for a long time.
     fn lasting_lock_waits(&self) -> Vec<ServerEvent> {
         let mut places = BTreeMap::new();
         for LockWait { host, since, place } in squall_libc_shim::lock_waits() {
@@ -97,7 +97,7 @@ impl Surface for TokioWorld {
         (0..self.servers()).find(|server| self.is_leader(*server))
     }
 
-    /// A system that names no leader has one all the same, often its first server.
+    /// Falls back to the first server if the system reports no leader, since that server often is the leader.
     fn locate(&self, target: Target) -> Option<usize> {
         let leader = self.leader().unwrap_or(0);
         match target {
@@ -139,12 +139,12 @@ impl Surface for TokioWorld {
         };
         let has_hit_data = self.stop(server, lost);
         self.servers[server].restart_at = None;
-        // A fault of the disk, such as a torn write, shows nothing about a server without files.
+        // A disk fault, such as a torn write, does not count as effective on a server without files.
         if has_hit_data || !self.servers[server].disk_faults.iter().any(|(by, _)| *by == fault) {
             self.count(fault);
         }
         self.add_node_event(server, Happening::Crash { loss, has_files: true });
-        // Only a run with a trace knows them, so they are no part of the digest. A fault begins at the end of the step.
+        // Only traced runs track lost changes, so they are not part of the digest. Faults start at the end of the step.
         for lost in self.hosts.take_lost_changes(server) {
             self.list_node_event(
                 server,
@@ -273,7 +273,7 @@ impl RecordedWorld for TokioWorld {
 
     fn bounds_hit(&self) -> Vec<String> {
         let is_full = self.links.borrow().trace.as_ref().is_some_and(|trace| trace.len() >= TRACE_EVENTS_MAX);
-        let full = format!("the recording reached its bound of {TRACE_EVENTS_MAX} entries and stops there");
+        let full = format!("the recording was truncated at its limit of {TRACE_EVENTS_MAX} entries");
         if is_full { vec![full] } else { Vec::new() }
     }
 

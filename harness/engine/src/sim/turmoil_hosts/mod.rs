@@ -1,4 +1,4 @@
-//! Turmoil as a simulator: it hosts the world of state machines, or a user's software with turmoil's sockets.
+//! The turmoil backend, which hosts either the state machine world or a user's software that uses turmoil's sockets.
 
 mod surface;
 

@@ -1,7 +1,7 @@
-//! Carries out the faults of the nemesis on a user's own system, by turmoil's partitions, delays, crashes and restarts.
+//! Injects faults into a user's system using turmoil's partitions, delays, crashes and restarts.
 //!
-//! Turmoil has one state per direction of a link. This file remembers the effect of each active fault on a link,
-//! and sets turmoil's state to their sum. All clients share a host on which no fault acts.
+//! Turmoil keeps one state per link direction. This module tracks each active fault's effect on a link and applies
+//! their combined effect. All clients share one host, which faults never affect.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -23,14 +23,14 @@ pub(crate) struct TurmoilFaults {
     effective: VecMap<FaultId, u64>,
 }
 
-/// The surface of a user's own system. It borrows the simulation, so that every step creates a new one.
+/// The `Surface` for a user's system under turmoil. It borrows the simulation, so it is recreated every step.
 pub(crate) struct TurmoilSurface<'a> {
     pub(crate) simulation: &'a mut Simulation,
     pub(crate) faults: &'a mut TurmoilFaults,
     /// The turmoil host name of each server.
     pub(crate) names: &'a [String],
     pub(crate) leader: Option<usize>,
-    /// A notification for each client, which crashes it.
+    /// One signal per client. Notifying it crashes the client.
     pub(crate) crash_signals: &'a [Rc<Notify>],
     /// The longest latency of a message without faults, in milliseconds.
     pub(crate) latency_max_ms: u64,

@@ -14,7 +14,7 @@ use crate::nemesis::{ClusterChange, FaultId};
 
 use super::World;
 
-/// The maximum number of configuration changes that wait; plans request fewer.
+/// The maximum number of queued configuration changes. Plans request fewer.
 const WAITING_MAX: usize = 64;
 
 /// The client that changes the configuration, and its requested changes.
@@ -29,7 +29,7 @@ pub(super) struct Administrator {
     current: Option<RequestedChange>,
 }
 
-/// A change of the configuration, and the fault that requested it.
+/// A configuration change, and the fault that requested it.
 type RequestedChange = (Option<FaultId>, Change);
 
 impl Administrator {
@@ -53,7 +53,7 @@ impl<N: Server> World<N> {
         self.request_change(None, change);
     }
 
-    /// Changes the configuration of the sharded cluster because a fault demands it.
+    /// Requests a configuration change on behalf of a fault.
     pub(super) fn change_configuration(&mut self, fault: FaultId, change: ClusterChange) {
         let Some(administrator) = &self.administrator else { return };
         let members = |group: u32| administrator.groups.get(&GroupId(group)).cloned().unwrap_or_default();
@@ -73,7 +73,7 @@ impl<N: Server> World<N> {
         self.start_next_change();
     }
 
-    /// Forgets the changes that faults have requested and that have not begun.
+    /// Discards the queued configuration changes that have not started.
     pub(super) fn drop_waiting_changes(&mut self) {
         if let Some(administrator) = &mut self.administrator {
             administrator.waiting.clear();
@@ -84,7 +84,7 @@ impl<N: Server> World<N> {
         self.administrator.as_ref().is_some_and(|administrator| administrator.index == client)
     }
 
-    /// Completes the current change of the configuration and starts the next one.
+    /// Completes the current configuration change and starts the next one.
     pub(super) fn handle_administrator_answer(&mut self, answer: &<N::Client as Node>::Answer) {
         let Some(administrator) = &mut self.administrator else { return };
         let Some((fault, _)) = administrator.current.take() else { return };

@@ -1,4 +1,4 @@
-//! The armed triggers of a run: each waits for an event of a server, at which its fault begins.
+//! A run's armed triggers, each waiting for the server event that starts its fault.
 //!
 //! The simulated world counts the events. The nemesis takes the triggers that fired and begins their faults between
 //! two steps of the run. A trigger can fire before a server's records are synced, or before its messages are sent.
@@ -20,7 +20,7 @@ use super::server::ReportedEvent;
 struct ArmedTrigger {
     fault: FaultId,
     trigger: Cue,
-    /// The pattern of the lines or calls that count.
+    /// The pattern that a log line or crash point must match.
     pattern: Option<Regex>,
     /// The servers whose events count in this millisecond.
     watched: WatchedServers,
@@ -47,12 +47,12 @@ enum WatchedServers {
 pub(crate) struct ArmedTriggers {
     armed: Vec<ArmedTrigger>,
     fired: Vec<FiredTrigger>,
-    /// The kinds of rare calls that each server has ended, over all its boots.
+    /// The kinds of crash point that each server has passed, across all its boots.
     ended_calls: BTreeSet<(usize, String)>,
 }
 
 impl ArmedTriggers {
-    /// Arms the trigger of a fault. `server` is the server behind the target of the trigger.
+    /// Arms a fault's trigger. `server` is the server that the trigger's target currently resolves to.
     pub(crate) fn arm(&mut self, fault: FaultId, trigger: &Cue, server: Option<usize>) {
         self.disarm(fault);
         let watched = WatchedServers::new(trigger, server);
@@ -65,22 +65,22 @@ impl ArmedTriggers {
         self.armed.retain(|armed| armed.fault != fault);
     }
 
-    /// Returns the triggers whose events have happened since the last call.
+    /// Drains and returns the triggers that have fired.
     pub(crate) fn take_fired(&mut self) -> Vec<FiredTrigger> {
         std::mem::take(&mut self.fired)
     }
 
-    /// Returns the number of events that the trigger of this fault has let pass.
+    /// Returns the number of events that this fault's trigger has counted so far.
     pub(crate) fn events(&self, fault: FaultId) -> u32 {
         self.armed.iter().find(|armed| armed.fault == fault).map_or(0, |armed| armed.events)
     }
 
-    /// Returns the targets of all triggers. The server behind a target can change from step to step.
+    /// Returns the targets of all triggers. A target may resolve to a different server in each step.
     pub(crate) fn targets(&self) -> Vec<Target> {
         self.armed.iter().filter_map(|armed| armed.trigger.of).collect()
     }
 
-    /// Sets the servers behind [`targets`](Self::targets), in the same order.
+    /// Sets the servers that [`targets`](Self::targets) resolve to, in the same order.
     pub(crate) fn set_servers(&mut self, servers: &[Option<usize>]) {
         let with_targets = self.armed.iter_mut().filter(|armed| armed.trigger.of.is_some());
         for (armed, server) in with_targets.zip(servers) {
@@ -92,7 +92,7 @@ impl ArmedTriggers {
         self.armed.is_empty()
     }
 
-    /// Counts an event of a server. Returns the fault whose trigger fires, the first of several.
+    /// Passes a server event to the triggers. Returns the first fault whose trigger fires, if any.
     pub(crate) fn on_event(
         &mut self,
         server: usize,
@@ -104,14 +104,14 @@ impl ArmedTriggers {
         })
     }
 
-    /// Counts a line of a server's output.
+    /// Passes a line of server output to the log triggers.
     pub(crate) fn on_line(&mut self, server: usize, line: &str) {
         self.count(server, |armed| {
             matches!(armed.trigger.event, CueEvent::Line { .. }) && armed.matches(line)
         });
     }
 
-    /// Counts the beginning or the end of a rare call.
+    /// Notifies the triggers that a crash point's system call is starting or has returned.
     pub(crate) fn on_call(&mut self, server: usize, call: &squall_model::machine::RareCall) {
         let name = if call.has_returned { AFTER_RARE_CALL } else { BEFORE_RARE_CALL };
         let is_new = call.has_returned && self.ended_calls.insert((server, call.kind()));
@@ -142,7 +142,7 @@ impl ArmedTriggers {
 }
 
 impl WatchedServers {
-    /// Returns the servers that a trigger watches if `server` is the one behind its target.
+    /// Returns the servers that a trigger watches, given that its target resolves to `server`.
     fn new(trigger: &Cue, server: Option<usize>) -> Self {
         match (trigger.of, server) {
             (None, _) => Self::All,

@@ -1,16 +1,15 @@
-//! The simulated disk of one node: a log of records, of which a crash may lose the part that was not synced.
+//! A node's simulated disk: a log of records whose unsynced suffix may be lost in a crash.
 //!
-//! A record has a length and a checksum. Every sync appends a marker, which is found without reading lengths. A bad
-//! record before an intact marker is corrupted: it had been synced. A bad record after the last marker is a torn write,
-//! which is cut off when the disk is opened.
+//! Each record has a length and a checksum. Every fsync appends a marker that can be found without trusting record
+//! lengths. A bad record before an intact marker had been synced, so it is corrupt. A bad record after the last marker
+//! is a torn write, and is truncated when the disk is opened.
 
 use crc32fast::hash as checksum;
 use squall_model::node::Stored;
 
 use crate::nemesis::DiskLoss;
 
-/// The first bytes of the marker that each sync writes after its records, long enough not to occur in a record by
-/// accident.
+/// The magic bytes of the marker that each fsync appends. Long enough not to occur in a record by accident.
 const MARKER: [u8; 8] = *b"\xf5SQ-SYNC";
 const MARKER_BYTES: usize = MARKER.len() + 8 + 4;
 const HEADER_BYTES: usize = 8;
@@ -21,25 +20,25 @@ pub(crate) struct Disk {
     bytes: Vec<u8>,
     /// The number of bytes that survive a crash.
     synced: usize,
-    /// The end of each unsynced record and marker, in order.
+    /// The end offset of each unsynced record and marker, in order.
     unsynced_ends: Vec<usize>,
     syncs: u64,
     capacity: usize,
     faults: DiskFaults,
 }
 
-/// The faults of a disk that are active.
+/// The active faults on a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DiskFaults {
-    /// A sync reports success but makes nothing durable.
+    /// Fsyncs report success but make nothing durable.
     pub(crate) syncs_lie: bool,
     /// Every write fails, as on a full disk.
     pub(crate) writes_fail: bool,
-    /// Every sync fails.
+    /// Every fsync fails.
     pub(crate) syncs_fail: bool,
 }
 
-/// The error of a write or sync. It stops the node.
+/// A failed write or fsync, which stops the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DiskFailed;
 
@@ -56,7 +55,7 @@ impl Disk {
         }
     }
 
-    /// Replaces the faults that make writes and syncs of the disk fail or lie.
+    /// Replaces the disk's active faults.
     pub(crate) fn set_faults(&mut self, faults: DiskFaults) {
         self.faults = faults;
     }
@@ -66,7 +65,7 @@ impl Disk {
         self.bytes.len()
     }
 
-    /// Appends a record, which the next sync makes durable.
+    /// Appends a record, which the next fsync makes durable.
     pub(crate) fn append(&mut self, record: &[u8]) -> Result<(), DiskFailed> {
         let end = self.bytes.len() + HEADER_BYTES + record.len();
         if self.faults.writes_fail || end + MARKER_BYTES > self.capacity {
@@ -92,14 +91,14 @@ impl Disk {
         Ok(())
     }
 
-    /// Syncs the disk, except for this number of last records, which were written after the sync had begun.
+    /// Syncs all but the last `records` records, which were written after the fsync started.
     pub(crate) fn sync_all_but(&mut self, records: u64) -> Result<(), DiskFailed> {
         let covered = self.unsynced_ends.len().saturating_sub(index(records));
         let later_ends = self.unsynced_ends.split_off(covered);
         let later = self.bytes.split_off(self.unsynced_ends.last().copied().unwrap_or(self.synced));
         let covered_bytes = self.bytes.len();
         let synced = self.sync();
-        // The marker of the sync stands before the later records.
+        // The fsync marker goes before the later records.
         let marker_bytes = self.bytes.len() - covered_bytes;
         self.unsynced_ends.extend(later_ends.iter().map(|end| end + marker_bytes));
         self.bytes.extend(later);
@@ -113,7 +112,7 @@ impl Disk {
         self.unsynced_ends.clear();
     }
 
-    /// Checks that the unsynced records lie in order behind the durable bytes, and end with the disk.
+    /// Asserts that the unsynced records follow the durable bytes in order and extend to the end of the disk.
     fn assert_consistent(&self) {
         assert!(self.unsynced_ends.is_sorted(), "records are written one after the other");
         assert!(
@@ -143,7 +142,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Crashes: the disk loses a part of the unsynced bytes. `pick` returns a random number below its argument.
+    /// Simulates a crash, which may lose unsynced bytes. `pick(n)` returns a random number below `n`.
     pub(crate) fn crash(&mut self, loss: DiskLoss, mut pick: impl FnMut(u64) -> u64) {
         self.assert_consistent();
         let cut = match loss {
@@ -165,7 +164,7 @@ impl Disk {
     /// Flips one bit of a synced record, which `pick` chooses. Returns false if there is no such record.
     pub(crate) fn flip_bit(&mut self, mut pick: impl FnMut(u64) -> u64) -> bool {
         let mut spans = scan(&self.bytes[..self.synced]).records;
-        // Records after the last marker were never synced: with a wrong bit they would look like a torn write.
+        // Records after the last marker were never synced, so a bit flip there would look like a torn write.
         let marker = (0..self.synced).rev().find(|&at| marker_at(&self.bytes, at)).unwrap_or(0);
         spans.retain(|(_, end)| *end <= marker);
         if spans.is_empty() {
@@ -193,7 +192,7 @@ impl Disk {
         self.keep_all();
     }
 
-    /// Opens the disk when its node starts: cuts off a torn write, appends a marker, and returns all records.
+    /// Opens the disk at boot: truncates any torn write, appends a marker, and returns all records.
     pub(crate) fn open(&mut self) -> Vec<Stored<Vec<u8>>> {
         let scanned = scan(&self.bytes);
         self.bytes.truncate(scanned.end);
@@ -235,7 +234,7 @@ fn read_u32(bytes: &[u8]) -> u32 {
     u32::from_le_bytes(bytes[..4].try_into().expect("four bytes"))
 }
 
-/// The records that were found on a disk, intact and damaged.
+/// The intact and corrupt records found on a disk.
 struct Scan {
     stored: Vec<Stored<Vec<u8>>>,
     /// The start and end of each intact record, without its header.
@@ -266,7 +265,7 @@ fn scan(bytes: &[u8]) -> Scan {
             }
         }
         let Some(marker) = (at..bytes.len()).find(|&at| marker_at(bytes, at)) else { break };
-        // The length may be damaged, too. It is used only if the record ends before the marker.
+        // The length may be corrupt too, so trust it only if the record ends before the marker.
         let plausible = record_end(bytes, at).filter(|&end| end <= marker);
         let end = plausible.unwrap_or(marker);
         let payload = plausible.map(|end| bytes[at + HEADER_BYTES..end].to_vec());

@@ -1,7 +1,7 @@
-//! Datagrams between nodes: sender, receiver, incarnation of the sender, message, and the checksum of all of them.
+//! Datagrams between nodes. Each contains the sender, receiver, sender incarnation, message and a checksum.
 //!
-//! Datagrams travel by value, under both simulators. The encoding gives their checksum, which the digest of a run contains,
-//! and their size. A fault that flips a bit damages the datagram: its receiver drops it, as real transports do.
+//! Both simulators pass datagrams by value. The encoding is used only for their size and their checksum, which goes
+//! into the run digest. The receiver drops a datagram corrupted by a bit flip, as real transports do.
 
 use std::rc::Rc;
 
@@ -19,7 +19,7 @@ pub(crate) type Datagram<M> = Rc<Packet<M>>;
 pub(crate) enum Packet<M> {
     /// A frame as it was sent, with the checksum of its encoding.
     Intact { frame: Frame<M>, checksum: u32 },
-    /// A frame of which one bit was flipped in flight. The checksum is the one in its header.
+    /// A frame that had one bit flipped in flight, with the checksum from its header.
     Damaged { checksum: u32 },
 }
 
@@ -28,13 +28,13 @@ pub(crate) enum Packet<M> {
 pub(crate) struct Frame<M> {
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
-    /// The number of times that the sender had been started when it sent this.
+    /// The sender's boot count when it sent this frame.
     pub(crate) incarnation: u64,
     pub(crate) message: M,
 }
 
 impl<M: Payload> Frame<M> {
-    /// Encodes the frame into a buffer, and replaces what the buffer held.
+    /// Encodes the frame into `bytes`, overwriting the buffer's contents.
     pub(crate) fn encode_into(&self, bytes: &mut Vec<u8>) {
         bytes.clear();
         bytes.extend_from_slice(&[0; HEADER_BYTES]);
@@ -44,13 +44,13 @@ impl<M: Payload> Frame<M> {
         self.write_receiver(bytes);
     }
 
-    /// Returns true if the two frames differ in their receivers at most.
+    /// Returns true if the two frames are identical apart from their receivers.
     pub(crate) fn has_same_content(&self, other: &Self) -> bool {
         (self.from, self.incarnation) == (other.from, other.incarnation)
             && self.message.is_same(&other.message)
     }
 
-    /// Turns the encoding of a frame with the same content into the encoding of this frame.
+    /// Patches this frame's receiver into the encoding of an otherwise identical frame, and updates the checksum.
     pub(crate) fn write_receiver(&self, bytes: &mut [u8]) {
         bytes[8..12].copy_from_slice(&self.to.0.to_le_bytes());
         let sum = crc32fast::hash(&bytes[4..]);
@@ -63,8 +63,7 @@ pub(crate) fn checksum(bytes: &[u8]) -> u32 {
     bytes.first_chunk().map_or(0, |sum| u32::from_le_bytes(*sum))
 }
 
-/// Returns the checksum in the header of an encoded frame after one of its bits was flipped. `bit` is any number; it is
-/// reduced to the size of the frame.
+/// Returns the header checksum of an encoded frame after flipping one bit. `bit` is taken modulo the frame size.
 pub(crate) fn damaged_checksum(bytes: &[u8], bit: u64) -> u32 {
     let bit = bit % (bytes.len() as u64 * 8);
     checksum(bytes) ^ if bit < u64::from(u32::BITS) { 1 << bit } else { 0 }

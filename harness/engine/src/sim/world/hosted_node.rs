@@ -1,8 +1,8 @@
 //! A simulated node with its disk, clock, timers and inbox.
 //!
-//! Outputs of a node leave in the order of its steps, and only when the records of their step and of all earlier
-//! steps are durable. This file alone enforces that rule. Without it a crash could not lose unsynced state, and the
-//! simulation would miss half of all storage bugs.
+//! A node's outputs are released in step order, and only once the records of their step and all earlier steps are
+//! durable. This module is the only place that enforces this rule. Without it, a crash could not lose unsynced state,
+//! and the simulation would miss half of all storage bugs.
 
 use std::collections::VecDeque;
 
@@ -23,32 +23,31 @@ use super::server::{HostableNode, RecordCodec};
 use super::timers::Timers;
 use crate::sim::clock::Clock;
 
-/// The maximum number of inputs that wait for a paused or busy node. Like the buffer of a socket, the inbox drops
-/// the rest.
+/// The maximum number of inputs queued for a paused or busy node. Like a socket buffer, the inbox drops the rest.
 const INBOX_MAX: usize = 4_096;
-/// The time from the failure of a full disk to the restart of its node.
+/// The delay before restarting a node that stopped because its disk was full.
 const RESTART_AFTER: Micros = Micros::from_millis(700);
 
-/// The parts of the simulated world that a step of a node uses.
+/// The parts of the simulated world that a node needs to handle an input.
 #[derive(Debug)]
 pub(crate) struct StepContext<'a, M> {
     pub(crate) now: Micros,
     pub(crate) decide: &'a Decide,
     pub(crate) schedule: &'a mut Schedule<M>,
-    /// The shortest and longest duration of a sync without faults, in milliseconds.
+    /// The minimum and maximum fsync latency in the absence of faults, in milliseconds.
     pub(crate) sync_ms: (u64, u64),
-    /// Receives the id of a fault each time that the fault changes the time or result of something.
+    /// Collects a fault's id each time the fault affects the timing or result of an action.
     pub(crate) fault_effects: &'a mut Vec<FaultId>,
     pub(crate) triggers: &'a mut ArmedTriggers,
 }
 
-/// The outputs of one step, which wait until the records before them are durable.
+/// The outputs of one step, held until the preceding records are durable.
 #[derive(Debug)]
 struct HeldOutputs<N: Node> {
-    /// The number of writes of the node that must be durable before the outputs leave.
+    /// The number of writes that must be durable before the outputs are released.
     writes: u64,
     outputs: Vec<Output<N>>,
-    /// True if the triggers that fire before sending have seen the events of this step.
+    /// True if this step's events have been passed to the `before send` triggers.
     is_announced: bool,
 }
 
@@ -69,19 +68,19 @@ pub(crate) struct HostedNode<N: HostableNode> {
     pub(crate) clock: Clock,
     timers: Timers<N::Timer>,
     inbox: VecDeque<Input<N>>,
-    /// True if no input may overtake those in the inbox, as ordered links promise.
+    /// True if no input may overtake those in the inbox, as ordered links guarantee.
     pub(crate) keeps_order: bool,
     /// The faults that pause the node.
     pub(crate) paused_by: Vec<FaultId>,
-    /// True while active faults have no effect on the node, because the fault model protects it now.
+    /// True while the fault model protects the node, so that active faults do not affect it.
     pub(crate) is_sheltered: bool,
     /// The fault whose trigger fired in a step of the node. The node handles no input until the nemesis has acted.
     pub(crate) halted_by: Option<FaultId>,
     /// The extra time that each input takes, by fault.
     pub(crate) input_delays: Vec<(FaultId, Micros)>,
-    /// The extra time that each sync takes, by fault, in milliseconds.
+    /// The extra fsync latency from each fault, in milliseconds.
     pub(crate) sync_delays_ms: Vec<(FaultId, u64)>,
-    /// The active faults of the disk.
+    /// The active disk faults.
     pub(crate) disk_faults: Vec<(FaultId, DiskEffect)>,
     /// The fault that crashed the node.
     pub(crate) crashed_by: Option<FaultId>,
@@ -91,21 +90,21 @@ pub(crate) struct HostedNode<N: HostableNode> {
     spare: Effects<N>,
     /// The number of writes since the node was started.
     writes: u64,
-    /// The number of writes for which the node has requested a sync.
+    /// The number of writes for which the node has requested an fsync.
     requested_writes: u64,
-    /// The number of writes that must be durable before further outputs leave.
+    /// The number of writes that must be durable before further outputs are released.
     awaited_writes: u64,
     durable_writes: u64,
-    /// The number of writes that are durable when the current sync ends.
+    /// The number of writes that will be durable when the in-flight fsync completes.
     syncing_writes: Option<u64>,
-    /// True if the node requests its syncs by itself. A sync then keeps only the writes before its request, so that a node
-    /// which relies on more can lose data. The outputs of other nodes always wait for all their writes.
+    /// True if the node requests fsyncs explicitly. An fsync then covers only the writes before the request, so a node
+    /// that assumes more can lose data. Otherwise, outputs always wait for all of the node's writes.
     requests_syncs: bool,
-    /// The timers that fire when this number of writes is durable.
+    /// Timers that fire on durability, each with the number of writes that it waits for.
     timers_after_sync: Vec<(u64, N::Timer)>,
     /// The number of inputs that were dropped because the inbox was full.
     pub(crate) dropped_inputs: u64,
-    /// The number of writes and syncs that failed.
+    /// The number of failed writes and fsyncs.
     pub(crate) disk_failures: u64,
 }
 
@@ -147,7 +146,7 @@ impl<N: HostableNode> HostedNode<N> {
         }
     }
 
-    /// Writes the first records onto the disk, before the first start.
+    /// Writes the initial records to disk before the first boot.
     pub(crate) fn provision(&mut self, records: &[N::Record]) {
         assert_eq!(self.incarnation, 0, "a disk is provisioned once, before the first start");
         for record in records {
@@ -159,7 +158,7 @@ impl<N: HostableNode> HostedNode<N> {
         }
     }
 
-    /// Starts the node from its disk. Returns the outputs that may leave.
+    /// Boots the node from its disk. Returns the outputs that are ready to send.
     pub(crate) fn boot(&mut self, context: &mut StepContext<'_, N::Message>) -> Vec<Output<N>> {
         assert!(self.node.is_none(), "{} is already running", self.id);
         self.incarnation += 1;
@@ -173,7 +172,7 @@ impl<N: HostableNode> HostedNode<N> {
         self.apply(effects, context)
     }
 
-    /// Crashes the node. The random loss of unsynced records has the key (node, incarnation).
+    /// Crashes the node. The random loss of unsynced records is keyed by (node, incarnation).
     pub(crate) fn crash(&mut self, loss: DiskLoss, decide: &Decide) {
         self.node = None;
         self.timers.clear();
@@ -190,7 +189,7 @@ impl<N: HostableNode> HostedNode<N> {
         self.disk.crash(loss, |choices| draw.below(choices));
     }
 
-    /// Lets the node handle an input, or stores the input while the node is paused or busy.
+    /// Passes an input to the node, or queues it if the node is paused or busy.
     pub(crate) fn handle(
         &mut self,
         input: Input<N>,
@@ -218,7 +217,7 @@ impl<N: HostableNode> HostedNode<N> {
         self.step(input, context)
     }
 
-    /// Lets the node handle the stored inputs, after a pause or when the node is no longer busy.
+    /// Processes the queued inputs once the node is neither paused nor busy.
     pub(crate) fn wake(&mut self, context: &mut StepContext<'_, N::Message>) -> Vec<Output<N>> {
         if self.node.is_none() || !self.can_run() {
             return Vec::new();
@@ -247,7 +246,7 @@ impl<N: HostableNode> HostedNode<N> {
         self.apply(effects, context)
     }
 
-    /// Keeps a vector of outputs that have left, so that a later step can reuse it.
+    /// Recycles an output buffer, so that a later step can reuse its allocation.
     pub(crate) fn recycle(&mut self, mut outputs: Vec<Output<N>>) {
         outputs.clear();
         if outputs.capacity() > self.spare.outputs.capacity() {
@@ -255,7 +254,7 @@ impl<N: HostableNode> HostedNode<N> {
         }
     }
 
-    /// Makes the disk fail or lie as the active faults demand. While the node is sheltered, no fault acts on its disk.
+    /// Applies the active faults to the disk, unless the fault model currently protects the node.
     pub(crate) fn apply_disk_faults(&mut self) {
         let is_active =
             |kind: DiskEffect| !self.is_sheltered && self.disk_faults.iter().any(|(_, fault)| *fault == kind);
@@ -266,7 +265,7 @@ impl<N: HostableNode> HostedNode<N> {
         });
     }
 
-    /// Returns the timer that fires with a scheduled action; `None` if it was cancelled or armed again.
+    /// Returns the timer for a scheduled expiration, or `None` if it was cancelled or re-armed.
     pub(crate) fn fire_timer(
         &mut self,
         number: u64,
@@ -280,7 +279,7 @@ impl<N: HostableNode> HostedNode<N> {
         self.timers.fire_now(|timer| name_of(timer) == name)
     }
 
-    /// Ends a sync that `incarnation` started. Returns the outputs that may leave.
+    /// Completes an fsync that `incarnation` started. Returns the outputs that are ready to send.
     pub(crate) fn finish_sync(
         &mut self,
         incarnation: u64,
@@ -305,12 +304,12 @@ impl<N: HostableNode> HostedNode<N> {
         !self.is_sheltered && !self.paused_by.is_empty()
     }
 
-    /// Returns true if all writes are durable for which the node has requested a sync.
+    /// Returns true if all requested fsyncs have completed.
     pub(crate) fn is_durable(&self) -> bool {
         self.durable_writes >= self.requested_writes
     }
 
-    /// Returns a copy of the node whose timers count from `now`; `None` while it is down or has work left.
+    /// Returns a copy of the node with timers relative to `now`, or `None` if it is down or has pending work.
     #[cfg(feature = "built-in")]
     pub(crate) fn copy(&self, now: Micros) -> Option<RunningNode<N>>
     where
@@ -335,7 +334,7 @@ impl<N: HostableNode> HostedNode<N> {
         !self.is_paused() && self.halted_by.is_none()
     }
 
-    /// Returns the held outputs whose records are durable.
+    /// Releases and returns the held outputs whose records are durable.
     fn release(&mut self, context: &mut StepContext<'_, N::Message>) -> Vec<Output<N>> {
         let mut outputs = Vec::new();
         while self.halted_by.is_none()
@@ -358,7 +357,7 @@ impl<N: HostableNode> HostedNode<N> {
         outputs
     }
 
-    /// Applies the effects of a step. Returns the outputs that may leave.
+    /// Applies a step's effects. Returns the outputs that are ready to send.
     fn apply(&mut self, effects: Effects<N>, context: &mut StepContext<'_, N::Message>) -> Vec<Output<N>> {
         let Effects { mut writes, mut outputs, mut timers, sync, .. } = effects;
         for change in timers.drain(..) {
@@ -405,8 +404,8 @@ impl<N: HostableNode> HostedNode<N> {
         }
     }
 
-    /// Notes which writes the next sync covers, and which of them outputs wait for. Returns the number of this step's outputs
-    /// that do not wait for its own writes.
+    /// Records which writes the next fsync covers and which of them block outputs. Returns how many of this step's
+    /// outputs need not wait for the step's own writes.
     fn request_sync(
         &mut self,
         earlier_writes: u64,
@@ -435,7 +434,7 @@ impl<N: HostableNode> HostedNode<N> {
         }
     }
 
-    /// Lets the timers fire that wait for writes which are durable now.
+    /// Fires the timers whose writes have become durable.
     fn fire_timers_after_sync(&mut self, context: &mut StepContext<'_, N::Message>) {
         let durable = self.durable_writes;
         for (_, timer) in self.timers_after_sync.extract_if(.., |(writes, _)| *writes <= durable) {
@@ -443,7 +442,7 @@ impl<N: HostableNode> HostedNode<N> {
         }
     }
 
-    /// Holds outputs until this number of writes is durable.
+    /// Holds `outputs` until the first `writes` writes are durable.
     fn hold(&mut self, writes: u64, outputs: Vec<Output<N>>, context: &mut StepContext<'_, N::Message>) {
         if outputs.is_empty() {
             return;
@@ -491,8 +490,8 @@ impl<N: HostableNode> HostedNode<N> {
         }
     }
 
-    /// Crashes the node because a write or sync failed. The fault that caused the failure restarts the node later;
-    /// a node whose disk reached its capacity restarts by itself.
+    /// Crashes the node after a failed write or fsync. If a fault caused the failure, it restarts the node later. If
+    /// the disk reached its capacity, the node restarts automatically.
     fn disk_failed(&mut self, context: &mut StepContext<'_, N::Message>) {
         self.disk_failures += 1;
         self.crash(DiskLoss::Unsynced, context.decide);

@@ -1,4 +1,4 @@
-//! Tests of the node contract with a toy node: when outputs leave, and which records a crash loses.
+//! Tests the node contract with a toy node: when outputs are released, and which records a crash loses.
 
 use serde::{Deserialize, Serialize};
 use squall_cluster::event::Event;
@@ -14,7 +14,8 @@ use super::hosted_node::{HostedNode, StepContext};
 use super::schedule::{Schedule, WorldAction};
 use super::server::{HostableNode, SerializedRecords};
 
-/// A node that writes even numbers to its disk and emits an event for every number. From 100 on it requests its syncs by itself.
+/// A node that persists even numbers and emits an event for every number. For numbers from 100 up, it requests fsyncs
+/// explicitly.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Toy {
     booted_with: Vec<u64>,
@@ -43,7 +44,7 @@ impl Node for Toy {
     fn on(&mut self, (): &(), _now: Micros, input: Input<Self>, effects: &mut Effects<Self>) {
         if let Input::Message { message: Number(number), .. } = input {
             if number >= 100 {
-                // Only even numbers are synced. The second event waits for that.
+                // Only even numbers are synced. The second event waits for the fsync.
                 let writes = number.is_multiple_of(2).then_some(1);
                 effects.persist(Number(number));
                 effects.event(Event::LogFull { slot: Slot(number) });
@@ -215,7 +216,7 @@ fn on_ordered_links_no_input_overtakes_the_inbox() {
         host.node.keeps_order = keeps_order;
         host.node.input_delays.push((4, Micros::from_millis(3)));
         assert_eq!([host.receive(1), host.receive(3)], [vec![1], vec![]]);
-        // This input arrives at the moment at which the node is no longer busy.
+        // This input arrives exactly when the node becomes idle.
         host.now = Micros::from_millis(3);
         assert_eq!(host.receive(5), [next]);
     }

@@ -1,8 +1,8 @@
-//! The machines of nodes that are programs: their disks and threads live outside of the simulated world, which sends them its
-//! faults and takes their events.
+//! The machines of nodes that run real programs. Their disks and threads live outside the simulated world, which
+//! forwards faults to them and collects their events.
 //!
-//! A server that has got an error from its disk may exit on purpose, or refuse to work. So its machine is restarted when the fault
-//! ends, as its operator would do. A server whose synced data was damaged may end in any way, and then stays down.
+//! A server that gets a disk error may exit deliberately or stop serving, so its machine is rebooted when the fault
+//! ends, as an operator would do. A server whose synced data was corrupted may exit in any way, and then stays down.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -20,31 +20,31 @@ use super::World;
 use super::frame::Frame;
 use super::server::{ReportedEvent, Server};
 
-/// The kind of the failure of a program that has ended.
+/// The failure kind for a program that exited.
 const EXIT: &str = "exit";
 
-/// The machines of all nodes, each by its index from 0.
+/// The machines that the nodes run on, addressed by zero-based index.
 pub trait ServerMachines: Debug + Send + Sync {
-    /// Returns true if the fault can happen to these machines.
+    /// Returns true if these machines support the fault.
     fn supports(&self, fault: &Fault) -> bool;
 
-    /// Returns true if a slow node has threads that stall. Otherwise it takes longer for each input.
+    /// Returns true if a slow node is simulated by stalling its threads, rather than by delaying each input.
     fn can_stall(&self) -> bool;
 
-    /// Sets the lasting effects on a disk.
+    /// Sets the ongoing fault effects on a server's disk.
     fn set_disk_effects(&self, server: usize, effects: &[(FaultId, DiskEffect)]);
 
-    /// Sets the fault that stalls the threads of a node, with the longest stall in microseconds.
+    /// Sets the fault that stalls a node's threads, and the maximum stall duration in microseconds.
     fn set_stalls(&self, server: usize, stalls: Option<(FaultId, u64)>);
 
-    /// Lets a disk suffer the crash of its node, which has been started so many times and whose programs have ended. Returns an event
-    /// for each lost change.
+    /// Applies a crash to a node's disk after its programs have exited. `starts` is the node's boot count. Returns an
+    /// event for each lost change.
     fn crash(&self, server: usize, starts: u64, loss: DiskLoss) -> Vec<Happening>;
 
-    /// Damages the disk of a node that is down. Returns the damage in words; `None` if there was nothing to damage.
+    /// Corrupts the disk of a node that is down. Returns a description, or `None` if there was nothing to corrupt.
     fn damage(&self, server: usize, fault: FaultId, effect: DiskEffect) -> Option<String>;
 
-    /// Returns true if the machines can carry out this fault of servers.
+    /// Returns true if the machines support this operator fault.
     fn supports_server_fault(&self, fault: &ServerFault) -> bool;
 
     /// Begins a fault on the machine of a server. Returns true if it has an effect.
@@ -53,14 +53,14 @@ pub trait ServerMachines: Debug + Send + Sync {
     /// Ends the fault with this id on the machine of a server, if it has begun there.
     fn end(&self, server: usize, id: FaultId);
 
-    /// Returns the server that seems to lead, for servers that do not say so.
+    /// Returns the most likely leader, for servers that do not report leadership.
     fn likely_leader(&self) -> Option<usize>;
 
-    /// Returns the events on a machine since the last call.
+    /// Drains and returns a machine's events since the last call.
     fn take_news(&self, server: usize) -> MachineNews;
-    /// Lets another timing decide from now on. That also ends a shared boot.
+    /// Switches to a new randomness key and latency ranges. This also ends the boot phase that runs share.
     fn set_timing(&self, _timing: Timing) {}
-    /// Takes or resumes a snapshot, if one is due. Returns false if the run is to end, because it begins again.
+    /// Takes or restores a snapshot if one is due. Returns false if the run must abort and start over.
     fn pause(&self, _pause: Pause) -> bool {
         true
     }
@@ -69,25 +69,25 @@ pub trait ServerMachines: Debug + Send + Sync {
 /// The events on a machine during one step of its node.
 #[derive(Clone, Debug, Default)]
 pub struct MachineNews {
-    /// True if a lasting effect on the disk has changed a call.
+    /// True if an ongoing disk fault affected a system call.
     pub is_disk_disturbed: bool,
-    /// The first error that such an effect has caused.
+    /// The first error that a disk fault caused.
     pub disk_error: Option<Happening>,
-    /// True if the server has started again on files that a power loss will damage, because a sync of them has failed.
+    /// True if the server restarted on files whose fsync failed, so that a power loss will corrupt them.
     pub has_unwritten_pages: bool,
-    /// True if a program has ended by a defect of its own, which no error of its disk excuses.
+    /// True if a program crashed because of its own bug, which a disk error does not excuse.
     pub has_defect: bool,
-    /// The other events, such as the waits of threads that have begun.
+    /// All other events, such as newly started thread waits.
     pub events: Vec<Happening>,
     /// True if a fault has caused one of the stalls.
     pub has_stalled: bool,
-    /// The new lines of output, if a trigger may wait for one.
+    /// The new output lines. Collected only if a trigger may be waiting for one.
     pub lines: Vec<String>,
-    /// True if a sync has begun.
+    /// True if an fsync started.
     pub has_begun_sync: bool,
-    /// True if it is the first that follows a stall which a fault has caused.
+    /// True if the first fsync after an injected stall started.
     pub has_synced_after_stall: bool,
-    /// True if a sync is in flight at the end of the step.
+    /// True if an fsync is in flight at the end of the step.
     pub is_syncing: bool,
     /// True if a file was renamed.
     pub has_renamed: bool,
@@ -104,11 +104,11 @@ pub(super) struct MachineFaults {
 struct FaultsOfMachine {
     disk: Vec<(FaultId, DiskEffect)>,
     stalls: Vec<(FaultId, u64)>,
-    /// The fault from which the server has got an error since its start.
+    /// The fault that has caused a disk error since the server booted, if any.
     failed_by: Option<FaultId>,
     /// True if the disk may have lost synced data.
     is_damaged: bool,
-    /// True if the last crash has ended only the processes.
+    /// True if the last crash killed only the processes and left the kernel running.
     has_kernel: bool,
 }
 
@@ -119,14 +119,14 @@ impl MachineFaults {
         self.machines.set_stalls(server, stalls.iter().copied().max_by_key(|(_, longest_us)| *longest_us));
     }
 
-    /// Lets the threads of a server stall. Returns false if they cannot.
+    /// Enables thread stalls on a server. Returns false if its machine does not support them.
     pub(super) fn stall(&mut self, fault: FaultId, server: usize, longest_us: u64) -> bool {
         self.servers[server].stalls.push((fault, longest_us));
         self.apply(server);
         self.machines.can_stall()
     }
 
-    /// Passes on the crash of a server, whose programs have ended. Returns the losses of its disk.
+    /// Applies a crash to a server's machine after its programs have exited. Returns the data loss events.
     pub(super) fn crash(&mut self, server: usize, starts: u64, loss: DiskLoss) -> Vec<Happening> {
         self.servers[server].failed_by = None;
         self.servers[server].has_kernel = loss == DiskLoss::Nothing;
@@ -145,19 +145,19 @@ impl ReportedEvent for &'static str {
 }
 
 impl<N: Server> World<N> {
-    /// Lets faults of disks and slow nodes act on these machines.
+    /// Attaches machines to the world, so that disk faults and slowdowns are forwarded to them.
     pub(crate) fn attach(&mut self, machines: Arc<dyn ServerMachines>) {
         let servers = vec![FaultsOfMachine::default(); self.servers.len()];
         self.machines = Some(MachineFaults { machines, servers });
     }
 
-    /// Ends the processes of a running server, and sends what its kernel then sends.
+    /// Kills a running server's processes and sends the messages that its kernel emits as a result.
     pub(super) fn kill_processes(&mut self, server: usize) {
         let last = self.servers[server].node.as_mut().map(N::kill).unwrap_or_default();
         self.send_for_kernel(server, last);
     }
 
-    /// Lets the kernel of a server that is down answer a message, unless the machine has no power.
+    /// Sends the kernel's response to a message for a server that is down, unless the machine is powered off.
     pub(super) fn refuse(&mut self, server: usize, from: NodeId, message: &N::Message) {
         if self.machines.as_ref().is_some_and(|all| all.servers[server].has_kernel) {
             self.send_for_kernel(
@@ -188,7 +188,7 @@ impl<N: Server> World<N> {
         }
     }
 
-    /// Ends the effects of a fault on a machine. A server that has got an error from it loses its power.
+    /// Removes a fault's effects from a machine, and cuts its power if the fault caused a disk error.
     pub(super) fn lift_from_machine(&mut self, fault: FaultId, server: usize) {
         let Some(all) = &mut self.machines else { return };
         let own = &mut all.servers[server];
@@ -202,8 +202,8 @@ impl<N: Server> World<N> {
         }
     }
 
-    /// Records the events on a machine after a step, and takes out of its outputs an exit that a fault excuses. Returns the fault
-    /// that keeps the server down after such an exit.
+    /// Records a machine's events after a step. If a fault excuses the server's exit, removes the exit from `outputs`
+    /// and returns the fault that keeps the server down.
     pub(super) fn hear_machine(&mut self, server: usize, outputs: &mut Vec<Output<N>>) -> Option<FaultId> {
         let all = self.machines.as_mut()?;
         let (report, own) = (all.machines.take_news(server), &mut all.servers[server]);
@@ -219,7 +219,7 @@ impl<N: Server> World<N> {
         own.is_damaged |= report.has_unwritten_pages;
         let failed_by = own.failed_by;
         let may_exit = own.is_damaged || failed_by.is_some() && !report.has_defect;
-        // An explanation must know each sync that has failed, or it would say that the server made none.
+        // Record every failed fsync, or the explanation would claim that the server never called fsync.
         if let Some(what @ Happening::DiskError(DiskError::FailedSync { .. })) = further_error {
             self.add_node_event(server, what);
         }
@@ -236,7 +236,7 @@ impl<N: Server> World<N> {
             (report.has_renamed, RENAMED, "renames a file"),
             (report.has_begun_sync, SYNC_BEGUN, "begins an fsync"),
             (report.has_synced_after_stall, SYNC_AFTER_STALL, "begins an fsync after a stall"),
-            (report.is_syncing && has_replied, REPLY_DURING_SYNC, "answers while an fsync is in flight"),
+            (report.is_syncing && has_replied, REPLY_DURING_SYNC, "replies while an fsync is in flight"),
         ];
         for (_, kind, words) in events.into_iter().filter(|(has_happened, ..)| *has_happened) {
             let entry = || TraceEvent { detail: words.into(), words: words.into(), ..TraceEvent::default() };

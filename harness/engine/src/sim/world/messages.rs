@@ -13,7 +13,7 @@ use crate::nemesis::Endpoint;
 use super::recording::DigestEvent;
 use super::{World, step_context};
 
-/// Returns what the trace says about a message at one of its ends. `peer` is the other end.
+/// Builds the trace entry for a sent or received message. `peer` is the node at the other end.
 fn describe<M: Payload>(peer: NodeId, message: &M) -> TraceEvent {
     TraceEvent {
         peer: Some(peer.to_string()),
@@ -25,7 +25,7 @@ fn describe<M: Payload>(peer: NodeId, message: &M) -> TraceEvent {
 }
 
 impl<N: Server> World<N> {
-    /// Passes a datagram to the node that it is addressed to. Damaged datagrams are dropped.
+    /// Delivers a datagram to its receiver. Corrupt datagrams are dropped.
     pub(crate) fn receive(&mut self, datagram: Datagram<N::Message>) {
         match Rc::unwrap_or_clone(datagram) {
             Packet::Intact { frame, checksum } => self.receive_frame(frame, checksum),
@@ -35,7 +35,7 @@ impl<N: Server> World<N> {
         }
     }
 
-    /// Passes a message to its receiver, unless a fault has cut the link.
+    /// Delivers a message to its receiver, unless a partition blocks the link.
     fn receive_frame(&mut self, frame: Frame<N::Message>, checksum: u32) {
         let (Some(from), Some(to)) = (self.endpoint(frame.from), self.endpoint(frame.to)) else { return };
         self.add_to_digest(DigestEvent::Datagram, u64::from(frame.to.0) << 32 | u64::from(checksum));
@@ -77,7 +77,7 @@ impl<N: Server> World<N> {
         self.messages.counts_mut(kind).dropped += 1;
     }
 
-    /// Sends a frame: the network decides when it arrives, and the schedule hands it over at that time.
+    /// Sends a frame, scheduling its delivery for the arrival time that the network chooses.
     pub(super) fn send(&mut self, frame: Frame<N::Message>) {
         let (Some(source), Some(target)) = (self.endpoint(frame.from), self.endpoint(frame.to)) else {
             return;

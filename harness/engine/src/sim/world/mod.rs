@@ -1,7 +1,7 @@
 //! The simulated world: servers, clients, their disks and clocks, and the network between them.
 //!
-//! A simulator advances the time of the world and passes datagrams to it; the world decides what happens. Every random
-//! decision has a key, and every event goes into the digest of the run.
+//! A simulator only advances time and carries datagrams; all behavior is determined here. Every random decision is
+//! keyed, and every event goes into the run digest.
 
 use std::collections::BTreeMap;
 
@@ -53,34 +53,34 @@ use recording::DigestEvent;
 pub(crate) use simulated_world::{ClientsOfWorld, SimulatedWorld};
 
 const DISK_BYTES: usize = 64 << 20;
-/// The time between two recorded states of the cluster.
+/// The interval between cluster state samples for coverage.
 const STATE_INTERVAL: Micros = Micros::from_millis(10);
 
 /// The settings of a simulated world.
 #[derive(Clone, Debug)]
 pub(crate) struct WorldConfig {
     pub(crate) latency: Latency,
-    /// The shortest and longest duration of a disk sync without faults, in milliseconds.
+    /// The minimum and maximum fsync latency in the absence of faults, in milliseconds.
     pub(crate) sync_ms: (u64, u64),
     pub(crate) decide: Decide,
     /// True if the run records every message and event in a trace.
     pub(crate) trace: bool,
-    /// True if clients have connections to the servers: see [`Network::new`].
+    /// True if the links between clients and servers are ordered. See [`Network::new`].
     pub(crate) has_connected_clients: bool,
-    /// True if servers have connections to each other.
+    /// True if the links between servers are ordered, like TCP connections.
     pub(crate) has_ordered_links: bool,
-    /// True if the clocks of the servers differ from the start. Otherwise only a fault lets them differ.
+    /// True if server clocks start out skewed. Otherwise only faults skew them.
     pub(crate) has_skewed_clocks: bool,
 }
 
 /// A server before its first start: its address, its configuration, and the records on its disk.
 pub(crate) type NewServer<N> = (NodeId, <N as Node>::Config, Vec<<N as Node>::Record>);
 
-/// The configuration of a client of servers of the type `N`.
+/// The client configuration type for server type `N`.
 pub(crate) type ConfigOfClient<N> = <<N as Server>::Client as Node>::Config;
-/// The invocation of a client of servers of the type `N`.
+/// The client invocation type for server type `N`.
 type InvocationOfClient<N> = <<N as Server>::Client as Node>::Invocation;
-/// The channel on which a client of servers of the type `N` waits for its answer.
+/// The channel that delivers a response to a client of server type `N`.
 type AnswerSender<N> = oneshot::Sender<<<N as Server>::Client as Node>::Answer>;
 
 /// The simulated world of one run: its nodes, its network, and everything that it records.
@@ -92,31 +92,31 @@ pub(crate) struct World<N: Server> {
     servers: Vec<HostedNode<N>>,
     clients: Vec<HostedNode<N::Client>>,
     administrator: Option<Administrator>,
-    /// The channel on which each client waits for its answer.
+    /// The response channel for each client's pending operation.
     answers: Vec<Option<AnswerSender<N>>>,
     monitors: N::Monitors,
-    /// The findings of the first event that has broken an invariant of the cluster, or that ends the run.
+    /// The findings from the first event that violated a cluster invariant or otherwise stops the run.
     breach: Option<Vec<Finding>>,
     node_events: Vec<ServerEvent>,
     messages: MessageCounter,
     /// The encoding of the datagram that was sent last.
     encoded: Vec<u8>,
     last_sent: Option<Datagram<N::Message>>,
-    /// The datagrams that turmoil carries, by the numbers that its sockets exchange.
+    /// The datagrams in flight under turmoil, keyed by the ids that its sockets carry in their place.
     carried: BTreeMap<u64, Datagram<N::Message>>,
     last_carried: u64,
-    /// The faults that changed something in this step, once for each change.
+    /// The faults that took effect in this step, with one entry per effect.
     fault_effects: Vec<FaultId>,
-    /// The number of changes by each fault in earlier steps.
+    /// The number of effects that each fault had in earlier steps.
     effect_counts: VecMap<FaultId, u64>,
-    /// The servers on which, and between which, faults have no effect now.
+    /// The servers that are currently protected from faults, along with the links between them.
     sheltered: Vec<usize>,
     triggers: ArmedTriggers,
-    /// The machines of the servers, if these are programs.
+    /// The servers' machines, if the servers are real programs.
     machines: Option<MachineFaults>,
-    /// The order of messages and timers that the plan prescribes, once it has begun.
+    /// The plan's explicit message and timer schedule, once it has started.
     planned: Option<Box<ActiveSchedule>>,
-    /// The messages that this order does not let arrive.
+    /// The messages that the explicit schedule does not deliver.
     unlisted: Vec<Envelope<N::Message>>,
     coverage: CoverageRecorder,
     digest: SipHasher13,
@@ -203,12 +203,12 @@ impl<N: Server> World<N> {
         }
     }
 
-    /// Updates the servers that the fault model shelters: in mode primary-backup, the last server with the data until
-    /// another one has a copy. Faults act on a server again when the model allows it and all
-    /// sheltered servers have made their writes durable.
+    /// Updates the set of servers that the fault model protects. In mode `primary-backup`, the last server with the
+    /// data is protected until another has a copy. Protection ends once the model allows it and all protected servers'
+    /// writes are durable.
     fn update_sheltered(&mut self) {
         let mut sheltered = N::sheltered(self.servers.iter().map(|server| server.node.as_ref()));
-        // Most modes shelter no server. This test is faster than the comparison of two empty lists below.
+        // Most modes protect no server. This check is faster than comparing two empty lists below.
         if sheltered.is_empty() && self.sheltered.is_empty() {
             return;
         }
@@ -235,7 +235,7 @@ impl<N: Server> World<N> {
         self.servers.iter().map(|server| server.node.as_ref()).collect()
     }
 
-    /// Lets a server handle the inputs that wait for it, later in this step.
+    /// Schedules a server to process its queued inputs later in this step.
     fn schedule_wake(&mut self, server: usize) {
         self.schedule.select_host(server);
         self.schedule.push(self.now, WorldAction::Wake(Endpoint::Server(server).into()));
@@ -284,7 +284,7 @@ impl<N: Server> World<N> {
         if self.servers[index].disk_failures > failures {
             self.add_node_event(
                 index,
-                Happening::StoppedByDisk { reason: "a write or sync failed: stopped".into() },
+                Happening::StoppedByDisk { reason: "stopped after a failed write or fsync".into() },
             );
         }
         self.handle_server_outputs(index, outputs);

@@ -1,4 +1,4 @@
-//! Lets the simulated world follow the schedule of a plan, and copies the cluster as the schedule leaves it.
+//! Makes the simulated world follow a plan's explicit schedule, and copies the resulting cluster state.
 
 use std::rc::Rc;
 
@@ -17,7 +17,7 @@ use crate::sim::planned_schedule::{ActiveSchedule, PlannedSchedule};
 use super::{World, step_context};
 
 impl<N: Server> World<N> {
-    /// Follows a schedule from the next millisecond on. It also decides about the messages that are under way.
+    /// Follows a schedule from the next millisecond on. The schedule also applies to messages already in flight.
     pub(super) fn follow(&mut self, schedule: &PlannedSchedule) {
         let planned = ActiveSchedule::new(Micros(self.now.0 + 1_000), schedule.clone());
         for (index, (time, node, _)) in (0..).zip(planned.timers()) {
@@ -81,12 +81,12 @@ impl<N: Server<Client: Clone, Monitors: Clone> + Clone> World<N> {
     }
 }
 
-/// A simulated world as a schedule has left it.
+/// A copy of the simulated world at the end of a schedule.
 #[cfg(feature = "built-in")]
 pub(crate) struct WorldCopy<N: Server> {
     pub(crate) servers: Vec<RunningNode<N>>,
     pub(crate) clients: Vec<RunningNode<N::Client>>,
-    /// The messages that the schedule has not let arrive.
+    /// The messages that the schedule did not deliver.
     pub(crate) messages: Vec<Envelope<N::Message>>,
     pub(crate) monitors: N::Monitors,
 }

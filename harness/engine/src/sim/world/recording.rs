@@ -1,4 +1,4 @@
-//! The records of a simulated world: the digest, the events of nodes, broken invariants, and the full trace.
+//! Records what happens in a simulated world: the digest, node events, invariant violations and the full trace.
 
 use std::hash::Hasher;
 
@@ -19,7 +19,7 @@ const DIGEST_EVENT_BYTES: usize = 17;
 /// The number of events that are hashed together.
 const DIGEST_BUFFER_EVENTS: usize = 64;
 
-/// The kinds of events in the digest of a run. Their numbers are part of all golden digests.
+/// The event kinds in a run digest. Changing a discriminant changes all golden digests.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum DigestEvent {
     Timer = 1,
@@ -57,7 +57,7 @@ impl<N: Server> World<N> {
         self.coverage.state(snapshots);
     }
 
-    /// Passes an event of a server to the monitors, triggers and records.
+    /// Records a server event and passes it to the monitors and triggers.
     pub(super) fn handle_event(&mut self, index: usize, event: &N::Event) {
         let id = self.servers[index].id;
         self.add_to_trace(TraceStep::Event, id, event.kind(), || event.traced());
@@ -93,7 +93,7 @@ impl<N: Server> World<N> {
         }
     }
 
-    /// Adds an entry to the trace, if the run records one. `rest` returns the fields that the arguments do not name.
+    /// Adds an entry to the trace, if the run records one. `rest` supplies the remaining fields.
     pub(super) fn add_to_trace(
         &mut self,
         what: TraceStep,

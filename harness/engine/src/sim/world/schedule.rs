@@ -1,7 +1,7 @@
-//! The schedule of a simulation: what happens on which host, and when.
+//! The simulation's event queue: the pending actions of each host, ordered by time.
 //!
-//! Each server is a host of its own; all clients share the last host. Actions that are due at the same time happen in
-//! the order in which they were scheduled. The heaps are short: a timing wheel in their place was 2 % slower.
+//! Each server has its own host, and all clients share the last one. Actions due at the same time run in the order they
+//! were scheduled. The heaps stay small; a timing wheel measured 2 % slower.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -21,9 +21,9 @@ pub(crate) enum WorldAction<M> {
     Send { host: u32, datagram: Datagram<M> },
     /// Fires the timer with this number, or reschedules it if it was armed again.
     FireTimer { node: CompactEndpoint, number: u64 },
-    /// Ends a disk sync that this incarnation of the node started.
+    /// Completes an fsync that this incarnation of the node started.
     FinishSync { node: CompactEndpoint, incarnation: u64 },
-    /// Lets a node handle the inputs that wait for it.
+    /// Makes a node process its queued inputs.
     Wake(CompactEndpoint),
     /// Restarts a node that stopped because its disk was full.
     Restart(CompactEndpoint),
@@ -31,12 +31,12 @@ pub(crate) enum WorldAction<M> {
     FirePlannedTimer(u32),
 }
 
-/// An [`Endpoint`] in four bytes. Small actions make a fast schedule: its heaps move them often.
+/// An [`Endpoint`] encoded in four bytes. This keeps actions small, since the heaps move them often.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CompactEndpoint(u32);
 
 impl CompactEndpoint {
-    /// The number of the first client; servers have the numbers below.
+    /// The encoding of the first client. Lower values are servers.
     const FIRST_CLIENT: u32 = 1 << 16;
 }
 
@@ -98,7 +98,7 @@ impl<M> Eq for ScheduledAction<M> {}
 #[derive(Debug)]
 pub(crate) struct Schedule<M> {
     hosts: Vec<BinaryHeap<ScheduledAction<M>>>,
-    /// The time of the first action of each host, which every step of the simulation reads.
+    /// The due time of each host's next action, cached because every simulation step reads it.
     next_due: Vec<Micros>,
     current_host: usize,
     last_sequence: u64,
@@ -115,7 +115,7 @@ impl<M> Schedule<M> {
         }
     }
 
-    /// Selects the host for which the next calls schedule actions.
+    /// Selects the host on which subsequent calls schedule actions.
     pub(crate) fn select_host(&mut self, host: usize) {
         assert!(host < self.hosts.len(), "host {host} does not exist");
         self.current_host = host;
@@ -127,7 +127,7 @@ impl<M> Schedule<M> {
         self.push_at(position, action);
     }
 
-    /// Reserves the next position at a time, for an action that may not become necessary.
+    /// Reserves the next queue position at time `due`, for an action that may be scheduled later.
     pub(crate) fn reserve(&mut self, due: Micros) -> SchedulePosition {
         self.last_sequence += 1;
         SchedulePosition { due, sequence: self.last_sequence }
@@ -157,7 +157,7 @@ impl<M> Schedule<M> {
         Some(scheduled.action)
     }
 
-    /// Selects a host and removes the datagrams that wait to leave it. Returns them in their order.
+    /// Selects a host, then drains and returns its pending outgoing datagrams in order.
     pub(crate) fn take_datagrams(&mut self, host: usize) -> Vec<Datagram<M>> {
         self.select_host(host);
         self.next_due[host] = NEVER;

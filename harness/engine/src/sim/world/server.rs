@@ -1,7 +1,7 @@
-//! The parts of a node that the simulated world must know: the kinds of its messages and events, the client that talks to
-//! it, and the encoding of its disk.
+//! The traits that the simulated world requires of a node: its message and event kinds, its client, and its disk
+//! encoding.
 //!
-//! The servers of the built-in cluster and the nodes of users have these parts in common, so that one world runs both.
+//! Both built-in servers and users' nodes implement them, so the same world runs both.
 
 use std::fmt::Debug;
 
@@ -21,13 +21,13 @@ pub(crate) trait Payload: Clone + Debug + 'static {
     /// Returns the name of the message's kind, for filters and statistics.
     fn kind(&self) -> &'static str;
 
-    /// Returns the requests of clients that the message carries, for the trace.
+    /// Returns the client requests that the message carries, for the trace.
     fn requests(&self) -> Vec<TransactionId>;
 
-    /// Returns the parts of the message on which the rules of explanations depend.
+    /// Extracts the message fields that failure explanations need.
     fn content(&self) -> Option<Content>;
 
-    /// Appends the encoding of the message. Its checksum is part of the digest of a run.
+    /// Appends the message's encoding, whose checksum goes into the run digest.
     fn encode_onto(&self, bytes: &mut Vec<u8>);
 
     /// Returns true if the messages are equal, so that they have the same encoding.
@@ -46,20 +46,20 @@ pub(crate) trait ReportedEvent: Clone + Debug {
         TraceEvent { detail: format!("{self:?}"), ..TraceEvent::default() }
     }
 
-    /// Returns true if a trigger that names `event` waits for this one.
+    /// Returns true if this event matches the trigger event name `event`.
     fn is(&self, event: &str) -> bool {
         self.kind() == event
     }
 
-    /// Describes an event that every history shows. Returns `None` for all other events, which only the trace contains.
+    /// Describes a notable event for the history. Returns `None` for events that appear only in the trace.
     fn describe_notable(&self) -> Option<String>;
 
-    /// Returns the event as every history shows it; `None` if only the trace contains it.
+    /// Converts a notable event for the history. Returns `None` for events that appear only in the trace.
     fn happening(&self) -> Option<Happening> {
         Some(Happening::Reported { kind: self.kind().into(), detail: self.describe_notable()? })
     }
 
-    /// Returns the findings of the run if this event breaks an invariant.
+    /// Returns the findings to report when this event violates an invariant.
     fn findings(&self, violation: Violation) -> Vec<Finding> {
         vec![violation.into()]
     }
@@ -70,11 +70,11 @@ pub(crate) trait RecordCodec<R>: Debug + Default {
     /// Appends the encoding of a record.
     fn encode(&mut self, record: &R, bytes: &mut Vec<u8>);
 
-    /// Decodes a record. Returns `None` if the bytes are damaged.
+    /// Decodes a record. Returns `None` if the bytes are corrupt.
     fn decode(&self, bytes: &[u8]) -> Option<R>;
 }
 
-/// The codec of records that can be serialized.
+/// The codec for serializable records.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SerializedRecords;
 
@@ -96,10 +96,10 @@ pub(crate) trait HostableNode: Node<Event: ReportedEvent> {
 
 /// A node through which a client talks to the servers.
 pub(crate) trait ClientOfServers: HostableNode {
-    /// Returns the invocation that changes the configuration of a sharded cluster. Only clients of such a cluster have one.
+    /// Returns the invocation that applies a configuration change. Only clients of a sharded cluster support this.
     fn administer(change: Change) -> Self::Invocation;
 
-    /// Returns true if the answer says that a change of the configuration took effect.
+    /// Returns true if the response indicates that a configuration change took effect.
     fn has_changed(answer: &Self::Answer) -> bool;
 
     /// Returns true if the client gives up on its operation when this timer fires.
@@ -108,16 +108,16 @@ pub(crate) trait ClientOfServers: HostableNode {
     }
 }
 
-/// Checks of the events of all servers.
+/// Invariant monitors that observe the events of all servers.
 pub(crate) trait EventMonitors<E> {
     /// Checks the next event of a server.
     ///
     /// # Errors
     ///
-    /// The invariant that the event breaks.
+    /// Returns the invariant that the event violates.
     fn observe(&mut self, server: NodeId, event: &E) -> Result<(), Breach>;
 
-    /// Tells the monitors that a server's disk was wiped or damaged.
+    /// Notifies the monitors that a server's disk was wiped or corrupted.
     fn expect_learner(&mut self, server: NodeId);
 }
 
@@ -125,20 +125,20 @@ pub(crate) trait EventMonitors<E> {
 pub(crate) trait Server: HostableNode<Message: Payload> + ServerView {
     /// The node through which a client talks to servers of this type.
     type Client: ClientOfServers<Message = Self::Message>;
-    /// The checks of the events of all servers.
+    /// The invariant monitors for this server type.
     type Monitors: EventMonitors<Self::Event>;
 
-    /// Describes the data that the replicas of a user must have in common.
+    /// Describes the data on which a user's replicas must agree.
     fn contents(&self) -> Option<String> {
         None
     }
 
-    /// Ends the processes of the server. Returns the messages that its kernel still sends, each with its receiver.
+    /// Kills the server's processes. Returns the messages that its kernel still sends, each with its receiver.
     fn kill(&mut self) -> Vec<(NodeId, Self::Message)> {
         Vec::new()
     }
 
-    /// Returns the answers that the kernel of a server without processes gives to a message.
+    /// Returns the kernel's responses to a message that arrives after the server's processes were killed.
     fn refusals(_message: &Self::Message) -> Vec<Self::Message> {
         Vec::new()
     }

@@ -1,4 +1,4 @@
-//! The interface of a simulated world, independent of the type of its servers.
+//! The type-erased interface to a simulated world.
 //!
 //! Code that uses `dyn SimulatedWorld` is compiled once, not once for every kind of server.
 
@@ -25,19 +25,19 @@ use crate::sim::recorded_world::{Pause, Timing};
 
 use super::{STATE_INTERVAL, World};
 
-/// A simulated world, as its hosts and clients use it.
+/// The interface through which hosts and clients drive a simulated world.
 pub(crate) trait SimulatedWorld: RecordedWorld {
     /// Begins a step of the simulation at this time.
     fn begin_step(&mut self, now: Micros);
-    /// Returns true if a server or the clients, by the index of their host, have something to do now.
+    /// Returns true if the host has an action that is due.
     fn is_due(&self, host: usize) -> bool;
-    /// Takes all due actions of a host under turmoil. Calls `send` with the number of each datagram that leaves, and the host
-    /// that receives it. Turmoil carries only the number.
+    /// Executes a host's due actions under turmoil. Calls `send` with the destination host and id of each outgoing
+    /// datagram. Turmoil carries only the id.
     fn advance_host(&mut self, host: usize, send: &mut dyn FnMut(usize, u64));
     /// Passes the datagram with this number to its receiver.
     fn receive_carried(&mut self, number: u64);
 
-    /// Returns the findings of the first broken invariant of the cluster, as an error.
+    /// Returns an error with the findings of the first invariant violation, if there was one.
     fn probe(&self) -> Result<(), Vec<Finding>>;
     /// Checks that all replicas have applied every operation and agree.
     fn settled(&self) -> Result<(), Violation>;
@@ -45,9 +45,9 @@ pub(crate) trait SimulatedWorld: RecordedWorld {
 
 /// The clients of a simulated world, which are nodes of the type `C`.
 pub(crate) trait ClientsOfWorld<C: Node> {
-    /// Restarts a client without its memory, under a new configuration.
+    /// Restarts a client with fresh state and a new configuration.
     fn connect(&mut self, client: usize, config: C::Config);
-    /// Lets a client issue an operation. The answer arrives on the returned channel.
+    /// Issues an operation from a client. The response arrives on the returned channel.
     fn invoke(&mut self, client: usize, invocation: C::Invocation) -> oneshot::Receiver<C::Answer>;
 }
 
@@ -73,7 +73,7 @@ impl<N: Server> ClientsOfWorld<N::Client> for World<N> {
 }
 
 impl<N: Server> World<N> {
-    /// Takes all due actions of a host. Calls `send` with each datagram that leaves, and the host that receives it.
+    /// Executes a host's due actions. Calls `send` with each outgoing datagram and its destination host.
     pub(crate) fn advance(&mut self, host: usize, send: &mut dyn FnMut(usize, Datagram<N::Message>)) {
         while let Some(action) = self.schedule.pop(host, self.now) {
             match action {
@@ -200,7 +200,7 @@ impl<N: Server> RecordedWorld for World<N> {
         }
         if self.trace.len() >= TRACE_EVENTS_MAX {
             hit.push(format!(
-                "the recording reached its bound of {TRACE_EVENTS_MAX} entries and stops there"
+                "the recording was truncated at its limit of {TRACE_EVENTS_MAX} entries"
             ));
         }
         if self.node_events.len() >= SERVER_EVENTS_MAX {

@@ -1,4 +1,4 @@
-//! Carries out the faults of the nemesis in the simulated world, and arms the triggers that begin them.
+//! Injects faults into the simulated world and arms their triggers.
 
 use squall_model::node::Micros;
 use squall_model::role::Role;
@@ -111,7 +111,7 @@ impl<N: Server> Surface for World<N> {
         server.crash(loss, &self.config.decide);
         server.crashed_by = Some(fault);
         let losses = self.machines.as_mut().map(|machines| machines.crash(index, server.incarnation, loss));
-        // The crash of a machine has ended programs, whether or not a message misses them.
+        // A machine crash kills programs, so it counts as effective even if no message is lost.
         self.fault_effects.extend(losses.is_some().then_some(fault));
         self.add_to_digest(DigestEvent::Crash, index as u64);
         self.add_node_event(index, Happening::Crash { loss, has_files: false });
@@ -152,7 +152,7 @@ impl<N: Server> Surface for World<N> {
     }
 
     fn crash_client(&mut self, fault: FaultId, client: usize) {
-        // Without its channel, the client's operation ends as indeterminate, and the client connects again.
+        // Dropping the channel makes the pending operation indeterminate, and the client reconnects.
         if self.answers[client].take().is_some() {
             self.fault_effects.push(fault);
         }

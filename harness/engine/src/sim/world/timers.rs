@@ -1,8 +1,8 @@
 //! The timers of one node.
 //!
-//! Most timers are armed again before they fire: a follower arms its election timer at every message of the leader. The
-//! schedule keeps the first action of such a timer. When that action is due, it is scheduled again for the time and
-//! position of the latest arming. The order of events is the same as if every arming had been scheduled.
+//! Most timers are re-armed before they fire; for example, a follower resets its election timer on every message from
+//! the leader. Re-arming keeps the existing queue entry. When that entry comes due, it is requeued at the time and
+//! position of the latest arming, so events occur in the same order as if every arming had been queued.
 
 use squall_model::node::Micros;
 
@@ -10,7 +10,7 @@ use crate::nemesis::Endpoint;
 
 use super::schedule::{Schedule, SchedulePosition, WorldAction};
 
-/// The time at which an armed timer fires, and the number by which the schedule refers to it.
+/// An armed timer's deadline, and the id that its queue entry refers to.
 #[derive(Clone, Copy, Debug)]
 struct Arming {
     position: SchedulePosition,
@@ -23,7 +23,7 @@ struct TimerState<T> {
     timer: T,
     /// `None` if the timer is not armed.
     armed: Option<Arming>,
-    /// The time at which the schedule looks at this timer again. A timer that was armed anew keeps its earlier entry.
+    /// The timer's current entry in the event queue. A re-armed timer keeps its earlier entry.
     scheduled: Option<Arming>,
 }
 
@@ -32,7 +32,7 @@ struct TimerState<T> {
 pub(crate) struct Timers<T> {
     /// A node has few timers, so they are searched linearly.
     states: Vec<TimerState<T>>,
-    /// Counts armings. A crash does not reset it, so that old actions in the schedule match no new timer.
+    /// Counts how often timers were armed. It survives crashes, so that stale queue entries never match a new timer.
     armings: u64,
 }
 
@@ -58,7 +58,7 @@ impl<T: Copy + Eq> Timers<T> {
         }
     }
 
-    /// Arms a timer of `node`, whose host is selected in the schedule.
+    /// Arms one of `node`'s timers. The node's host must be selected in `schedule`.
     pub(crate) fn arm<M>(&mut self, timer: T, due: Micros, node: Endpoint, schedule: &mut Schedule<M>) {
         self.armings += 1;
         let arming = Arming { position: schedule.reserve(due), number: self.armings };
@@ -73,14 +73,14 @@ impl<T: Copy + Eq> Timers<T> {
         }
     }
 
-    /// Disarms the armed timer that `is_meant` selects, because it fires now. Returns `None` if it is not armed.
+    /// Disarms and returns the timer that matches `is_meant`, to fire it immediately. Returns `None` if it is not
+    /// armed.
     pub(crate) fn fire_now(&mut self, is_meant: impl Fn(&T) -> bool) -> Option<T> {
         let state = self.states.iter_mut().find(|state| is_meant(&state.timer))?;
         state.armed.take().map(|_| state.timer)
     }
 
-    /// Handles a due action of the schedule. Returns the timer that fires, or `None` if it was cancelled or armed
-    /// again.
+    /// Handles a due queue entry. Returns the timer that fires, or `None` if it was cancelled or re-armed.
     pub(crate) fn fire<M>(&mut self, number: u64, node: Endpoint, schedule: &mut Schedule<M>) -> Option<T> {
         let is_scheduled =
             |state: &&mut TimerState<T>| state.scheduled.is_some_and(|scheduled| scheduled.number == number);

@@ -1,4 +1,5 @@
-//! The moments at which a run leaves the way of other runs: the end of a shared boot, and the beginning of another future.
+//! The points at which a run branches off from other runs: the end of a shared boot, and the start of a counterfactual
+//! continuation.
 
 use super::Run;
 use crate::facts::Finding;
@@ -6,16 +7,17 @@ use crate::sim::{Pause, Timing};
 use crate::trial::phase::RunPhase;
 use crate::trial::undoing::Undoing;
 
-/// The steps between the last answer of a shared boot and its end. A snapshot needs one of them in which little is under way.
+/// The number of steps that a shared boot continues after its last response, so that a snapshot can be taken in a quiet
+/// step.
 const CALM_STEPS: u32 = 30;
 
 impl Run {
-    /// Completes the boot that the plan shares with others, if it does, and goes on with the plan's own timing.
+    /// Finishes the shared boot, if the plan uses one, and switches to the plan's own randomness key and latencies.
     pub(super) fn end_shared_boot(&mut self) -> Result<(), Vec<Finding>> {
         if self.plan.config.rules.boot_key().is_none() {
             return Ok(());
         }
-        // A greeting ends with its timeout.
+        // This loop terminates because warm-up requests time out.
         while self.clients.shared.progress.borrow().greeting > 0 {
             self.step()?;
         }
@@ -27,7 +29,7 @@ impl Run {
         Ok(())
     }
 
-    /// Changes the key and calls off all further faults, if the plan says so for this step.
+    /// If the plan branches off at this step, switches to the new randomness key and cancels all pending faults.
     pub(super) fn begin_other_future(&mut self) {
         if let Some(Undoing::Future { from_ms, key }) = self.plan.config.undone
             && from_ms == self.now().0 / 1_000

@@ -1,4 +1,4 @@
-//! The reasons for which a run shows nothing about its system: a node has left the simulation, or the test is set up wrongly.
+//! Detects why a run is inconclusive: a node escaped the simulation, or the test is misconfigured.
 
 use squall_checker::Violation;
 use squall_libc_shim::OWN_PROCESSES;
@@ -14,7 +14,8 @@ use super::Run;
 const FIRST_STEP: Micros = Micros::from_millis(1);
 
 impl Run {
-    /// Returns the first reason for which the run has no verdict, with its remedy. Later ones mostly follow from it.
+    /// Returns the first reason why the run is inconclusive, with a suggested fix. Later reasons usually follow from
+    /// it.
     pub(super) fn doubt(&self) -> Option<Finding> {
         if let Some(escape) = squall_libc_shim::escape() {
             let node =
@@ -33,7 +34,7 @@ impl Run {
         })
     }
 
-    /// Describes the mistake in the setup that a violation stands for, if it does.
+    /// Describes the test setup error that a violation indicates, if any.
     fn mistake(&self, Violation { check, kind, message, .. }: &Violation) -> Option<String> {
         let is_own = self.plan.config.mode.traits().starts_itself;
         let is_starting = self.phases.last().is_some_and(|(phase, _)| *phase == RunPhase::Start);
@@ -46,8 +47,9 @@ impl Run {
                  earlier node or run has set, {OWN_PROCESSES}"
             )),
             (_, "hang") if is_own && squall_libc_shim::has_met_static_thread() => Some(format!(
-                "{message}, but a node may wait for a thread in a static variable. In this program, one has got work after the end \
-                 of the node that had started it. Create it in `serve`, or {OWN_PROCESSES}"
+                "{message}, but a node may wait for a thread in a static variable. In this program, \
+                 such a thread received work after the node that started it had stopped. Create it in \
+                 `serve`, or {OWN_PROCESSES}"
             )),
             (_, "hang") => {
                 let (server, port) = self.world.as_ref()?.borrow().unreachable_port()?;

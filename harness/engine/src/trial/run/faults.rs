@@ -1,4 +1,4 @@
-//! The faults of a run: lets the nemesis act on the system, and records each fault in the history and the outcome.
+//! Drives the nemesis during a run, and records each fault in the history and the result.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -12,7 +12,7 @@ use crate::trial::result::FaultEpisode;
 use super::Run;
 
 impl Run {
-    /// Lets the nemesis act, if it has something to do at this time.
+    /// Advances the nemesis if it has work due.
     pub(super) fn tick_nemesis(&mut self, chaos_began: Micros) -> Result<(), Vec<Finding>> {
         let elapsed_ms = (self.now().0 - chaos_began.0) / 1_000;
         if elapsed_ms < self.nemesis_idle_until_ms {
@@ -31,7 +31,7 @@ impl Run {
         self.inject(|nemesis, surface| nemesis.heal_all(surface))
     }
 
-    /// Begins the schedule of the plan, which ends all earlier faults.
+    /// Starts the plan's explicit schedule, which ends all earlier faults.
     pub(super) fn begin_schedule(&mut self) -> Result<(), Vec<Finding>> {
         let (Some(world), Some(schedule)) = (&self.world, &self.plan.schedule) else { return Ok(()) };
         world.borrow_mut().begin_schedule(schedule);
@@ -39,7 +39,7 @@ impl Run {
         self.inject(|nemesis, surface| nemesis.heal_before(from_ms, surface))
     }
 
-    /// Lets the nemesis act, and records what it did. The error is the panic of a server that it restarts.
+    /// Calls `act` on the nemesis and records its actions. Fails if a server panics while being restarted.
     fn inject(
         &mut self,
         act: impl FnOnce(&mut Interpreter, &mut dyn Surface) -> Vec<FaultChange>,
@@ -51,7 +51,7 @@ impl Run {
         Ok(())
     }
 
-    /// Adds the number of effects to the record of each fault.
+    /// Stores each fault's effect count in its record.
     pub(super) fn count_fault_effects(&mut self) {
         let ids: Vec<FaultId> = self.faults.iter().map(|fault| fault.id).collect();
         let counts: Vec<u64> =
@@ -61,7 +61,7 @@ impl Run {
         }
     }
 
-    /// Calls `act` with the surface on which the nemesis acts: the simulated world, or turmoil for a user's own system.
+    /// Calls `act` with the nemesis and the run's `Surface`: the simulated world if there is one, or else turmoil.
     pub(super) fn with_surface<R>(&mut self, act: impl FnOnce(&mut Interpreter, &mut dyn Surface) -> R) -> R {
         if let Some(world) = &self.world {
             return act(&mut self.nemesis, &mut *world.borrow_mut());

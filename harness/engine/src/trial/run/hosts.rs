@@ -1,4 +1,4 @@
-//! Starts the simulation of a run, with the hosts of the servers and of the clients.
+//! Starts a run's simulation and sets up the server and client hosts.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -42,7 +42,7 @@ pub(super) fn start_simulation(
     simulation
 }
 
-/// Starts a user's own system and its clients on Squall's own hosts.
+/// Starts a user's system and its clients on Squall's hosts.
 pub(super) fn start_hosts(
     system: &Rc<dyn HostedSystem>,
     plan: &RunSpec<()>,
@@ -71,7 +71,7 @@ pub(super) fn start_hosts(
     Rc::new(RefCell::new(world))
 }
 
-/// Gives each client a host of its own, behind those of the servers, so that faults can act on its connections.
+/// Puts each client on its own host, numbered after the servers, so that faults can affect its connections.
 pub(super) fn on_own_hosts(clients: Vec<ClientFuture>, servers: usize) -> Vec<ClientFuture> {
     (servers..)
         .zip(clients)
@@ -79,7 +79,7 @@ pub(super) fn on_own_hosts(clients: Vec<ClientFuture>, servers: usize) -> Vec<Cl
         .collect()
 }
 
-/// Returns the software of a server, which is called at every start.
+/// Returns the function that creates a server's future on each boot.
 fn software(system: &Rc<dyn HostedSystem>, index: usize, key: u64) -> impl Fn() -> HostFuture + use<> {
     let (system, nodes, boots) = (Rc::clone(system), system.nodes(), RefCell::new(0));
     move || {
@@ -89,7 +89,7 @@ fn software(system: &Rc<dyn HostedSystem>, index: usize, key: u64) -> impl Fn() 
     }
 }
 
-/// Returns the work of all clients as the software of one host.
+/// Wraps the client executor as the future of a single host.
 fn all(clients: ClientExecutor) -> HostFuture {
     // Without `unconstrained`, tokio could suspend this task in the middle of a round.
     let clients = tokio::task::unconstrained(clients);

@@ -41,15 +41,15 @@ use super::result::{FaultEpisode, RunResult};
 use super::rules::TrialRules;
 use super::spec::RunSpec;
 
-/// The time that a system has to start if no operation can ask whether it has.
+/// How long to wait for startup if the workload has no operation for testing readiness.
 const START_WITHOUT_PING: Micros = Micros::from_millis(200);
-/// The extra time for recovery with each further operation of a client, in milliseconds.
+/// The extra recovery time allowed for each operation that a client must issue, in milliseconds.
 const RECOVERY_PER_OPERATION_MS: u64 = 50;
 /// The extra time before a client cancels an operation, so that a connection with a timeout of its own can report
 /// the result.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(100);
 
-/// The note about a run whose nodes have no threads of their own.
+/// The note added to a run whose nodes all share one thread.
 pub const ONE_THREAD: &str = "nodes and checks may share a thread-local variable, so they run on one thread. Only the files and sockets \
     of squall::host are then simulated, and no threads. To get the others, share state through the fields of the System";
 
@@ -68,7 +68,7 @@ where
     run_any(system, &erased::<C, W>(connector), operations, plan.without_script(), context)
 }
 
-/// Does the work of [`run`] for every system and workload, so that it is compiled once.
+/// The non-generic body of [`run`], split out so that it is compiled only once.
 fn run_any(
     system: Rc<dyn HostedSystem>,
     connector: &Rc<dyn Connector>,
@@ -83,7 +83,7 @@ fn run_any(
         nodes.truncate(servers as usize);
     }
     let start_ms = service.start_max.map_or(plan.config.rules.start_ms(), |time| time.as_secs() * 1_000);
-    // A schedule decides by itself when a client gives up.
+    // An explicit schedule controls client timeouts itself.
     let timeout_ms = if plan.schedule.is_some() { limits::DURATION_MS_MAX } else { plan.config.timeout_ms };
     let clients = (0..count).map(|client| -> ClientFuture {
         let task = ClientTask {
@@ -118,13 +118,14 @@ struct RunClients {
     futures: Vec<ClientFuture>,
     operations: Rc<RefCell<dyn Operations>>,
     shared: SharedState,
-    /// A notification for each client, which crashes it.
+    /// One signal per client. Notifying it crashes the client.
     crash_signals: Vec<Rc<Notify>>,
     rules: RunRules,
-    /// The number of nodes that clients ask, and the time for the first answer.
+    /// The number of nodes that serve clients.
     servers: usize,
+    /// The time limit for the system's first response.
     start_max: Micros,
-    /// The number of the last nodes that no fault reaches.
+    /// The number of nodes at the end of the node list that are exempt from faults.
     spared: usize,
 }
 
@@ -142,17 +143,17 @@ struct Run {
     step_waker: Arc<StepWaker>,
     phases: Vec<(RunPhase, u64)>,
     nemesis: Interpreter,
-    /// The nemesis has nothing to do before this time of the chaos phase, in milliseconds.
+    /// The nemesis is idle until this many milliseconds into the chaos phase.
     nemesis_idle_until_ms: u64,
     faults: Vec<FaultEpisode>,
-    /// The findings with which the run has ended.
+    /// The findings that stopped the run.
     findings: Vec<Finding>,
-    /// The findings of the first broken invariant inside the system.
+    /// The findings from the first violation of an internal invariant.
     breach: Option<Vec<Finding>>,
     recovery_us: Option<(u64, u64)>,
-    /// The time since which no fault has been active while a client waited.
+    /// The start of the current period in which a client is waiting and no fault is active.
     service_due_since: Micros,
-    /// The time since which at least one client has waited.
+    /// The start of the current period in which at least one client is waiting.
     waiting_since: Micros,
     chaos_operations: usize,
     /// True if the servers are programs, which may have snapshots.
@@ -235,7 +236,7 @@ impl Run {
         self.judge()
     }
 
-    /// Takes away the single messages that the plan names. A message of a node that does not exist is never sent.
+    /// Registers the individual messages that the plan drops. Entries for nonexistent nodes are ignored.
     fn lose_messages(&self) {
         let Some(world) = &self.world else { return };
         let endpoint = |name: &String| {
@@ -261,11 +262,11 @@ impl Run {
                     || has_no_ping && run.now() >= START_WITHOUT_PING
             },
             "start",
-            "the system did not answer",
+            "the system did not respond",
         )?;
         self.end_shared_boot()?;
         if self.plan.begins_with_schedule() {
-            // A prescribed order begins with equal replicas, so that it means the same in every run.
+            // Start an explicit schedule from converged replicas, so that it has the same effect in every run.
             self.settle(Micros::from_millis(self.plan.config.rules.start_ms()))?;
         }
         self.enter(RunPhase::Chaos);
@@ -305,7 +306,7 @@ impl Run {
                 !has_final_reads && run.clients.shared.progress.borrow().repeated == 0
             },
             "recovery",
-            &format!("{when}, the final reads did not end"),
+            &format!("{when}, the final reads did not complete"),
         )?;
         self.settle(bound)?;
         self.enter(RunPhase::Done);
@@ -315,7 +316,7 @@ impl Run {
     fn run_chaos(&mut self) -> Result<(), Vec<Finding>> {
         let began = self.now();
         self.clients.shared.progress.borrow_mut().chaos_began = began;
-        // The time that the system took to start is no time without service.
+        // Startup time does not count as downtime.
         self.service_due_since = began;
         let scheduled = self.plan.scheduled_ms();
         for ms in 0..self.plan.config.duration_ms {
@@ -380,15 +381,15 @@ impl Run {
         Err(vec![self.hang("recovery", complaint, bound)])
     }
 
-    /// Returns the time for recovery after chaos: the plan's bound, and more if each client has several operations.
+    /// Returns the recovery time limit after the chaos phase: the plan's limit plus an allowance per client operation.
     fn recovery_bound(&self) -> Micros {
         let clients = self.clients.crash_signals.len().max(1);
         let per_client = self.clients.operations.borrow().required() / clients;
         Micros::from_millis(self.plan.config.recovery_ms + RECOVERY_PER_OPERATION_MS * per_client as u64)
     }
 
-    /// Returns the time for the final reads. They are the first to ask for old keys again, which may be slow to recover. A Rust system
-    /// has a setting for that, and programs get their time for recovery.
+    /// Returns the time limit for the final reads. They are the first to revisit old keys, which may be slow to
+    /// recover. Rust systems have a setting for this limit, and programs get at least their recovery time limit.
     fn final_reads_bound(&self) -> Micros {
         let config = &self.plan.config;
         let recovery_ms = if config.mode.nodes().has_programs { config.recovery_ms } else { 0 };
@@ -405,7 +406,8 @@ impl Run {
         self.clients.shared.phase.enter(phase);
     }
 
-    /// Simulates one millisecond. The errors are panics, or none if the run ends at a broken invariant or an escape.
+    /// Simulates one millisecond. An error stops the run. It contains the panics, or is empty if the cause is an
+    /// invariant violation or a simulation escape.
     fn step(&mut self) -> Result<(), Vec<Finding>> {
         let now = self.now();
         self.clients.shared.progress.borrow_mut().now = now;
@@ -426,7 +428,7 @@ impl Run {
         {
             self.breach = Some(breach);
         }
-        // By default the run continues after a breach, because its effects on clients explain it best.
+        // By default, continue after an invariant violation, because its effects on clients explain it best.
         if self.options.until_breach && self.breach.is_some() { Err(Vec::new()) } else { Ok(()) }
     }
 
@@ -447,7 +449,7 @@ impl Run {
             if self.clients.operations.borrow().is_in_progress(None) {
                 began = self.now();
             }
-            // A slow server may need long for all final reads. It hangs only if none succeeds.
+            // A slow server may take a long time over the final reads, so report a hang only if none succeeds.
             if self.clients.shared.phase.current() == RunPhase::Quiet
                 && self.plan.config.mode.traits().has_patient_final_reads
             {
@@ -474,7 +476,7 @@ impl Run {
         }
     }
 
-    /// Returns the violation for something that did not happen in time.
+    /// Returns the liveness violation for something that did not happen within `bound`.
     fn hang(&self, check: &str, complaint: &str, bound: Micros) -> Finding {
         let steps = self.world.as_ref().map(|world| world.borrow().node_states()).unwrap_or_default();
         let steps = steps.iter().map(|state| self.plan.config.names.at_start(state)).collect();

@@ -1,6 +1,6 @@
-//! Gives the servers in the records of a run the names that the user has chosen.
+//! Replaces the default server names in a run's records with the user's custom names.
 //!
-//! Only places at which the simulation has written a name are changed, and nothing that a program has written.
+//! Only names that the simulation wrote are replaced. Program output is left unchanged.
 
 use crate::nemesis::ServerNames;
 use crate::trial::recorder::Actor;
